@@ -1,4 +1,4 @@
-//! Creates and opens clusters.
+//! The [`Cluster`] type: creating and opening a cluster, and querying its committed state.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{CloudHsmOptions, Profile, Role, UserName};
 use strongroom_node::Clock;
-use strongroom_node::state::{Record, RecordKey, Replica, Revision};
+use strongroom_node::state::{Record, RecordKey, Replica, Revision, User};
 use strongroom_store::Store;
 
 use crate::commit::coordinator::{CommitCoordinator, CoordinatorParts};
@@ -21,29 +21,30 @@ use crate::{ClusterError, CreateOptions};
 
 /// An open cluster with its nodes.
 ///
-/// Nodes keep the store open: it's closed when the cluster and its nodes are dropped.
+/// The nodes hold references to the store, so the store is closed only when the cluster and all its nodes
+/// have been dropped.
 pub struct Cluster {
     pub(crate) coordinator: Arc<CommitCoordinator>,
     pub(crate) nodes: Nodes,
-    /// Follows other daemons. `None` if the store is on this machine.
+    /// The thread that applies other daemons' commits, or `None` if the store is local.
     pub(crate) follower: Mutex<Option<Follower>>,
 }
 
-/// The properties of a cluster.
+/// A summary of a cluster's properties and current state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Info {
-    /// The name.
+    /// The cluster's name.
     pub name: String,
     /// The token's label.
     pub label: String,
-    /// The token's serial number: 16 hexadecimal digits. Only a clone gets new ones, so they identify
-    /// the cluster.
+    /// The token's serial number, as 16 hexadecimal digits. It identifies the cluster: a restore in place
+    /// keeps the number, and only a clone gets a new one.
     pub serial: String,
-    /// The profile.
+    /// The set of rules that the cluster enforces.
     pub profile: Profile,
-    /// The emulated HSM type, its mode and the quirks, under `cloudhsm`.
+    /// The HSM type, mode and quirks that are emulated with the `cloudhsm` profile.
     pub cloudhsm_options: CloudHsmOptions,
-    /// True if the token is initialised: there is an officer.
+    /// Whether the token is initialized, which means that it has an officer.
     pub initialized: bool,
     /// The revision of the last change.
     pub revision: Revision,
@@ -56,8 +57,9 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// [`ClusterError::Exists`] if the store isn't empty; [`ClusterError::Options`]; errors of the store. Then the
-    /// store stays empty, but after an I/O error its content is unknown.
+    /// [`ClusterError::Exists`] if the store isn't empty, [`ClusterError::Options`] if the options are
+    /// invalid, or the store's error. Nothing has been written then, except that the store's content is
+    /// unknown after an I/O error.
     pub fn create(
         store: Arc<dyn Store>,
         options: &CreateOptions,
@@ -73,7 +75,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// [`ClusterError`], for instance if the state is damaged or another root key encrypted it.
+    /// Fails if the state is corrupt, was encrypted under another root key, or can't be read or written.
     pub fn open(
         store: Arc<dyn Store>,
         root: &SealingKey,
@@ -83,25 +85,25 @@ impl Cluster {
         Self::open_with(store, &[root], clock, hash_cost)
     }
 
-    /// Opens a cluster that is sealed under any of these root keys.
+    /// Like [`Cluster::open`], for a cluster that is sealed under any of the root keys in `roots`.
     ///
     /// # Errors
     ///
-    /// As [`Cluster::open`].
+    /// The same as for [`Cluster::open`].
     pub fn open_with(
         store: Arc<dyn Store>,
         roots: &[&SealingKey],
         clock: Arc<dyn Clock>,
         hash_cost: HashCost,
     ) -> Result<Self, ClusterError> {
-        let cluster = Self::open_over(Arc::new(Direct), store, roots, clock, hash_cost)?;
+        let cluster = Self::open_with_transport(Arc::new(Direct), store, roots, clock, hash_cost)?;
         *cluster.follower.lock() = Follower::start(&cluster.coordinator)?;
-        cluster.resume_masking_replacement();
+        cluster.resume_masking_key_rotation();
         Ok(cluster)
     }
 
-    /// As [`Cluster::open`], with another transport to the nodes, and without a thread that follows other daemons.
-    pub(crate) fn open_over(
+    /// Opens a cluster that reaches its nodes through `transport`. This doesn't start the follower thread.
+    pub(crate) fn open_with_transport(
         transport: Arc<dyn Transport>,
         store: Arc<dyn Store>,
         roots: &[&SealingKey],
@@ -109,32 +111,37 @@ impl Cluster {
         hash_cost: HashCost,
     ) -> Result<Self, ClusterError> {
         let Loaded { open_meta, masking, sealer, content } = load(&store.load()?, roots)?;
+
+        // Clients receive the token's serial number followed by the store's. The first is present only after
+        // a restore in place (see `strongroom_model::split_serial`).
         let serial = open_meta.meta.token_serial.clone().unwrap_or_default() + &open_meta.meta.serial;
         let coordinator = Arc::new(CommitCoordinator::new(CoordinatorParts {
             open_meta,
-            store: Arc::clone(&store),
+            store,
             sealer,
             masking: Arc::clone(&masking),
             clock: Arc::clone(&clock),
             transport,
             content,
         }));
-        let daemon = store.shared().map(|shared| shared.daemon());
-        let boot = coordinator.start()?;
+        let daemon = coordinator.daemon_id();
+        let boot = coordinator.record_start()?;
+
         let nodes = Nodes::new(serial, clock, hash_cost, masking);
-        for id in coordinator.registers.read().clone().nodes_of(daemon) {
-            nodes.run(&coordinator, id, boot);
+        let own_nodes = coordinator.registers.read().nodes_of(daemon);
+        for id in own_nodes {
+            nodes.start(&coordinator, id, boot);
         }
-        coordinator.publish();
+        coordinator.publish_members();
         Ok(Self { coordinator, nodes, follower: Mutex::default() })
     }
 
-    /// Returns the name.
+    /// Returns the cluster's name.
     pub fn name(&self) -> &str {
-        self.coordinator.cluster()
+        self.coordinator.cluster_name()
     }
 
-    /// Returns the properties.
+    /// Returns a summary of the cluster's properties and current state.
     pub fn info(&self) -> Info {
         self.coordinator.read(|state| Info {
             name: self.name().to_owned(),
@@ -148,46 +155,43 @@ impl Cluster {
         })
     }
 
-    /// Calls `look` with the committed state. Commits wait meanwhile.
-    pub fn read<T>(&self, look: impl FnOnce(&Replica) -> T) -> T {
-        self.coordinator.read(look)
+    /// Calls `inspect` with the committed state. Commits are blocked until `inspect` returns.
+    pub fn read<T>(&self, inspect: impl FnOnce(&Replica) -> T) -> T {
+        self.coordinator.read(inspect)
     }
 
-    /// Returns the commits that have waited long, since the last call.
+    /// Returns the slow commits that have been recorded since the last call.
     pub fn take_slow_commits(&self) -> Vec<SlowCommit> {
         self.coordinator.slow_commits.take()
     }
 
-    /// Returns whether a user exists, and whether somebody is logged in as that user. It takes a moment until this machine knows of
-    /// a login on another.
+    /// Returns whether a user exists, and whether any client is logged in as that user. A login on another
+    /// machine becomes visible only after a short delay.
     pub fn user_state(&self, role: Role, user: &UserName) -> (bool, bool) {
         let key = RecordKey::User(role, user.clone());
         let exists = self.coordinator.read(|state| state.version(&key).is_some());
-        let links = self.coordinator.roster.read().links.clone();
-        let is_here = links.iter().any(|link| link.is_logged_in(role, user));
-        (exists, is_here || self.coordinator.is_logged_in_elsewhere(role, user))
+        (exists, self.coordinator.is_logged_in(role, user))
     }
 
     /// Returns the hash of a user's password, or `None` if there is no such user.
     pub fn password_hash(&self, role: Role, user: &UserName) -> Option<String> {
-        match self.coordinator.read(|state| state.get(&RecordKey::User(role, user.clone())))? {
-            (_, Record::User(user)) => Some(user.password.clone()),
-            _ => None,
-        }
+        Some(self.user(role, user)?.password.clone())
     }
 
-    /// Returns the key with which an officer approves, as SubjectPublicKeyInfo in DER.
+    /// Returns the public key that verifies an officer's approvals, as SubjectPublicKeyInfo in DER.
     pub fn approval_key(&self, officer: &UserName) -> Option<Vec<u8>> {
-        match self.coordinator.read(|state| state.get(&RecordKey::User(Role::Admin, officer.clone())))? {
-            (_, Record::User(user)) => user.public_key.as_deref().map(<[u8]>::to_vec),
-            _ => None,
-        }
+        self.user(Role::Admin, officer)?.public_key.as_deref().map(<[u8]>::to_vec)
     }
 
-    /// Returns the epoch of a user, which a new password changes, or `None` if there is no such user.
+    /// Returns a user's login epoch, which changes with the password, or `None` if there is no such user.
     pub fn user_epoch(&self, role: Role, user: &UserName) -> Option<u64> {
-        match self.coordinator.read(|state| state.get(&RecordKey::User(role, user.clone())))? {
-            (_, Record::User(user)) => Some(user.epoch),
+        Some(self.user(role, user)?.epoch)
+    }
+
+    /// Returns a user's committed record.
+    pub(crate) fn user(&self, role: Role, name: &UserName) -> Option<Arc<User>> {
+        match self.coordinator.read(|state| state.get(&RecordKey::User(role, name.clone())))? {
+            (_, Record::User(user)) => Some(user),
             _ => None,
         }
     }

@@ -1,4 +1,4 @@
-//! Creates clusters, each with one commit.
+//! Validates the options of a new cluster, and writes its initial state with one commit.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -19,63 +19,76 @@ use strongroom_wire::QuorumSettings;
 
 use crate::ClusterError;
 use crate::certificates::Issue;
-use crate::commit::batch::{Batch, BatchBase};
+use crate::commit::batch::{Batch, BatchBase, SealedBatch};
 use crate::commit::draft::Draft;
 use crate::records::keys::{BOOTS, HANDLES, MEMBERS, META, encode_machine};
-use crate::records::members::{Members, check_numbers};
+use crate::records::members::{Members, check_node_numbers};
 use crate::records::meta::Meta;
 use crate::records::registers::Machine;
 use crate::records::sealer::{Fingerprint, RecordSealer};
 use crate::records::stale::StaleRecords;
 
-/// The longest name of a cluster, in bytes. It's also the token's label, which has 32 (PKCS#11 3.2, `CK_TOKEN_INFO`).
+/// The maximum length of a cluster's name, in bytes. The name is also the token's default label, which
+/// PKCS#11 3.2 limits to 32 bytes (`CK_TOKEN_INFO`).
 pub const MAX_NAME: usize = 32;
-/// The first officer of a cluster.
-const OFFICER: &str = "admin";
+/// The name of a cluster's first officer.
+const FIRST_OFFICER: &str = "admin";
 
 /// The options of a new cluster.
 pub struct CreateOptions {
-    /// The name: 1 to [`MAX_NAME`] letters, digits or the characters `_ -`, with
-    /// a letter or digit at the beginning. Files are named after it.
+    /// The cluster's name, which is also used in file names. It consists of 1 to [`MAX_NAME`] letters,
+    /// digits, `_` or `-`, and starts with a letter or digit.
     pub name: String,
-    /// The token's first label, of 1 to [`MAX_NAME`] bytes; `None` for the name.
+    /// The token's initial label, of 1 to [`MAX_NAME`] bytes. `None` uses the cluster's name.
     pub label: Option<String>,
-    /// The number of nodes, 1 to [`limits::MAX_NODES`].
+    /// The number of nodes, from 1 to [`limits::MAX_NODES`].
     pub nodes: u16,
-    /// The number of the first node. It isn't 0 if there was another cluster of this name: audit logs of its nodes may
-    /// still exist, so no node gets the number of an earlier one.
+    /// The number of the first node. It is above 0 if an earlier cluster had the same name: the audit logs of
+    /// that cluster's nodes may still exist, so their numbers aren't reused.
     pub first_node: u16,
-    /// The profile.
+    /// The set of rules that the cluster enforces.
     pub profile: Profile,
-    /// The emulated HSM type, its mode and the quirks, under `cloudhsm`.
+    /// The HSM type, mode and quirks that are emulated with the `cloudhsm` profile.
     pub cloudhsm_options: CloudHsmOptions,
-    /// The password of the officer `admin`; `None` if and only if `uninitialized` is true.
+    /// The password of the officer `admin`. It must be `None` if and only if `uninitialized` is set.
     pub officer_password: Option<Blob>,
-    /// Further officers, approval keys and the quorum.
+    /// Additional officers, their approval keys and the quorum value.
     pub officers: Officers,
-    /// Crypto users with their passwords; the first is the default user.
+    /// The crypto users with their passwords. The first one becomes the default user.
     pub crypto_users: Vec<(UserName, Blob)>,
-    /// Creates no users. The first officer comes with `C_InitToken` or the activation.
+    /// Whether to create the cluster without users. `C_InitToken` or the activation then creates the first
+    /// officer.
     pub uninitialized: bool,
-    /// Whether the daemon's owner may reset passwords; `None` for the profile's default.
+    /// Whether the daemon's owner may reset passwords. `None` selects the profile's default.
     pub password_reset: Option<bool>,
-    /// The issuer of the cluster's certificate.
+    /// Who issues the cluster's TLS certificate.
     pub certificates: Issue,
 }
 
 /// The officers of a new cluster. By default there is only `admin`, who needs no approval.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Officers {
-    /// The officers beside `admin`, with their passwords.
+    /// The officers other than `admin`, with their passwords.
     pub others: Vec<(UserName, Blob)>,
     /// The public approval keys of officers, as SubjectPublicKeyInfo in DER.
     pub approval_keys: BTreeMap<UserName, Blob>,
-    /// The quorum value of all services of officers.
+    /// The quorum value for all of the officers' services: `user`, `quorum` and `cluster`.
     pub quorum: Option<u8>,
 }
 
+/// A user of a new cluster, with the user's role, name and password.
+type NewUser<'a> = (Role, &'a UserName, &'a Blob);
+
+/// The error for a cluster name that doesn't follow the naming rule.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "a cluster's name has 1 to {MAX_NAME} letters, digits or the characters _ - and starts with a letter or digit"
+)]
+struct InvalidNameError;
+
 impl Officers {
-    /// Checks that enough officers can approve. Otherwise nobody could ever administer the cluster.
+    /// Checks that enough officers have distinct approval keys to reach the quorum. With too few, the cluster
+    /// could never be administered.
     fn check_quorum(&self) -> Result<(), ClusterError> {
         let mut keys = HashSet::new();
         for name in self.others.iter().map(|(name, _)| name).chain([&UserName::first_officer()]) {
@@ -88,20 +101,20 @@ impl Officers {
 
         let Some(quorum) = self.quorum else { return Ok(()) };
         if !(1..=QuorumSettings::MAX).contains(&quorum) {
-            let most = QuorumSettings::MAX;
-            return Err(ClusterError::Options(format!("a quorum is 1 to {most} officers, not {quorum}")));
+            let max = QuorumSettings::MAX;
+            return Err(ClusterError::Options(format!("a quorum is 1 to {max} officers, not {quorum}")));
         }
         if keys.len() < usize::from(quorum) {
             return Err(ClusterError::Options(format!(
                 "a quorum of {quorum} needs {quorum} officers, but the cluster would have {}: add --officer NAME \
-                 for each one beside {OFFICER}",
+                 for each one beside {FIRST_OFFICER}",
                 keys.len()
             )));
         }
         Ok(())
     }
 
-    /// Returns an officer's approval key in the form in which nodes compare keys.
+    /// Returns an officer's approval key, re-encoded in the canonical form in which nodes compare keys.
     fn approval_key(&self, name: &UserName) -> Result<Option<Vec<u8>>, ClusterError> {
         let Some(key) = self.approval_keys.get(name) else { return Ok(None) };
         Ok(Some(ApproverKey::from_spki(key)?.to_spki()?))
@@ -114,60 +127,90 @@ impl Officers {
 }
 
 impl CreateOptions {
-    /// Checks the options.
+    /// Checks that a cluster can be created with these options.
     ///
     /// # Errors
     ///
-    /// [`ClusterError::Options`] with a message for users.
+    /// [`ClusterError::Options`] with a message for the user.
     pub fn check(&self) -> Result<(), ClusterError> {
-        let refuse = |sentence: String| Err(ClusterError::Options(sentence));
-        check_cluster_name(&self.name)
-            .or_else(|rule| refuse(format!("{rule}; `up` and `run` take any label with --token-label")))?;
-        check_nodes(self.nodes)?;
-        self.label.as_deref().map_or(Ok(()), check_label)?;
-        check_numbers(&self.name, self.first_node, self.nodes)?;
-        let Some(officer) = &self.officer_password else {
-            if self.uninitialized && self.other_users().next().is_none() && self.officers.quorum.is_none() {
-                return Ok(());
+        check_cluster_name(&self.name).map_err(|error| {
+            ClusterError::Options(format!("{error}; `up` and `run` take any label with --token-label"))
+        })?;
+        check_node_count(self.nodes)?;
+        if let Some(label) = &self.label {
+            check_label(label)?;
+        }
+        check_node_numbers(&self.name, self.first_node, self.nodes)?;
+
+        let Some(officer_password) = &self.officer_password else {
+            let needs_officer = !self.uninitialized
+                || self.additional_users().next().is_some()
+                || self.officers.quorum.is_some();
+            if needs_officer {
+                let message = "a cluster with users needs a password for its officer";
+                return Err(ClusterError::Options(message.to_owned()));
             }
-            return refuse("a cluster with users needs a password for its officer".to_owned());
+            return Ok(());
         };
         if self.uninitialized {
-            return refuse("an uninitialized cluster has no users: leave out their passwords".to_owned());
+            let message = "an uninitialized cluster has no users: leave out their passwords";
+            return Err(ClusterError::Options(message.to_owned()));
         }
-        let mut names = HashSet::from([OFFICER]);
-        for (_, name, _) in self.other_users() {
-            check_name(self.profile, name).or_else(|error| refuse(error.message))?;
-            if !names.insert(name.as_str()) {
-                return refuse(format!("there is more than one user {name}"));
-            }
-        }
-        if names.len() > limits::MAX_USERS {
-            return refuse(format!("a cluster has at most {} users", limits::MAX_USERS));
-        }
-        let passwords = self.other_users().map(|(_, name, password)| (name.as_str(), password));
-        for (name, password) in passwords.chain([(OFFICER, officer)]) {
-            PasswordLimits::check(ProfileSettings::new(self.profile, self.cloudhsm_options), password)
-                .or_else(|rule| refuse(format!("the password of {name} {rule}")))?;
-        }
+
+        self.check_user_names()?;
+        self.check_passwords(officer_password)?;
         self.officers.check_quorum()
     }
 
-    /// Returns all users but `admin`, with their roles and passwords.
-    fn other_users(&self) -> impl Iterator<Item = (Role, &UserName, &Blob)> {
+    /// Checks that the users' names are valid and distinct, and that there aren't too many users.
+    fn check_user_names(&self) -> Result<(), ClusterError> {
+        let mut names = HashSet::from([FIRST_OFFICER]);
+        for (_, name, _) in self.additional_users() {
+            check_name(self.profile, name).map_err(|error| ClusterError::Options(error.message))?;
+            if !names.insert(name.as_str()) {
+                return Err(ClusterError::Options(format!("there is more than one user {name}")));
+            }
+        }
+
+        if names.len() > limits::MAX_USERS {
+            return Err(ClusterError::Options(format!("a cluster has at most {} users", limits::MAX_USERS)));
+        }
+        Ok(())
+    }
+
+    fn check_passwords(&self, officer_password: &Blob) -> Result<(), ClusterError> {
+        let passwords = self.additional_users().map(|(_, name, password)| (name.as_str(), password));
+        for (name, password) in passwords.chain([(FIRST_OFFICER, officer_password)]) {
+            PasswordLimits::check(ProfileSettings::new(self.profile, self.cloudhsm_options), password)
+                .map_err(|rule| ClusterError::Options(format!("the password of {name} {rule}")))?;
+        }
+        Ok(())
+    }
+
+    /// Returns all users except `admin`.
+    fn additional_users(&self) -> impl Iterator<Item = NewUser<'_>> {
         let officers = self.officers.others.iter().map(|(name, password)| (Role::Admin, name, password));
         officers.chain(self.crypto_users.iter().map(|(name, password)| (Role::CryptoUser, name, password)))
     }
 
-    /// Returns the token's label. Clusters with a name of their own keep it, so that labels tell them apart.
+    /// Returns the token's label. Only the cluster named `default` gets CloudHSM's fixed label, so that
+    /// applications can still distinguish several clusters by their labels.
     fn token_label(&self) -> &str {
-        let has_vendor_label = self.name == "default"
-            && ProfileSettings::new(self.profile, self.cloudhsm_options).has(Quirk::VendorIdentity);
-        self.label.as_deref().unwrap_or(if has_vendor_label { CLOUDHSM_TOKEN_LABEL } else { &self.name })
+        if let Some(label) = &self.label {
+            return label;
+        }
+
+        let settings = ProfileSettings::new(self.profile, self.cloudhsm_options);
+        if self.name == "default" && settings.has(Quirk::VendorIdentity) {
+            CLOUDHSM_TOKEN_LABEL
+        } else {
+            &self.name
+        }
     }
 
-    /// Returns the first records: the policy, the users, and the cluster's key.
-    fn records(
+    /// Returns the change that creates the initial replicated records: the policy, the users and the TLS
+    /// identity.
+    fn initial_records(
         &self,
         serial: &str,
         masking: &SealingKey,
@@ -186,8 +229,9 @@ impl CreateOptions {
             Change::of(RecordKey::Policy, Expect::Absent, Some(Record::Policy(Arc::new(policy))));
 
         let admin = UserName::first_officer();
-        let officer = self.officer_password.iter().map(|password| (Role::Admin, &admin, password));
-        for (key, mut user) in hash_passwords(officer.chain(self.other_users()).collect(), hash_cost)? {
+        let first_officer = self.officer_password.iter().map(|password| (Role::Admin, &admin, password));
+        let users: Vec<_> = first_officer.chain(self.additional_users()).collect();
+        for (key, mut user) in hash_passwords_in_parallel(&users, hash_cost)? {
             if let RecordKey::User(Role::Admin, name) = &key {
                 user.public_key = self.officers.approval_key(name)?.map(Blob::from);
             }
@@ -195,7 +239,7 @@ impl CreateOptions {
         }
 
         if let Some(identity) =
-            self.certificates.identity(serial, self.cloudhsm_options.mode, masking, now)?
+            self.certificates.generate_identity(serial, self.cloudhsm_options.mode, masking, now)?
         {
             let record = Record::Identity(Arc::new(identity));
             change = change.and(RecordKey::Identity, Expect::Absent, Some(record));
@@ -204,45 +248,50 @@ impl CreateOptions {
     }
 }
 
-/// Creates users with these passwords, on all cores: hashing them takes most of a cluster's creation.
-fn hash_passwords(
-    users: Vec<(Role, &UserName, &Blob)>,
+/// Runs [`hash_passwords`] on all cores, because hashing takes most of the time of creating a cluster.
+fn hash_passwords_in_parallel(
+    users: &[NewUser<'_>],
     cost: HashCost,
 ) -> Result<Vec<(RecordKey, User)>, ClusterError> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
-    let share = users.len().div_ceil(cores).max(1);
-    let hash = |users: &[(Role, &UserName, &Blob)]| -> Result<Vec<_>, ClusterError> {
-        let user = |(role, name, password): &(Role, &UserName, &Blob)| {
-            Ok((RecordKey::User(*role, (*name).clone()), User::with_password(password, cost)?))
-        };
-        users.iter().map(user).collect()
-    };
-    let hashed: Vec<_> = thread::scope(|scope| {
-        let threads: Vec<_> = users.chunks(share).map(|users| scope.spawn(move || hash(users))).collect();
-        threads.into_iter().map(|thread| thread.join().expect("hashing doesn't panic")).collect()
-    });
-    Ok(hashed.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect())
+    let chunk_size = users.len().div_ceil(cores).max(1);
+
+    thread::scope(|scope| {
+        let threads: Vec<_> =
+            users.chunks(chunk_size).map(|chunk| scope.spawn(move || hash_passwords(chunk, cost))).collect();
+
+        let mut records = Vec::with_capacity(users.len());
+        for thread in threads {
+            records.extend(thread.join().expect("hashing doesn't panic")?);
+        }
+        Ok(records)
+    })
+}
+
+/// Hashes the passwords of `users`, and returns each user's record with its key.
+fn hash_passwords(users: &[NewUser<'_>], cost: HashCost) -> Result<Vec<(RecordKey, User)>, ClusterError> {
+    users
+        .iter()
+        .map(|&(role, name, password)| {
+            Ok((RecordKey::User(role, name.clone()), User::with_password(password, cost)?))
+        })
+        .collect()
 }
 
 /// Checks the name and the number of nodes of a new cluster.
-pub(crate) fn check_shape(name: &str, nodes: u16) -> Result<(), ClusterError> {
-    check_cluster_name(name).map_err(ClusterError::Options)?;
-    check_nodes(nodes)
+pub(crate) fn check_name_and_node_count(name: &str, nodes: u16) -> Result<(), ClusterError> {
+    check_cluster_name(name).map_err(|error| ClusterError::Options(error.to_string()))?;
+    check_node_count(nodes)
 }
 
-fn check_cluster_name(name: &str) -> Result<(), String> {
-    let valid = (1..=MAX_NAME).contains(&name.len())
+fn check_cluster_name(name: &str) -> Result<(), InvalidNameError> {
+    let is_valid = (1..=MAX_NAME).contains(&name.len())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte))
         && name.as_bytes()[0].is_ascii_alphanumeric();
-    if !valid {
-        return Err(format!(
-            "a cluster's name has 1 to {MAX_NAME} letters, digits or the characters _ - and starts with a letter or digit"
-        ));
-    }
-    Ok(())
+    if is_valid { Ok(()) } else { Err(InvalidNameError) }
 }
 
-fn check_nodes(nodes: u16) -> Result<(), ClusterError> {
+fn check_node_count(nodes: u16) -> Result<(), ClusterError> {
     if !(1..=limits::MAX_NODES).contains(&usize::from(nodes)) {
         return Err(ClusterError::Options(format!(
             "a cluster has 1 to {} nodes, not {nodes}",
@@ -252,11 +301,12 @@ fn check_nodes(nodes: u16) -> Result<(), ClusterError> {
     Ok(())
 }
 
-/// Checks a token's label. PKCS#11 pads it with spaces, so applications would never see one at its end.
+/// Checks a token's label. A trailing space isn't allowed, because PKCS#11 pads labels with spaces, and
+/// applications would never see it.
 ///
 /// # Errors
 ///
-/// [`ClusterError::Options`].
+/// [`ClusterError::Options`] if the label is empty, too long, has a control character or ends with a space.
 pub fn check_label(label: &str) -> Result<(), ClusterError> {
     if (1..=MAX_NAME).contains(&label.len()) && !label.ends_with(' ') && !label.contains(char::is_control) {
         return Ok(());
@@ -266,7 +316,7 @@ pub fn check_label(label: &str) -> Result<(), ClusterError> {
     )))
 }
 
-/// Generates a token's serial number: 16 hexadecimal digits.
+/// Generates a random serial number of 16 hexadecimal digits.
 pub(crate) fn new_serial() -> String {
     strongroom_model::hex(&random::bytes::<8>())
 }
@@ -284,6 +334,7 @@ pub(crate) fn create(
     if snapshot.revision != 0 || !snapshot.records.is_empty() {
         return Err(ClusterError::Exists);
     }
+
     let masking = SealingKey::generate();
     let meta = Meta {
         name: options.name.clone(),
@@ -293,33 +344,49 @@ pub(crate) fn create(
         nodes: (0..options.nodes).map(|number| NodeId(options.first_node + number)).collect(),
         epoch: 1,
         masking: masking.to_bytes(),
-        former: Default::default(),
+        previous: Default::default(),
     };
-    let sealer = RecordSealer::new(&meta.serial, &masking);
 
-    let version = snapshot.revision + 1;
-    let mut fingerprint = Fingerprint::default();
-    fingerprint.add(sealer.mark(META, version));
-    let mut draft = Draft::of(options.records(&meta.serial, &masking, now, hash_cost)?)?
-        .and_note(BOOTS, &0u64)?
-        .and_note(HANDLES, &1u64)?
-        .and_note(MEMBERS, &Members::as_made(&meta))?;
+    let mut draft = Draft::from_change(options.initial_records(&meta.serial, &masking, now, hash_cost)?)?
+        .with_register(BOOTS, &0u64)?
+        .with_register(HANDLES, &1u64)?
+        .with_register(MEMBERS, &Members::initial(&meta))?;
     if let Some(shared) = store.shared() {
-        draft = draft.and_note(&encode_machine(shared.daemon()), &Machine::with(shared, &meta.nodes))?;
+        draft =
+            draft.with_register(&encode_machine(shared.daemon()), &Machine::local(shared, &meta.nodes))?;
     }
-    let (master, notes, stale_records) = (Replica::default(), HashMap::new(), StaleRecords::default());
-    let batch_base = BatchBase {
+
+    let batch = seal_first_batch(&draft, &meta, &masking, root)?;
+    store.commit(batch.base, &batch.changes)?;
+    Ok(())
+}
+
+/// Encrypts a cluster's first change, which consists of `draft` and the meta record.
+fn seal_first_batch(
+    draft: &Draft,
+    meta: &Meta,
+    masking: &SealingKey,
+    root: &SealingKey,
+) -> Result<SealedBatch, ClusterError> {
+    let first_revision = 1;
+    let sealer = RecordSealer::new(&meta.serial, masking);
+
+    // The meta record is sealed under the root key, so it can't be part of the draft. The fingerprint still
+    // covers it.
+    let mut fingerprint = Fingerprint::default();
+    fingerprint.add(sealer.mac(META, first_revision));
+
+    let empty_state = BatchBase {
         sealer: &sealer,
-        master: &master,
-        notes: &notes,
-        stale_records: &stale_records,
+        committed: &Replica::default(),
+        internal_versions: &HashMap::new(),
+        stale_records: &StaleRecords::default(),
         disconnected: &[],
     };
-    let mut batch = Batch::new(batch_base, fingerprint);
-    batch.add(&draft);
-    let mut sealed = batch.seal().ok_or(ClusterError::Empty)?;
-    let meta = Write { key: META.to_owned(), value: Some(meta.seal(root, version)) };
-    sealed.changes[0].push(meta);
-    store.commit(sealed.base, &sealed.changes)?;
-    Ok(())
+    let mut batch = Batch::new(empty_state, fingerprint);
+    batch.add(draft);
+
+    let mut batch = batch.seal().ok_or(ClusterError::Empty)?;
+    batch.changes[0].push(Write { key: META.to_owned(), value: Some(meta.seal(root, first_revision)) });
+    Ok(batch)
 }

@@ -1,7 +1,9 @@
-//! Errors of clusters.
+//! The error type of cluster operations.
 
 use strongroom_model::Error;
 use strongroom_store::StoreError;
+
+const RESTORE_HINT: &str = "restore the newest backup (docs/guides/backups.md)";
 
 /// An error of a cluster. The message says what failed, why, and what to do.
 #[derive(Debug, thiserror::Error)]
@@ -10,28 +12,28 @@ pub enum ClusterError {
     /// The store is empty, or the creation of its cluster was interrupted.
     #[error("the store holds no cluster: create one with `strongroom up`")]
     Empty,
-    /// The store has a cluster.
+    /// The store already contains a cluster.
     #[error("a cluster already exists here")]
     Exists,
     /// The options of a new cluster are invalid.
     #[error("{0}")]
     Options(String),
-    /// The cluster's present state doesn't allow the change. Nothing has changed.
+    /// The cluster's current state doesn't allow the change. Nothing has changed.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// A backup can't be created or read. Nothing has changed.
     #[error("the backup is refused: {0}")]
     Backup(String),
-    /// A backup needs other root keys. Nothing has changed.
+    /// A backup was encrypted under other root keys than the given ones. Nothing has changed.
     #[error(
         "the backup is refused: it was made with other root keys, or was changed. Copy root.key and maker.key of the home directory \
          where it was made into a directory, and add --keys FOLDER"
     )]
     OtherBackupKeys,
-    /// The store failed or is damaged.
+    /// The store failed or is corrupt.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// Another root key encrypted the cluster.
+    /// The cluster was encrypted under another root key than the given ones.
     #[error("the cluster was created under another root key: restore the root.key that belongs to it")]
     OtherRoot,
     /// A later version of Strongroom wrote the cluster.
@@ -44,15 +46,16 @@ pub enum ClusterError {
         /// The newest format that this version reads.
         known: u8,
     },
-    /// The data in the store aren't those that were written.
-    #[error("cluster {cluster}: {what}; {REMEDY}")]
+    /// The records in the store differ from those that were written.
+    #[error("cluster {cluster}: {what}; {RESTORE_HINT}")]
     Damaged {
-        /// The cluster's name; `?` if it can't be read.
+        /// The cluster's name, or `?` if the name can't be read.
         cluster: String,
-        /// The damage, without any content of the data.
+        /// A description of the corruption, which never includes the content of a record.
         what: String,
     },
-    /// The cluster and its nodes have no numbers left for further starts.
+    /// The cluster and its nodes have used up all start numbers, which are part of the handles of session
+    /// objects.
     #[error(
         "cluster {cluster} and its nodes have started {starts} times, and handles of session keys must not be reused: create a new cluster"
     )]
@@ -62,7 +65,8 @@ pub enum ClusterError {
         /// The number of starts.
         starts: u64,
     },
-    /// The cluster works with a new masking key, but still needs the former one.
+    /// A rotation of the masking key is incomplete: the cluster uses the new key, but still needs the
+    /// previous one.
     #[error(
         "the former masking key of cluster {cluster} still seals some records: {error}. Nothing is lost: run \
          `strongroom cluster rotate-masking-key --cluster {cluster}` again"
@@ -70,12 +74,10 @@ pub enum ClusterError {
     MaskingIncomplete {
         /// The cluster's name.
         cluster: String,
-        /// The cause.
+        /// The error that interrupted the rotation.
         error: Box<Self>,
     },
-    /// Another operation failed.
+    /// An operation failed with a PKCS#11 error.
     #[error(transparent)]
     Other(#[from] Error),
 }
-
-const REMEDY: &str = "restore the newest backup (docs/guides/backups.md)";

@@ -1,8 +1,11 @@
-//! A cluster: its committed state, and the replicas on its nodes.
+//! A cluster of HSM nodes: its committed state, and the replica of that state on each node.
 //!
-//! [`Cluster`] creates or opens a cluster in a store, and provides its nodes. Between the nodes and the store is the
-//! commit coordinator. It orders changes, encrypts them, and writes those that wait together with one flush. Then it
-//! sends them to all nodes. A change is durable before it's acknowledged, and applied completely or not at all.
+//! [`Cluster`] creates or opens a cluster in a store, and runs its nodes. The *commit coordinator* sits
+//! between the nodes and the store. It orders the nodes' changes, encrypts them, writes all waiting changes
+//! with one flush, and replicates them to every node. A change is durable before it is acknowledged, and is
+//! applied completely or not at all.
+//!
+//! To follow a change through the crate, read `commit/`, then `records/`, then `replication/`.
 
 #![forbid(unsafe_code)]
 

@@ -1,15 +1,15 @@
-//! The clock of clusters outside tests.
+//! The real clock, which clusters use outside of tests.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use strongroom_node::Clock;
 
-/// The system's time.
+/// A [`Clock`] that reads the operating system's wall-clock time.
 #[derive(Clone, Copy, Debug)]
 pub struct SystemClock;
 
 impl SystemClock {
-    /// Returns the time since 1970.
+    /// Returns the time since 1970, or zero if the system's clock is set to an earlier date.
     pub fn since_epoch() -> Duration {
         SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
     }

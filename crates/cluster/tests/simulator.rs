@@ -23,9 +23,9 @@ fn run_all(seeds: u64, settings: &Settings) -> (Tally, Option<FailedRun>) {
                     match run(seed, settings, &mut |_| {}) {
                         Ok(tally) => {
                             let mut total = total.lock().unwrap();
-                            tally
-                                .into_iter()
-                                .for_each(|(key, count)| *total.entry(key).or_default() += count);
+                            for (key, count) in tally {
+                                *total.entry(key).or_default() += count;
+                            }
                         }
                         Err(failure) => *found.lock().unwrap() = Some(failure),
                     }

@@ -1,5 +1,6 @@
-//! A cluster whose users and objects are stored in another format, as those of a token that SoftHSM wrote.
-//! Its own store is only in memory.
+//! Support for a cluster whose users and objects are persisted in a foreign format, such as a token that
+//! SoftHSM wrote. The cluster's own store is in memory: the daemon fills it from the token's files, and
+//! writes each commit back to them through a hook.
 
 use std::sync::Arc;
 
@@ -8,14 +9,13 @@ use strongroom_node::state::{Change, Expect, MaskingKeys, Record, RecordKey, Wri
 
 use crate::Cluster;
 use crate::commit::draft::Draft;
-use crate::commit::handle_allocator::HandleAllocator;
 use crate::records::keys::HANDLES;
 
-/// Stores the writes of a commit before they take effect. Its error fails the commit.
-pub(crate) type CommitHook = Box<dyn Fn(&[Written]) -> Result<(), Error> + Send + Sync>;
-
 impl Cluster {
-    /// Passes each later commit to a function, which must not call this cluster. Only the first one counts.
+    /// Registers a hook that receives the writes of each later commit before they take effect. If the hook
+    /// fails, so does the commit.
+    ///
+    /// The hook must not call this cluster. Only the first registered hook is used.
     pub fn before_commit(&self, hook: impl Fn(&[Written]) -> Result<(), Error> + Send + Sync + 'static) {
         self.coordinator.commit_hook.get_or_init(|| Box::new(hook));
     }
@@ -25,23 +25,23 @@ impl Cluster {
         Arc::clone(&self.coordinator.masking)
     }
 
-    /// Commits a record, without the checks of a node.
+    /// Commits a record directly, bypassing the checks that a node would make.
     ///
     /// # Errors
     ///
-    /// Those of the store.
+    /// Fails if the record is too large, or the commit fails.
     pub fn put(&self, key: RecordKey, record: Record) -> Result<(), Error> {
-        self.coordinator.write(Draft::of(Change::of(key, Expect::Anything, Some(record)))?)
+        self.coordinator.commit_draft(Draft::from_change(Change::of(key, Expect::Anything, Some(record)))?)
     }
 
-    /// Gives new token objects the handles from `first` on.
+    /// Makes new token objects get consecutive handles starting at `first`.
     ///
     /// # Errors
     ///
-    /// Those of the store.
+    /// Fails if the commit fails.
     pub fn set_next_handle(&self, first: u64) -> Result<(), Error> {
-        self.coordinator.change_registers(|_| Ok::<_, Error>((Draft::note(HANDLES, &first)?, ())))?;
-        *self.coordinator.handle_allocator.lock() = HandleAllocator::default();
+        self.coordinator.change_registers(|_| Ok::<_, Error>((Draft::set_register(HANDLES, &first)?, ())))?;
+        self.coordinator.discard_reserved_handles();
         Ok(())
     }
 }

@@ -1,19 +1,19 @@
-//! Passwords that the daemon sets without a login.
+//! Lets the daemon set users' passwords without a login.
 
 use strongroom_crypto::password;
 use strongroom_model::{Error, Role, UserName};
-use strongroom_node::state::{Record, RecordKey, User};
+use strongroom_node::state::User;
 
 use crate::{Cluster, ClusterError};
 
 impl Cluster {
-    /// Sets a user's password for the daemon's owner. That ends the user's lock and logins, and with
-    /// `deregister_mfa` a second factor.
+    /// Sets a user's password on behalf of the daemon's owner. This also unlocks the user and invalidates the
+    /// user's logins. With `deregister_mfa`, it removes the user's second factor too.
     ///
     /// # Errors
     ///
-    /// [`ClusterError::Refused`] if the cluster forbids it, the user doesn't exist, or the password is too
-    /// short or too long; errors of the store.
+    /// [`ClusterError::Rejected`] if the cluster forbids resets, the user doesn't exist, or the password is
+    /// too short or too long. Also fails if the commit fails.
     pub fn reset_password(
         &self,
         role: Role,
@@ -21,16 +21,18 @@ impl Cluster {
         password: &[u8],
         deregister_mfa: bool,
     ) -> Result<(), ClusterError> {
-        self.read(|state| state.check_password(password)).map_err(refused)?;
-        self.reset(role, name, &User::with_password(password, self.nodes.hash_cost)?, deregister_mfa)
+        self.read(|state| state.check_password(password)).map_err(rejection)?;
+        let credentials = User::with_password(password, self.nodes.hash_cost)?;
+        self.reset_credentials(role, name, &credentials, deregister_mfa)
     }
 
-    /// Makes sure that a user of one of the daemon's services has this password and is never locked. The
-    /// password must be impossible to guess. Returns whether the user had another one.
+    /// Ensures that the user of one of the daemon's own services has `password`, and is never locked out. The
+    /// password must therefore be impossible to guess. Returns whether the user had a different password
+    /// before.
     ///
     /// # Errors
     ///
-    /// As [`Cluster::reset_password`].
+    /// The same as for [`Cluster::reset_password`].
     pub fn set_service_password(
         &self,
         role: Role,
@@ -38,33 +40,35 @@ impl Cluster {
         password: &[u8],
     ) -> Result<bool, ClusterError> {
         let cost = self.nodes.hash_cost;
-        let (user, is_new) = match self.read(|state| state.get(&RecordKey::User(role, name.clone()))) {
-            Some((_, Record::User(user))) if password::verify(password, &user.password, cost) => {
+        let (user, is_new_password) = match self.user(role, name) {
+            Some(user) if password::verify(password, &user.password, cost) => {
                 if user.never_locks && !user.mfa {
                     return Ok(false);
                 }
-                // The epoch stays, because the service may be logged in on other machines.
+                // Keep the login epoch, because the service may be logged in on other machines.
                 ((*user).clone(), false)
             }
             _ => (User::with_password(password, cost)?, true),
         };
-        self.reset(role, name, &User { never_locks: true, ..user }, true).map(|()| is_new)
+
+        self.reset_credentials(role, name, &User { never_locks: true, ..user }, true)?;
+        Ok(is_new_password)
     }
 
-    fn reset(
+    fn reset_credentials(
         &self,
         role: Role,
         name: &UserName,
-        fresh: &User,
+        credentials: &User,
         deregister_mfa: bool,
     ) -> Result<(), ClusterError> {
-        self.coordinator.change(|| {
-            self.read(|state| state.password_reset(self.name(), role, name, fresh, deregister_mfa))
-                .map_err(refused)
+        self.coordinator.commit_with_retries(|| {
+            self.read(|state| state.password_reset(self.name(), role, name, credentials, deregister_mfa))
+                .map_err(rejection)
         })
     }
 }
 
-fn refused(error: Error) -> ClusterError {
-    ClusterError::Refused(error.message)
+fn rejection(error: Error) -> ClusterError {
+    ClusterError::Rejected(error.message)
 }

@@ -1,4 +1,4 @@
-//! Whether applications can find a cluster. All machines share that record.
+//! Hides a cluster from applications. The setting is stored with the list of nodes, so all machines share it.
 
 use crate::commit::draft::Draft;
 use crate::records::keys::MEMBERS;
@@ -6,22 +6,24 @@ use crate::records::members::Members;
 use crate::{Cluster, ClusterError};
 
 impl Cluster {
-    /// Returns whether the cluster gets no slot, so that only commands reach it.
+    /// Returns whether the cluster has no PKCS#11 slot, so that only `strongroom` commands can reach it.
     pub fn is_hidden(&self) -> bool {
         self.coordinator.registers.read().members.is_hidden
     }
 
-    /// Hides the cluster, or lets it get a slot again.
+    /// Hides the cluster from applications, or makes it visible again.
     ///
     /// # Errors
     ///
-    /// Those of the store.
+    /// Fails if the commit fails.
     pub fn set_hidden(&self, is_hidden: bool) -> Result<(), ClusterError> {
         if self.is_hidden() == is_hidden {
             return Ok(());
         }
+
         self.coordinator.change_registers(|registers| {
-            Ok((Draft::note(MEMBERS, &Members { is_hidden, ..registers.members.clone() })?, ()))
+            let members = Members { is_hidden, ..registers.members.clone() };
+            Ok((Draft::set_register(MEMBERS, &members)?, ()))
         })
     }
 }

@@ -1,5 +1,5 @@
-//! An image that was verified completely. It knows what it contains, and reads the records again when
-//! somebody needs them.
+//! A backup archive that has been decrypted and verified. Only a table of contents stays in memory: records
+//! are read from the source again when they are needed.
 
 use std::collections::{BTreeMap, HashSet};
 use std::io::{self, Write};
@@ -9,50 +9,57 @@ use strongroom_formats::v2::{self, ImageItem};
 use strongroom_model::{CloudHsmOptions, Profile, Role, UserName};
 use strongroom_node::state::{Record, RecordKey};
 
-use super::chunks::{ChunkReader, Position, Source, begins_part};
-use super::consistency::{contradiction, contradictory};
-use super::envelope::changed;
+use super::chunks::{ChunkReader, Position, Source, starts_part};
+use super::consistency::{check_archive, inconsistency_error};
+use super::envelope::modified_error;
 use super::{Header, ImageWriter, Lineage, Summary};
 use crate::ClusterError;
 use crate::records::keys;
 
-/// The content of an image.
+/// A verified backup archive.
 pub struct Image {
-    /// The unencrypted part.
+    /// The archive's unencrypted header.
     pub header: Header,
-    /// The format that it was written in.
+    /// The format in which the archive was written.
     pub format: u32,
-    /// The clusters. Formats 1 and 2 have exactly one.
+    /// The clusters in the archive. Formats 1 and 2 have exactly one.
     pub clusters: Vec<ImageCluster>,
-    /// Everything else, without the APIs' records and the nested backups. It's empty in formats 1 and 2.
+    /// The rest of the installation, without the APIs' records and the nested backups. It is empty in formats
+    /// 1 and 2.
     pub installation: v2::Installation,
+    /// The name of each AWS API, and the position of its records.
     pub(super) apis: Vec<(String, Position)>,
+    /// The entry of each nested backup, and the position of its bytes.
     nested: Vec<(Vec<u8>, Position)>,
     chunks: ChunkReader<Box<dyn Source>>,
 }
 
-/// A cluster in an image.
+/// The description of one cluster in an archive.
 pub struct ImageCluster {
-    /// Its name and nodes. Formats 1 and 2 have neither.
+    /// The cluster's name and nodes. Both are empty in formats 1 and 2.
     pub layout: v2::ClusterLayout,
-    /// The number of its users and objects.
+    /// The number of the cluster's users and objects.
     pub summary: Summary,
-    /// Its certificate as PEM, if it had one.
+    /// The cluster's certificate as PEM, if it had one.
     pub certificate: Option<String>,
-    /// Its token's label.
+    /// The label of the cluster's token.
     pub label: String,
-    /// The HSM that it emulates, if it has the profile `cloudhsm`.
+    /// The HSM that the cluster emulates, if it has the `cloudhsm` profile.
     pub cloudhsm_options: Option<CloudHsmOptions>,
-    /// The size of its part of the image.
+    /// The size of the cluster's part of the archive, in bytes.
     pub bytes: u64,
     /// The hash of each user's password.
     pub password_hashes: BTreeMap<(Role, UserName), String>,
+    /// The cluster's state apart from its records.
     pub(super) head: v2::Backup,
+    /// The position of the cluster's part of the archive.
     start: Position,
 }
 
-/// The part that a reader is in.
-enum OpenPart {
+/// The kind of part that the verification of an archive is currently in.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PartKind {
+    /// No part has started yet.
     None,
     Cluster,
     Api,
@@ -61,14 +68,13 @@ enum OpenPart {
 }
 
 impl Image {
-    /// Reads and checks every item.
+    /// Reads and verifies every item, and builds the table of contents.
     pub(super) fn read(
         header: Header,
         format: u32,
         chunks: ChunkReader<Box<dyn Source>>,
     ) -> Result<Self, ClusterError> {
-        let mut next = Some(chunks.key.first());
-        let mut image = Self {
+        let mut archive = Self {
             header,
             format,
             clusters: Vec::new(),
@@ -77,150 +83,195 @@ impl Image {
             nested: Vec::new(),
             chunks,
         };
-        let mut part = OpenPart::None;
-        let mut keys = HashSet::new();
-        while let Some(at) = next {
-            let items;
-            (items, next) = image.chunks.items(at)?;
-            for (index, item) in items.into_iter().enumerate() {
-                if !begins_part(&item) {
-                    image.check_record(&part, item, &mut keys)?;
-                } else if index == 0 && !matches!(part, OpenPart::Installation) {
-                    if let (OpenPart::Cluster, Some(ended)) = (&part, image.clusters.last_mut()) {
-                        ended.bytes = at.offset - ended.start.offset;
-                    }
-                    keys.clear();
-                    part = image.begin_part(item, at);
-                } else {
-                    return Err(misplaced());
-                }
-            }
-        }
-        if !matches!(part, OpenPart::Installation) {
-            return Err(misplaced());
-        }
-        contradiction(&image).map_or(Ok(image), |what| Err(contradictory(what)))
+
+        archive.scan_items()?;
+        check_archive(&archive)?;
+        Ok(archive)
     }
 
-    /// Returns the cluster that had a name.
+    /// Returns the cluster that had the name `name` when it was backed up.
     pub fn cluster(&self, name: &str) -> Option<&ImageCluster> {
         self.clusters.iter().find(|cluster| cluster.layout.name == name)
     }
 
-    /// Returns the key and the value of each record of an API. An error ends them.
+    /// Returns the key and the value of each record of the API `name`. The iterator is empty if the archive
+    /// doesn't have that API. Callers should stop at the first error.
     pub fn api_records(
         &mut self,
         name: &str,
     ) -> impl Iterator<Item = Result<(Vec<u8>, Vec<u8>), ClusterError>> {
-        let start = self.apis.iter().find(|(other, _)| other == name).map(|(_, start)| *start);
-        start.map(|start| self.chunks.part(start)).into_iter().flatten().map(|item| match item? {
+        let start = self.apis.iter().find(|(api, _)| api == name).map(|(_, start)| *start);
+        let items = start.map(|start| self.chunks.read_part(start)).into_iter().flatten();
+
+        items.map(|item| match item? {
             ImageItem::ApiRecord(record) => Ok((record.key, record.value)),
-            _ => Err(misplaced()),
+            _ => Err(out_of_order_error()),
         })
     }
 
-    /// Returns the entries of the nested backups.
+    /// Returns the entry that each nested backup has in the list of backups.
     pub fn nested_entries(&self) -> Vec<Vec<u8>> {
         self.nested.iter().map(|(entry, _)| entry.clone()).collect()
     }
 
-    /// Writes the image of a nested backup.
+    /// Writes the archive of a nested backup to `out`. `index` refers to the result of
+    /// [`Self::nested_entries`].
     ///
     /// # Errors
     ///
-    /// Those of the output, and one with a [`ClusterError`] if this image has changed.
+    /// Any error of `out`, or an error that wraps a [`ClusterError`] if this archive has changed since it was
+    /// opened.
     pub fn copy_nested(&mut self, index: usize, out: &mut impl Write) -> io::Result<()> {
-        self.chunks.part(self.nested[index].1).try_for_each(|item| match item.map_err(io::Error::other)? {
-            ImageItem::NestedBytes(bytes) => out.write_all(&bytes),
-            _ => Err(io::Error::other(misplaced())),
-        })
+        let (_, start) = self.nested[index];
+        for item in self.chunks.read_part(start) {
+            let ImageItem::NestedBytes(bytes) = item.map_err(io::Error::other)? else {
+                return Err(io::Error::other(out_of_order_error()));
+            };
+            out.write_all(&bytes)?;
+        }
+        Ok(())
     }
 
-    /// Adds a cluster to another image.
+    /// Copies the cluster at `index` into the archive that `writer` is writing.
     ///
     /// # Errors
     ///
-    /// As [`Self::copy_nested`].
-    pub fn copy_cluster(&mut self, index: usize, to: &mut ImageWriter<impl Write>) -> io::Result<()> {
+    /// The same as for [`Self::copy_nested`].
+    pub fn copy_cluster(&mut self, index: usize, writer: &mut ImageWriter<impl Write>) -> io::Result<()> {
         let ImageCluster { layout, head, start, .. } = &self.clusters[index];
-        to.0.add(&ImageItem::Cluster(layout.clone(), head.clone()))?;
-        self.chunks.part(*start).try_for_each(|item| to.0.add(&item.map_err(io::Error::other)?))
+        writer.chunks.add(&ImageItem::Cluster(layout.clone(), head.clone()))?;
+
+        for item in self.chunks.read_part(*start) {
+            writer.chunks.add(&item.map_err(io::Error::other)?)?;
+        }
+        Ok(())
     }
 
-    /// Returns the records of a cluster. An error ends them.
+    /// Returns the records of the cluster at `index`. Callers should stop at the first error.
     pub(super) fn cluster_records(
         &mut self,
         index: usize,
     ) -> impl Iterator<Item = Result<(RecordKey, Record), ClusterError>> {
-        self.chunks.part(self.clusters[index].start).map(|item| match item? {
-            ImageItem::ClusterRecord(record) => decode(record),
-            _ => Err(misplaced()),
+        self.chunks.read_part(self.clusters[index].start).map(|item| match item? {
+            ImageItem::ClusterRecord(record) => decode_record(record),
+            _ => Err(out_of_order_error()),
         })
     }
 
-    fn begin_part(&mut self, item: ImageItem, start: Position) -> OpenPart {
+    /// Reads all chunks, checks that their items are in a valid order, and records where each part starts.
+    fn scan_items(&mut self) -> Result<(), ClusterError> {
+        let mut next = Some(self.chunks.cipher.first_position());
+        let mut part = PartKind::None;
+        let mut keys_in_part = HashSet::new();
+
+        while let Some(position) = next {
+            let (items, following) = self.chunks.read_chunk(position)?;
+            next = following;
+
+            for (index, item) in items.into_iter().enumerate() {
+                if !starts_part(&item) {
+                    self.check_record(part, item, &mut keys_in_part)?;
+                    continue;
+                }
+
+                // A part must start at the beginning of a chunk, and no part may follow the installation.
+                if index != 0 || part == PartKind::Installation {
+                    return Err(out_of_order_error());
+                }
+                if part == PartKind::Cluster
+                    && let Some(cluster) = self.clusters.last_mut()
+                {
+                    cluster.bytes = position.offset - cluster.start.offset;
+                }
+
+                keys_in_part.clear();
+                part = self.start_part(item, position);
+            }
+        }
+
+        if part != PartKind::Installation {
+            return Err(out_of_order_error());
+        }
+        Ok(())
+    }
+
+    /// Adds the part that `item` starts to the table of contents, and returns the part's kind.
+    fn start_part(&mut self, item: ImageItem, start: Position) -> PartKind {
         match item {
             ImageItem::Cluster(layout, head) => {
-                self.clusters.push(ImageCluster {
-                    layout,
-                    summary: Summary::default(),
-                    certificate: None,
-                    head,
-                    label: String::new(),
-                    cloudhsm_options: None,
-                    bytes: 0,
-                    password_hashes: BTreeMap::new(),
-                    start,
-                });
-                OpenPart::Cluster
+                self.clusters.push(ImageCluster::new(layout, head, start));
+                PartKind::Cluster
             }
             ImageItem::Api(name) => {
                 self.apis.push((name, start));
-                OpenPart::Api
+                PartKind::Api
             }
             ImageItem::Nested(entry) => {
                 self.nested.push((entry, start));
-                OpenPart::Nested
+                PartKind::Nested
             }
             ImageItem::Installation(installation) => {
                 self.installation = installation;
-                OpenPart::Installation
+                PartKind::Installation
             }
             ImageItem::ClusterRecord(_) | ImageItem::ApiRecord(_) | ImageItem::NestedBytes(_) => {
-                OpenPart::None
+                PartKind::None
             }
         }
     }
 
-    /// Checks an item within a part. `keys` are those of the part's earlier records.
+    /// Checks that `item` belongs in the current `part`, and that its key isn't among the part's earlier
+    /// `keys`.
     fn check_record(
         &mut self,
-        part: &OpenPart,
+        part: PartKind,
         item: ImageItem,
         keys: &mut HashSet<Vec<u8>>,
     ) -> Result<(), ClusterError> {
-        let (key, twice) = match (part, item, self.clusters.last_mut()) {
-            (OpenPart::Cluster, ImageItem::ClusterRecord(stored), Some(cluster)) => {
-                let (key, record) = decode(stored)?;
-                cluster.note(&key, &record);
+        let (key, duplicate_description) = match (part, item) {
+            (PartKind::Cluster, ImageItem::ClusterRecord(stored)) => {
+                let cluster = self.clusters.last_mut().ok_or_else(out_of_order_error)?;
+                let (key, record) = decode_record(stored)?;
+                cluster.summarize(&key, &record);
                 (keys::encode(&key), "one record of a cluster twice")
             }
-            (OpenPart::Api, ImageItem::ApiRecord(record), _) => (record.key, "one record of an API twice"),
-            (OpenPart::Nested, ImageItem::NestedBytes(_), _) => return Ok(()),
-            _ => return Err(misplaced()),
+            (PartKind::Api, ImageItem::ApiRecord(record)) => (record.key, "one record of an API twice"),
+            (PartKind::Nested, ImageItem::NestedBytes(_)) => return Ok(()),
+            _ => return Err(out_of_order_error()),
         };
-        if keys.insert(key) { Ok(()) } else { Err(contradictory(twice)) }
+
+        if !keys.insert(key) {
+            return Err(inconsistency_error(duplicate_description));
+        }
+        Ok(())
     }
 }
 
 impl ImageCluster {
-    /// Returns what the cluster is.
+    /// Creates the description of a cluster whose records haven't been read yet.
+    fn new(layout: v2::ClusterLayout, head: v2::Backup, start: Position) -> Self {
+        Self {
+            layout,
+            summary: Summary::default(),
+            certificate: None,
+            label: String::new(),
+            cloudhsm_options: None,
+            bytes: 0,
+            password_hashes: BTreeMap::new(),
+            head,
+            start,
+        }
+    }
+
+    /// Returns the identity of the cluster that was backed up, independent of its name.
     pub fn lineage(&self) -> Lineage {
         Lineage::new(&self.head.serial, &self.head.masking)
     }
 
-    fn note(&mut self, key: &RecordKey, record: &Record) {
+    /// Updates this description with the information in one of the cluster's records.
+    fn summarize(&mut self, key: &RecordKey, record: &Record) {
         self.summary.count(record);
+
         match record {
             Record::User(user) => {
                 if let RecordKey::User(role, name) = key {
@@ -241,12 +292,17 @@ impl ImageCluster {
     }
 }
 
-fn decode(v2::BackupRecord { key, record }: v2::BackupRecord) -> Result<(RecordKey, Record), ClusterError> {
-    let key = keys::decode(&key).ok_or_else(changed)?;
-    let record = Record::try_from(record).map_err(|_| changed())?;
-    if record.fits(&key) { Ok((key, record)) } else { Err(changed()) }
+/// Decodes a cluster's record, and checks that the record has the right kind for its key.
+fn decode_record(stored: v2::BackupRecord) -> Result<(RecordKey, Record), ClusterError> {
+    let key = keys::decode(&stored.key).ok_or_else(modified_error)?;
+    let record = Record::try_from(stored.record).map_err(|_| modified_error())?;
+
+    if !record.fits(&key) {
+        return Err(modified_error());
+    }
+    Ok((key, record))
 }
 
-fn misplaced() -> ClusterError {
-    contradictory("its parts out of order")
+fn out_of_order_error() -> ClusterError {
+    inconsistency_error("its parts out of order")
 }

@@ -1,12 +1,13 @@
-//! The content of an image since format 5: chunks that are sealed one by one.
+//! The content of an archive since format 5: a sequence of chunks that are encrypted separately.
 //!
 //! ```text
-//! length (4) | sealed items
+//! chunk: length (4) | encrypted items
 //! ```
 //!
-//! A chunk's associated data are the image's fields before the content, the chunk's number, and whether it's
-//! the last one. So no chunk can be moved, dropped or added (the STREAM construction: Hoang, Reyhanitabar,
-//! Rogaway and Vizár, <https://eprint.iacr.org/2015/189>).
+//! A chunk's associated data consists of the archive's unencrypted prefix, the chunk's number, and a flag for
+//! the last chunk. So no chunk can be moved, dropped or added without detection. This is the STREAM
+//! construction (Hoang,
+//! Reyhanitabar, Rogaway and Vizár, <https://eprint.iacr.org/2015/189>).
 
 use std::io::{self, Read, Seek, SeekFrom, Write};
 
@@ -15,139 +16,175 @@ use strongroom_formats::read_items;
 use strongroom_formats::v2::ImageItem;
 use strongroom_model::Blob;
 
-use super::envelope::{MAX_IMAGE, changed, unreadable};
+use super::envelope::{MAX_IMAGE, modified_error, read_error};
 use crate::ClusterError;
 
-/// The size at which a chunk takes no more items, in bytes.
-pub(super) const CHUNK: usize = 256 * 1024;
-/// The size of the largest chunk, in bytes. Only the item with the installation's files can approach it.
-const MAX_CHUNK: usize = 64 * 1024 * 1024;
+/// A chunk is closed once its items have reached this size, in bytes.
+pub(super) const TARGET_CHUNK_SIZE: usize = 256 * 1024;
+/// The maximum size of a chunk, in bytes. Only the item with the installation's files can approach it.
+const MAX_CHUNK_SIZE: usize = 64 * 1024 * 1024;
 
-/// The bytes of an image.
+/// The input from which an archive is read. The trait exists so that the input can be a trait object.
 pub(super) trait Source: Read + Seek {}
 
 impl<T: Read + Seek> Source for T {}
 
-/// The key of an image, and its fields before the content.
-pub(super) struct ChunkKey {
+/// What is needed to encrypt or decrypt the chunks of one archive.
+pub(super) struct ChunkCipher {
+    /// The archive's own key.
     pub(super) key: SealingKey,
+    /// The unencrypted bytes before the first chunk, which every chunk authenticates.
     pub(super) prefix: Vec<u8>,
 }
 
-/// The place of a chunk.
+/// The position of a chunk in an archive.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Position {
+    /// The offset from the start of the archive, in bytes.
     pub(super) offset: u64,
+    /// The number of chunks before this one.
     number: u64,
 }
 
+/// Groups items into chunks, and writes them encrypted.
 pub(super) struct ChunkWriter<W> {
     out: W,
-    key: ChunkKey,
+    cipher: ChunkCipher,
     next: Position,
+    /// The encoded items of the chunk that is being filled.
     items: Blob,
 }
 
+/// Reads and decrypts the chunks of an archive, in any order.
 pub(super) struct ChunkReader<R> {
     pub(super) source: R,
-    pub(super) key: ChunkKey,
-    /// The length of the image.
+    pub(super) cipher: ChunkCipher,
+    /// The length of the whole archive, in bytes.
     pub(super) len: u64,
 }
 
-impl ChunkKey {
-    pub(super) const fn first(&self) -> Position {
+impl ChunkCipher {
+    /// Returns the position of the archive's first chunk.
+    pub(super) const fn first_position(&self) -> Position {
         Position { offset: self.prefix.len() as u64, number: 0 }
     }
 
-    fn associated(&self, at: Position, is_last: bool) -> Vec<u8> {
-        [&self.prefix[..], &at.number.to_le_bytes(), &[is_last.into()]].concat()
+    fn associated_data(&self, position: Position, is_last: bool) -> Vec<u8> {
+        [&self.prefix[..], &position.number.to_le_bytes(), &[is_last.into()]].concat()
     }
 }
 
 impl Position {
+    /// Returns the position of the next chunk, if the chunk at this position has `sealed_len` encrypted
+    /// bytes.
     const fn after(self, sealed_len: usize) -> Self {
         Self { offset: self.offset + 4 + sealed_len as u64, number: self.number + 1 }
     }
 }
 
 impl<W: Write> ChunkWriter<W> {
-    pub(super) fn begin(mut out: W, key: ChunkKey) -> io::Result<Self> {
-        out.write_all(&key.prefix)?;
-        Ok(Self { out, next: key.first(), key, items: Blob::new() })
+    /// Writes the archive's prefix, and returns a writer for its content.
+    pub(super) fn start(mut out: W, cipher: ChunkCipher) -> io::Result<Self> {
+        out.write_all(&cipher.prefix)?;
+        Ok(Self { out, next: cipher.first_position(), cipher, items: Blob::new() })
     }
 
-    /// Adds an item. One that begins a part also begins a chunk, so that a reader can start there.
+    /// Adds an item. An item that starts a part also starts a new chunk, so that a reader can seek to the
+    /// part.
     pub(super) fn add(&mut self, item: &ImageItem) -> io::Result<()> {
-        if self.items.len() >= CHUNK || (begins_part(item) && !self.items.is_empty()) {
-            self.seal(false)?;
+        if self.items.len() >= TARGET_CHUNK_SIZE || (starts_part(item) && !self.items.is_empty()) {
+            self.write_chunk(false)?;
         }
         self.items.extend(&strongroom_formats::write(item));
         Ok(())
     }
 
+    /// Writes the remaining items as the last chunk.
     pub(super) fn finish(mut self) -> io::Result<()> {
-        self.seal(true)
+        self.write_chunk(true)
     }
 
-    fn seal(&mut self, is_last: bool) -> io::Result<()> {
-        let sealed = self.key.key.seal(&self.key.associated(self.next, is_last), &self.items);
+    fn write_chunk(&mut self, is_last: bool) -> io::Result<()> {
+        let sealed = self.cipher.key.seal(&self.cipher.associated_data(self.next, is_last), &self.items);
         self.items = Blob::new();
         self.next = self.next.after(sealed.len());
-        if sealed.len() > MAX_CHUNK || self.next.offset > MAX_IMAGE as u64 {
+
+        if sealed.len() > MAX_CHUNK_SIZE || self.next.offset > MAX_IMAGE as u64 {
             let message =
-                format!("an image has at most {MAX_IMAGE} bytes, and its files at most {MAX_CHUNK}");
+                format!("an image has at most {MAX_IMAGE} bytes, and its files at most {MAX_CHUNK_SIZE}");
             return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
         }
+
         self.out.write_all(&(sealed.len() as u32).to_le_bytes())?;
         self.out.write_all(&sealed)
     }
 }
 
 impl<R: Read + Seek> ChunkReader<R> {
-    /// Decrypts a chunk. Also returns the place of the next one, unless it's the last.
-    pub(super) fn decrypt(&mut self, at: Position) -> Result<(Blob, Option<Position>), ClusterError> {
+    /// Decrypts the chunk at `position`. Also returns the position of the next chunk, or `None` after the
+    /// last chunk.
+    pub(super) fn decrypt(&mut self, position: Position) -> Result<(Blob, Option<Position>), ClusterError> {
         let mut len = [0; 4];
-        self.source.seek(SeekFrom::Start(at.offset)).map_err(unreadable)?;
-        self.source.read_exact(&mut len).map_err(unreadable)?;
+        self.source.seek(SeekFrom::Start(position.offset)).map_err(read_error)?;
+        self.source.read_exact(&mut len).map_err(read_error)?;
+
+        // The length isn't authenticated yet, so check it before allocating.
         let len = u32::from_le_bytes(len) as usize;
-        let next = at.after(len);
-        if len > MAX_CHUNK || next.offset > self.len {
-            return Err(changed());
+        let next = position.after(len);
+        if len > MAX_CHUNK_SIZE || next.offset > self.len {
+            return Err(modified_error());
         }
+
         let mut sealed = vec![0; len];
-        self.source.read_exact(&mut sealed).map_err(unreadable)?;
+        self.source.read_exact(&mut sealed).map_err(read_error)?;
+
         let is_last = next.offset == self.len;
-        let plain = self.key.key.open(&self.key.associated(at, is_last), &sealed).map_err(|_| changed())?;
-        Ok((plain, (!is_last).then_some(next)))
+        let associated_data = self.cipher.associated_data(position, is_last);
+        let plain = self.cipher.key.open(&associated_data, &sealed).map_err(|_| modified_error())?;
+        Ok((plain, if is_last { None } else { Some(next) }))
     }
 
-    /// Does the same as [`Self::decrypt`], and decodes the items.
-    pub(super) fn items(&mut self, at: Position) -> Result<(Vec<ImageItem>, Option<Position>), ClusterError> {
-        let (plain, next) = self.decrypt(at)?;
-        Ok((read_items(&plain).map_err(|_| changed())?, next))
+    /// Like [`Self::decrypt`], but also decodes the chunk's items.
+    pub(super) fn read_chunk(
+        &mut self,
+        position: Position,
+    ) -> Result<(Vec<ImageItem>, Option<Position>), ClusterError> {
+        let (plain, next) = self.decrypt(position)?;
+        Ok((read_items(&plain).map_err(|_| modified_error())?, next))
     }
 
-    /// Returns the items of the part that begins at a place, without the first. An error ends them.
-    pub(super) fn part(&mut self, start: Position) -> impl Iterator<Item = Result<ImageItem, ClusterError>> {
-        let mut next = Some(start);
-        let chunks = std::iter::from_fn(move || {
-            Some(self.items(next.take()?).map(|(items, following)| {
-                next = following;
-                items
-            }))
-        });
-        let items = chunks.flat_map(|chunk| match chunk {
-            Ok(items) => items.into_iter().map(Ok).collect(),
-            Err(error) => vec![Err(error)],
-        });
-        let is_first = |index, item: &Result<_, _>| index == 0 && item.is_ok();
-        let rest =
-            items.enumerate().filter_map(move |(index, item)| (!is_first(index, &item)).then_some(item));
-        rest.take_while(|item| !item.as_ref().is_ok_and(begins_part))
+    /// Returns the items of the part at `start`, without the item that starts the part. The iterator reads
+    /// one chunk at a time, and ends after an error.
+    pub(super) fn read_part(
+        &mut self,
+        start: Position,
+    ) -> impl Iterator<Item = Result<ImageItem, ClusterError>> {
+        let mut next_chunk = Some(start);
+        let mut items = Vec::new().into_iter();
+        let mut is_first_item = true;
+
+        std::iter::from_fn(move || {
+            loop {
+                if let Some(item) = items.next() {
+                    if std::mem::take(&mut is_first_item) {
+                        continue;
+                    }
+                    return Some(Ok(item));
+                }
+
+                let (chunk, next) = match self.read_chunk(next_chunk.take()?) {
+                    Ok(decoded) => decoded,
+                    Err(error) => return Some(Err(error)),
+                };
+                items = chunk.into_iter();
+                next_chunk = next;
+            }
+        })
+        .take_while(|item| !item.as_ref().is_ok_and(starts_part))
     }
 }
 
-pub(super) const fn begins_part(item: &ImageItem) -> bool {
+/// Returns whether `item` starts a new part of the archive, rather than belonging to the current part.
+pub(super) const fn starts_part(item: &ImageItem) -> bool {
     !matches!(item, ImageItem::ClusterRecord(_) | ImageItem::ApiRecord(_) | ImageItem::NestedBytes(_))
 }

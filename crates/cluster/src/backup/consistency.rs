@@ -1,62 +1,81 @@
-//! Checks the lists of an image as wholes. Its keys only show who has made it, and that may be a stranger.
+//! Checks that the lists in an archive are consistent with each other, and free of duplicates.
+//!
+//! Decrypting an archive only proves that its creator had the root keys. The archive and the keys may both
+//! come from an untrusted party, so the content can't be assumed to be well-formed.
 
 use std::collections::BTreeSet;
 
 use strongroom_formats::v2::{ClusterLayout, Installation};
-use strongroom_model::UserName;
+use strongroom_model::{Role, UserName};
 
-use super::envelope::refused;
 use super::{Image, ImageCluster};
 use crate::ClusterError;
 
-/// Returns the first thing in an image that a restore couldn't carry out.
-pub(super) fn contradiction(Image { clusters, installation, apis, .. }: &Image) -> Option<&'static str> {
-    if repeats(clusters.iter().map(|cluster| &cluster.layout.name)) {
-        return Some("two clusters with one name");
+/// Fails with the first inconsistency in `archive` that would prevent a restore.
+pub(super) fn check_archive(archive: &Image) -> Result<(), ClusterError> {
+    if has_duplicates(archive.clusters.iter().map(|cluster| &cluster.layout.name)) {
+        return Err(inconsistency_error("two clusters with one name"));
     }
-    if !apis.iter().map(|(name, _)| name).eq(installation.apis.iter().map(|api| &api.name)) {
-        return Some("records of other APIs than it lists");
+
+    let apis_with_records = archive.apis.iter().map(|(name, _)| name);
+    let listed_apis = archive.installation.apis.iter().map(|api| &api.name);
+    if !apis_with_records.eq(listed_apis) {
+        return Err(inconsistency_error("records of other APIs than it lists"));
     }
-    clusters.iter().find_map(of_cluster).or_else(|| of_installation(installation))
+
+    for cluster in &archive.clusters {
+        check_cluster(cluster)?;
+    }
+    check_installation(&archive.installation)
 }
 
-pub(super) fn contradictory(what: &str) -> ClusterError {
-    refused(format!("it has {what}, which Strongroom never writes: use another backup"))
+/// Returns the error for an archive that contains `what`.
+pub(super) fn inconsistency_error(what: &str) -> ClusterError {
+    ClusterError::Backup(format!("it has {what}, which Strongroom never writes: use another backup"))
 }
 
-fn of_cluster(ImageCluster { layout, head, .. }: &ImageCluster) -> Option<&'static str> {
-    // A restore in place gives it to clients, and it appears in messages.
+fn check_cluster(ImageCluster { layout, head, .. }: &ImageCluster) -> Result<(), ClusterError> {
+    // A restore in place passes the serial number on to clients, and messages include it.
     if head.serial.len() != 16 || !head.serial.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-        return Some("an invalid serial number");
+        return Err(inconsistency_error("an invalid serial number"));
     }
-    if head.failures.iter().any(|counted| counted.user.parse::<UserName>().is_err()) {
-        return Some("an invalid user name");
+
+    if head.failures.iter().any(|failures| failures.user.parse::<UserName>().is_err()) {
+        return Err(inconsistency_error("an invalid user name"));
     }
-    if repeats(
-        head.failures.iter().map(|counted| (strongroom_model::Role::from(counted.role), &counted.user)),
-    ) {
-        return Some("the failed logins of one user twice");
+    if has_duplicates(head.failures.iter().map(|failures| (Role::from(failures.role), &failures.user))) {
+        return Err(inconsistency_error("the failed logins of one user twice"));
     }
-    of_layout(layout)
+
+    check_layout(layout)
 }
 
-fn of_layout(ClusterLayout { nodes, next_node, .. }: &ClusterLayout) -> Option<&'static str> {
-    if repeats(nodes.iter().map(|(node, _)| node)) {
-        return Some("two nodes with one number");
+fn check_layout(ClusterLayout { nodes, next_node, .. }: &ClusterLayout) -> Result<(), ClusterError> {
+    if has_duplicates(nodes.iter().map(|(node, _)| node)) {
+        return Err(inconsistency_error("two nodes with one number"));
     }
-    nodes.iter().any(|(node, _)| node >= next_node).then_some("a node with a number that counts as unused")
+    if nodes.iter().any(|(node, _)| node >= next_node) {
+        return Err(inconsistency_error("a node with a number that counts as unused"));
+    }
+    Ok(())
 }
 
-fn of_installation(Installation { apis, authorities, files, .. }: &Installation) -> Option<&'static str> {
-    let kinds = [
-        (repeats(apis.iter().map(|api| &api.name)), "the records of one API twice"),
-        (repeats(authorities.iter().map(|authority| &authority.name)), "two CAs with one name"),
-        (repeats(files.iter().map(|file| &file.name)), "two files with one name"),
-    ];
-    kinds.into_iter().find_map(|(is_found, what)| is_found.then_some(what))
+fn check_installation(
+    Installation { apis, authorities, files, .. }: &Installation,
+) -> Result<(), ClusterError> {
+    if has_duplicates(apis.iter().map(|api| &api.name)) {
+        return Err(inconsistency_error("the records of one API twice"));
+    }
+    if has_duplicates(authorities.iter().map(|authority| &authority.name)) {
+        return Err(inconsistency_error("two CAs with one name"));
+    }
+    if has_duplicates(files.iter().map(|file| &file.name)) {
+        return Err(inconsistency_error("two files with one name"));
+    }
+    Ok(())
 }
 
-fn repeats<T: Ord>(mut items: impl Iterator<Item = T>) -> bool {
+fn has_duplicates<T: Ord>(mut items: impl Iterator<Item = T>) -> bool {
     let mut seen = BTreeSet::new();
     items.any(|item| !seen.insert(item))
 }

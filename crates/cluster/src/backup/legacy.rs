@@ -1,51 +1,66 @@
-//! Converts the content of formats 1 to 4, which is sealed in one piece, so that only one reader is needed.
+//! Converts archives of formats 1 to 4, which are encrypted in one piece, into the current chunked format.
+//! The rest of the crate then needs only one reader.
 
 use std::io;
 
 use strongroom_formats::v2::{self, ImageItem};
-use strongroom_formats::{read, records_in};
+use strongroom_formats::{Unreadable, read, records_in};
 use strongroom_model::Blob;
 
-use super::envelope::{changed, unreadable};
+use super::envelope::{modified_error, read_error};
 use super::{BackupRoots, Header, ImageWriter};
 use crate::ClusterError;
 
-/// The first format whose content is a [`v2::Image`].
-const WITH_INSTALLATION: u32 = 3;
+/// The first format whose content is a [`v2::Image`]. Earlier formats contain just one cluster.
+const FIRST_INSTALLATION_FORMAT: u32 = 3;
 
-/// Returns an image of the newest format with the same content.
+/// Converts `plain`, the decrypted content of an archive of `format`, into a complete archive of the current
+/// format.
 pub(super) fn convert(
     format: u32,
     plain: Blob,
     roots: &BackupRoots,
     header: Header,
 ) -> Result<Vec<u8>, ClusterError> {
-    let content = if format < WITH_INSTALLATION {
-        read(records_in(format), &plain).map(|content| v2::Image {
-            clusters: vec![(v2::ClusterLayout::default(), content)],
-            installation: v2::Installation::default(),
-        })
-    } else {
-        read(records_in(format), &plain)
-    };
+    let decoded = decode(format, &plain);
     drop(plain);
-    let mut image = Vec::new();
-    let writer = ImageWriter::new(&mut image, roots, header).map_err(unreadable)?;
-    write(writer, content.map_err(|_| changed())?).map_err(unreadable)?;
-    Ok(image)
+
+    let mut archive = Vec::new();
+    let writer = ImageWriter::new(&mut archive, roots, header).map_err(read_error)?;
+    write_content(writer, decoded.map_err(|_| modified_error())?).map_err(read_error)?;
+    Ok(archive)
 }
 
-fn write(mut writer: ImageWriter<&mut Vec<u8>>, content: v2::Image) -> io::Result<()> {
+fn decode(format: u32, plain: &[u8]) -> Result<v2::Image, Unreadable> {
+    if format >= FIRST_INSTALLATION_FORMAT {
+        return read(records_in(format), plain);
+    }
+
+    let cluster = read(records_in(format), plain)?;
+    Ok(v2::Image {
+        clusters: vec![(v2::ClusterLayout::default(), cluster)],
+        installation: v2::Installation::default(),
+    })
+}
+
+/// Writes `content` as a stream of items, moving the embedded records and nested backups into parts of their
+/// own.
+fn write_content(mut writer: ImageWriter<&mut Vec<u8>>, content: v2::Image) -> io::Result<()> {
     let v2::Image { clusters, mut installation } = content;
+
     for (layout, mut head) in clusters {
         let records = std::mem::take(&mut head.records);
-        writer.0.add(&ImageItem::Cluster(layout, head))?;
-        records.into_iter().try_for_each(|record| writer.0.add(&ImageItem::ClusterRecord(record)))?;
+        writer.chunks.add(&ImageItem::Cluster(layout, head))?;
+        for record in records {
+            writer.chunks.add(&ImageItem::ClusterRecord(record))?;
+        }
     }
+
     for api in &mut installation.apis {
         let records = std::mem::take(&mut api.records).into_iter();
         writer.add_api(&api.name, records.map(|record| (record.key, record.value)))?;
     }
+
     for nested in std::mem::take(&mut installation.backups) {
         writer.add_nested(nested.entry, &nested.image[..])?;
     }

@@ -1,10 +1,11 @@
-//! Writes clusters' states as an encrypted image, and creates clusters from images. Both go piece by piece,
-//! so no image is ever in memory as a whole.
+//! Backups: writes the state of clusters into an encrypted archive, and restores clusters from an archive.
+//! Both directions stream, so an archive of the current format is never in memory as a whole.
 //!
-//! `docs/reference/backup-images.md` has the format.
-//! As in AWS CloudHSM, each image is encrypted with a key of its own, which is itself
-//! encrypted ("AWS CloudHSM cluster backups": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/backups.html>).
-//! The key for that is derived from two root keys.
+//! As in AWS CloudHSM, each archive is encrypted with its own key, and that key is stored in wrapped form
+//! ("AWS CloudHSM
+//! cluster backups": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/backups.html>).
+//! The wrapping key is derived from two root keys. `docs/reference/backup-images.md` specifies the format,
+//! and calls an archive an *image*.
 
 mod archive;
 mod chunks;

@@ -1,4 +1,4 @@
-//! Creates a cluster from an image.
+//! Creates a cluster from a backup archive.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,49 +10,55 @@ use strongroom_formats::v2;
 use strongroom_model::{CloudHsmOptions, Handle, NodeId};
 use strongroom_node::Clock;
 use strongroom_node::state::{Policy, Record, RecordKey, Revision, User};
-use strongroom_store::{Store, Write};
+use strongroom_store::{Snapshot, Store, Write};
 
 use super::Image;
-use super::envelope::changed;
+use super::envelope::modified_error;
 use crate::commit::draft::Draft;
-use crate::create::{check_label, check_shape, new_serial};
+use crate::create::{check_label, check_name_and_node_count, new_serial};
 use crate::records::codec::Persistent;
-use crate::records::keys::{self, BOOTS, HANDLES, MEMBERS, META, RESTORING, STATE};
-use crate::records::members::{Members, check_numbers};
+use crate::records::keys::{self, BOOTS, FINGERPRINT, HANDLES, MEMBERS, META, RESTORING};
+use crate::records::members::{Members, check_node_numbers};
 use crate::records::meta::Meta;
 use crate::records::registers::Machine;
 use crate::records::sealer::{Fingerprint, OVERHEAD, RecordSealer};
 use crate::{Cluster, ClusterError};
 
-/// More handles than any cluster uses. So the clock yields a handle above all earlier ones, without a record of
-/// them. It stays below 2^53, the limit of JSON's numbers, for a thousand years.
+/// The rate at which time is converted into a handle. No cluster assigns handles this fast, so the current
+/// time yields a handle above all earlier ones, even without a record of them. Such handles stay below 2^53,
+/// the limit of JSON's numbers, for a thousand years.
 const HANDLES_PER_MILLISECOND: u128 = 256;
-/// The highest revision that a cluster takes over from an image, which may be a stranger's.
+/// The lowest handle that a plausible clock yields. It corresponds to February 1970.
+const MIN_CLOCK_HANDLE: u64 = 1 << 40;
+/// The highest revision that a restored cluster takes over from an archive, which may come from an untrusted
+/// party.
 const MAX_REVISION: Revision = 1 << 48;
 
 /// The options of a restored cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestoreOptions {
-    /// The name, as in [`CreateOptions`](crate::CreateOptions).
+    /// The cluster's name, with the same rules as in [`CreateOptions`](crate::CreateOptions).
     pub name: String,
-    /// The token's label; `None` for that in the backup.
+    /// The token's label. `None` keeps the label from the backup.
     pub label: Option<String>,
-    /// The numbers of its nodes: 1 to [`MAX_NODES`](strongroom_model::limits::MAX_NODES).
+    /// The node numbers. There must be between 1 and [`MAX_NODES`](strongroom_model::limits::MAX_NODES) of
+    /// them.
     pub nodes: Vec<u16>,
-    /// The lowest number that later nodes can get.
+    /// The lowest number that nodes added later can get.
     pub next_node: u16,
-    /// Whether it takes the place of the cluster that was backed up, and so keeps the token's serial number.
+    /// Whether the cluster replaces the one that was backed up, and so keeps the token's serial number.
     pub is_in_place: bool,
-    /// The time since 1970, to skip all handles that objects may have got after the backup.
+    /// The current time since 1970. If set, the restore skips all handles that may have been assigned between
+    /// the backup and that time.
     pub skips_handles_until: Option<Duration>,
-    /// The emulated HSM type, its mode and the quirks; `None` for those in the backup.
+    /// The emulated HSM type and its mode. `None` keeps those from the backup.
     pub cloudhsm_options: Option<CloudHsmOptions>,
-    /// Whether the cluster gets no slot.
+    /// Whether the cluster is hidden from applications, so that it gets no PKCS#11 slot.
     pub is_hidden: bool,
 }
 
 impl RestoreOptions {
-    /// Returns the options of a clone with these nodes.
+    /// Returns the options for restoring a clone with the given name and node numbers.
     pub fn new(name: &str, nodes: impl IntoIterator<Item = u16>) -> Self {
         Self {
             name: name.to_owned(),
@@ -66,18 +72,20 @@ impl RestoreOptions {
         }
     }
 
-    /// Checks the options. The name becomes a path.
+    /// Checks the options. Call this before using the name in a path.
     ///
     /// # Errors
     ///
-    /// [`ClusterError::Options`] with a message for users.
+    /// [`ClusterError::Options`] with a message for the user.
     pub fn check(&self) -> Result<(), ClusterError> {
-        check_shape(&self.name, self.nodes.len().try_into().unwrap_or(u16::MAX))?;
-        self.label.as_deref().map_or(Ok(()), check_label)?;
-        check_numbers(&self.name, self.last_node(), 1)
+        check_name_and_node_count(&self.name, self.nodes.len().try_into().unwrap_or(u16::MAX))?;
+        if let Some(label) = &self.label {
+            check_label(label)?;
+        }
+        check_node_numbers(&self.name, self.last_node(), 1)
     }
 
-    /// Returns the highest number of a node.
+    /// Returns the highest of the node numbers.
     pub fn last_node(&self) -> u16 {
         self.nodes.iter().copied().max().unwrap_or_default()
     }
@@ -91,15 +99,16 @@ impl RestoreOptions {
 }
 
 impl Cluster {
-    /// Creates a cluster in an empty store from the one at `index` of an image, and opens it. Nobody is
-    /// logged in.
+    /// Restores the cluster at `index` in `archive` into an empty store, and opens it. No earlier login is
+    /// valid in the restored cluster.
     ///
     /// # Errors
     ///
-    /// As [`Cluster::create`], and [`ClusterError::Backup`] if the image has changed since it was opened.
+    /// The same as for [`Cluster::create`], and [`ClusterError::Backup`] if the archive has changed since it
+    /// was opened.
     pub fn restore(
         store: Arc<dyn Store>,
-        image: &mut Image,
+        archive: &mut Image,
         index: usize,
         options: &RestoreOptions,
         root: &SealingKey,
@@ -107,99 +116,101 @@ impl Cluster {
         hash_cost: HashCost,
     ) -> Result<Self, ClusterError> {
         options.check()?;
-        let head = image.clusters[index].head.clone();
-        let revision = image.clusters[index].layout.revision;
-        write(&*store, &head, revision, image.cluster_records(index), options, root)?;
+
+        let head = archive.clusters[index].head.clone();
+        let backup_revision = archive.clusters[index].layout.revision;
+        write_cluster(&*store, &head, backup_revision, archive.cluster_records(index), options, root)?;
         Self::open(store, root, clock, hash_cost)
     }
 
-    /// Skips all handles that an earlier cluster with this name may have given out. `now` counts from 1970.
+    /// Skips all handles that an earlier cluster with this name may have assigned. `now` is the time since
+    /// 1970.
     ///
     /// # Errors
     ///
-    /// Those of the store.
+    /// Fails if the commit fails.
     pub fn skip_handles(&self, now: Duration) -> Result<(), ClusterError> {
         self.coordinator.change_registers(|registers| {
-            Ok::<_, ClusterError>((Draft::note(HANDLES, &handle_after(registers.handles, now))?, ()))
+            let next_handle = first_safe_handle(registers.handles, now);
+            Ok::<_, ClusterError>((Draft::set_register(HANDLES, &next_handle)?, ()))
         })?;
-        *self.coordinator.handle_allocator.lock() = Default::default();
+
+        self.coordinator.discard_reserved_handles();
         Ok(())
     }
 }
 
-/// Returns a handle above all that were given out until `now`, also after earlier restores.
-fn handle_after(next_handle: u64, now: Duration) -> u64 {
-    let by_clock = u64::try_from(now.as_millis() * HANDLES_PER_MILLISECOND).unwrap_or(0);
-    if (next_handle.max(1 << 40)..Handle::MAX_TOKEN / 2).contains(&by_clock) {
-        return by_clock;
+/// Returns a handle above all handles that may have been assigned until `now`, including those after earlier
+/// restores. `next_handle` is the first handle that the known state hasn't assigned.
+fn first_safe_handle(next_handle: u64, now: Duration) -> u64 {
+    let from_clock = u64::try_from(now.as_millis() * HANDLES_PER_MILLISECOND).unwrap_or(0);
+    if (next_handle.max(MIN_CLOCK_HANDLE)..Handle::MAX_TOKEN / 2).contains(&from_clock) {
+        return from_clock;
     }
-    // The clock is wrong, or was wrong at an earlier restore.
+
+    // The clock is wrong, or was wrong at an earlier restore. Skip 2^32 handles plus a random 44-bit number,
+    // which makes it unlikely that two such restores use the same handles.
     next_handle.saturating_add((1 << 32) + (u64::from_le_bytes(random::bytes()) >> 20))
 }
 
-/// Writes a cluster into an empty store. It exists only after the last commit.
-fn write(
+/// Writes a cluster into a store that is empty, or contains only an interrupted restore. The cluster can be
+/// opened only after the last commit.
+fn write_cluster(
     store: &dyn Store,
     head: &v2::Backup,
-    backed_up: Revision,
+    backup_revision: Revision,
     records: impl Iterator<Item = Result<(RecordKey, Record), ClusterError>>,
     options: &RestoreOptions,
     root: &SealingKey,
 ) -> Result<(), ClusterError> {
-    let snapshot = store.load()?;
-    let unfinished = snapshot.records.iter().any(|(key, _)| key == RESTORING);
-    if !snapshot.records.is_empty() && !unfinished {
+    let existing = store.load()?;
+    if Cluster::is_complete(&existing) {
         return Err(ClusterError::Exists);
     }
+
     let members = options.members();
     let meta = Meta {
         name: options.name.clone(),
         serial: new_serial(),
-        token_serial: options.is_in_place.then(|| head.serial.clone()),
+        token_serial: if options.is_in_place { Some(head.serial.clone()) } else { None },
         profile: head.profile.into(),
         nodes: members.nodes.clone(),
         epoch: 1,
         masking: head.masking.clone(),
-        former: Default::default(),
+        previous: Default::default(),
     };
-    let sealer = meta.sealer()?;
-    let mut writer =
-        Writer { store, sealer, revision: snapshot.revision, fingerprint: Fingerprint::default() };
-    // What an earlier attempt left goes first.
-    let leftovers = snapshot.records.into_iter().map(|(key, _)| Write { key, value: None });
-    let marked = Write { key: RESTORING.to_owned(), value: Some(vec![1]) };
-    writer.commit(leftovers.filter(|write| write.key != RESTORING).chain([marked]).collect())?;
+    let mut writer = RestoreWriter::start(store, meta.sealer()?, existing)?;
 
-    let mut portion = Portion::default();
     for record in records {
         let (key, record) = record?;
-        portion.add(&mut writer, &keys::encode(&key), &renewed(record, options).encode())?;
+        writer.add(&keys::encode(&key), &adapt_record(record, options).encode())?;
     }
+
+    // The backup has one count of failed logins for each user, and every node starts with that count.
     for v2::CountedFailures { role, user, count } in &head.failures {
         for node in &meta.nodes {
-            let key = RecordKey::Failures(*node, (*role).into(), user.parse().map_err(|_| changed())?);
-            portion.add(&mut writer, &keys::encode(&key), &Record::Failures(*count).encode())?;
+            let key = RecordKey::Failures(*node, (*role).into(), user.parse().map_err(|_| modified_error())?);
+            writer.add(&keys::encode(&key), &Record::Failures(*count).encode())?;
         }
     }
+
     let next_handle =
-        options.skips_handles_until.map_or(head.next_handle, |now| handle_after(head.next_handle, now));
-    portion.add(&mut writer, BOOTS, &0u64.encode())?;
-    portion.add(&mut writer, HANDLES, &next_handle.encode())?;
-    portion.add(&mut writer, MEMBERS, &members.encode())?;
-    if let Some(shared) = store.shared() {
-        let machine = Machine::with(shared, &meta.nodes);
-        portion.add(&mut writer, &keys::encode_machine(shared.daemon()), &machine.encode())?;
-    }
-    // The revision tells whether a store that has lost commits is still newer than a backup.
-    let backed_up = if options.is_in_place { backed_up.min(MAX_REVISION) } else { 0 };
-    portion.finish(writer, &meta, backed_up, root)
+        options.skips_handles_until.map_or(head.next_handle, |now| first_safe_handle(head.next_handle, now));
+    writer.add_registers(next_handle, &members)?;
+
+    // A restore in place continues from the backup's revision. Comparing revisions can then still show
+    // whether a store that has lost commits is newer than a backup.
+    let min_revision = if options.is_in_place { backup_revision.min(MAX_REVISION) } else { 0 };
+    writer.finish(&meta, min_revision, root)
 }
 
-/// Returns a record for the new cluster, in which no earlier login is valid.
-fn renewed(record: Record, options: &RestoreOptions) -> Record {
+/// Adapts a record from the backup to the restored cluster: applies `options` to the policy, and gives each
+/// user a new login epoch, which invalidates all earlier tickets.
+fn adapt_record(record: Record, options: &RestoreOptions) -> Record {
     match record {
         Record::Policy(policy) => {
-            // Slots and verdicts depend on the quirks, so only those of the HSM type change with it.
+            // Slots and the results of tests depend on the quirks, so only the quirks that belong to the HSM
+            // type change with that type.
             let CloudHsmOptions { hsm, mode, .. } =
                 options.cloudhsm_options.unwrap_or(policy.cloudhsm_options);
             let cloudhsm_options = policy.cloudhsm_options.moved_to(hsm, mode);
@@ -214,62 +225,79 @@ fn renewed(record: Record, options: &RestoreOptions) -> Record {
     }
 }
 
-/// Writes the commits of a restore.
-struct Writer<'a> {
+/// Encrypts the records of a restore, and commits them in batches within the store's limit.
+struct RestoreWriter<'a> {
     store: &'a dyn Store,
     sealer: RecordSealer,
+    /// The store's revision after the last commit.
     revision: Revision,
     fingerprint: Fingerprint,
+    /// The writes for the next commit.
+    batch: Vec<Write>,
+    /// The size of `batch`, in bytes.
+    batch_size: usize,
 }
 
-impl Writer<'_> {
-    fn commit(&mut self, writes: Vec<Write>) -> Result<(), ClusterError> {
-        self.store.commit(self.revision, &[writes])?;
-        self.revision += 1;
-        Ok(())
+impl<'a> RestoreWriter<'a> {
+    /// Makes the first commit, which deletes the `existing` records of an earlier attempt, and marks the
+    /// store as incomplete.
+    fn start(store: &'a dyn Store, sealer: RecordSealer, existing: Snapshot) -> Result<Self, ClusterError> {
+        let leftovers = existing.records.into_iter().filter(|(key, _)| key != RESTORING);
+        let mut batch: Vec<_> = leftovers.map(|(key, _)| Write { key, value: None }).collect();
+        batch.push(Write { key: RESTORING.to_owned(), value: Some(vec![1]) });
+
+        let fingerprint = Fingerprint::default();
+        let mut writer =
+            Self { store, sealer, revision: existing.revision, fingerprint, batch, batch_size: 0 };
+        writer.commit_batch()?;
+        Ok(writer)
     }
 
-    fn sealed(&mut self, key: &[u8], plain: &[u8]) -> Write {
-        let version = self.revision + 1;
-        self.fingerprint.add(self.sealer.mark(key, version));
-        Write { key: key.to_owned(), value: Some(self.sealer.seal(key, version, plain)) }
-    }
-}
-
-/// The records for the next commit.
-#[derive(Default)]
-struct Portion {
-    writes: Vec<Write>,
-    size: usize,
-}
-
-impl Portion {
-    fn add(&mut self, writer: &mut Writer<'_>, key: &[u8], plain: &[u8]) -> Result<(), ClusterError> {
+    /// Adds a record. If the record doesn't fit into the current batch, that batch is committed first.
+    fn add(&mut self, key: &[u8], plain: &[u8]) -> Result<(), ClusterError> {
         let size = key.len() + plain.len() + OVERHEAD;
-        let limit = writer.store.batch_limit();
-        if !self.writes.is_empty() && (self.size + size > limit.bytes || self.writes.len() == limit.records) {
-            writer.commit(std::mem::take(&mut self.writes))?;
-            self.size = 0;
+        let limit = self.store.batch_limit();
+        let is_full = self.batch_size + size > limit.bytes || self.batch.len() == limit.records;
+        if is_full && !self.batch.is_empty() {
+            self.commit_batch()?;
         }
-        self.writes.push(writer.sealed(key, plain));
-        self.size += size;
+
+        let version = self.revision + 1;
+        self.fingerprint.add(self.sealer.mac(key, version));
+        self.batch.push(self.sealer.seal_write(key, version, plain));
+        self.batch_size += size;
         Ok(())
     }
 
-    /// Makes the last commit, after which the cluster exists.
-    fn finish(
-        mut self,
-        mut writer: Writer<'_>,
-        meta: &Meta,
-        backed_up: Revision,
-        root: &SealingKey,
-    ) -> Result<(), ClusterError> {
-        let version = writer.revision.max(backed_up) + 1;
-        writer.fingerprint.add(writer.sealer.mark(META, version));
-        self.writes.push(Write { key: META.to_owned(), value: Some(meta.seal(root, version)) });
-        let state = writer.sealer.seal(STATE, version, &writer.fingerprint.encode());
-        self.writes.push(Write { key: STATE.to_owned(), value: Some(state) });
-        self.writes.push(Write { key: RESTORING.to_owned(), value: None });
-        Ok(writer.store.copy(writer.revision, self.writes, version)?)
+    /// Adds the initial registers. In a shared store, all nodes are assigned to this machine.
+    fn add_registers(&mut self, next_handle: u64, members: &Members) -> Result<(), ClusterError> {
+        self.add(BOOTS, &0u64.encode())?;
+        self.add(HANDLES, &next_handle.encode())?;
+        self.add(MEMBERS, &members.encode())?;
+
+        if let Some(shared) = self.store.shared() {
+            let machine = Machine::local(shared, &members.nodes);
+            self.add(&keys::encode_machine(shared.daemon()), &machine.encode())?;
+        }
+        Ok(())
+    }
+
+    fn commit_batch(&mut self) -> Result<(), ClusterError> {
+        self.store.commit(self.revision, &[std::mem::take(&mut self.batch)])?;
+        self.revision += 1;
+        self.batch_size = 0;
+        Ok(())
+    }
+
+    /// Makes the last commit, after which the cluster can be opened. The store's revision ends up above
+    /// `min_revision`.
+    fn finish(mut self, meta: &Meta, min_revision: Revision, root: &SealingKey) -> Result<(), ClusterError> {
+        let version = self.revision.max(min_revision) + 1;
+        self.fingerprint.add(self.sealer.mac(META, version));
+
+        self.batch.push(Write { key: META.to_owned(), value: Some(meta.seal(root, version)) });
+        self.batch.push(self.sealer.seal_write(FINGERPRINT, version, &self.fingerprint.encode()));
+        self.batch.push(Write { key: RESTORING.to_owned(), value: None });
+        Ok(self.store.copy(self.revision, self.batch, version)?)
     }
 }

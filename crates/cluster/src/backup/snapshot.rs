@@ -1,20 +1,21 @@
-//! A cluster's state at one revision, on its way into an image.
+//! Takes a consistent snapshot of a cluster's state, which can then be written into an archive.
 
 use std::collections::{BTreeMap, HashSet};
 
 use strongroom_crypto::mac;
 use strongroom_formats::v2;
-use strongroom_model::{Hash, Role, UserName};
+use strongroom_model::Hash;
 use strongroom_node::state::{Record, RecordKey};
 
 use crate::Cluster;
 use crate::records::keys;
 
-/// A cluster's state. It shares its records with the cluster, so it needs little memory.
+/// A cluster's state at one revision. It shares its records with the running cluster, so it needs little
+/// memory.
 pub struct Backup {
-    /// Its name and nodes.
+    /// The cluster's name and nodes.
     pub layout: v2::ClusterLayout,
-    /// Everything but the records.
+    /// The cluster's state apart from its records.
     pub(super) head: v2::Backup,
     records: Vec<(RecordKey, Record)>,
 }
@@ -22,49 +23,40 @@ pub struct Backup {
 /// The number of users and objects in a backup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// Officers and crypto users.
+    /// The number of officers and crypto users.
     pub users: u64,
-    /// Token objects: keys, certificates, data.
+    /// The number of token objects: keys, certificates and data objects.
     pub objects: u64,
 }
 
-/// What a cluster is, whatever its name.
+/// The identity of a cluster, independent of its name. It shows whether a backup belongs to a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lineage {
-    /// The token's serial number. A restore in place keeps it.
+    /// The token's serial number, which a restore in place keeps.
     pub serial: String,
-    /// An ID of the masking key, which clones share.
+    /// An ID that is derived from the masking key, so clones of a cluster have the same ID.
     pub family: Vec<u8>,
 }
 
 impl Cluster {
-    /// Returns the cluster's state at one revision: users, keys, certificates and policy, with owners, sharing,
-    /// quorum values and second factors. It doesn't have logins, quorum tokens or session objects.
+    /// Returns the cluster's state at one revision: its users, keys, certificates and policy, including
+    /// owners, sharing, quorum values and second factors. Logins, quorum tokens and session objects aren't
+    /// included.
     pub fn snapshot(&self) -> Backup {
-        let revision = self.info().revision;
-        let members = self.coordinator.registers.read().members.clone();
-        let nodes = members.nodes.iter().map(|node| (node.0, None)).collect();
-        let is_hidden = if members.is_hidden { Some(true) } else { None };
-        let layout = v2::ClusterLayout {
-            name: self.name().to_owned(),
-            nodes,
-            next_node: members.next,
-            revision,
-            is_hidden,
-        };
+        let layout = self.layout();
 
         let mut records = Vec::new();
-        // Where nodes count wrong passwords separately, the highest count stays.
-        let mut failures = BTreeMap::new();
+        let mut max_failures = BTreeMap::new();
         let profile = self.coordinator.read(|state| {
             records.reserve(state.object_count());
             for (key, _, record) in state.records() {
                 match (&key, &record) {
-                    // Logins, and what waits for approval, belong to the cluster that runs.
+                    // Logouts and quorum tokens are meaningful only in the running cluster.
                     (RecordKey::Revocation(_) | RecordKey::Token(_), _) => {}
+                    // If each node counts failed logins separately, the backup keeps the highest count.
                     (RecordKey::Failures(_, role, name), Record::Failures(count)) => {
-                        let most = failures.entry((*role, name.clone())).or_insert(0);
-                        *most = (*most).max(*count);
+                        let max = max_failures.entry((*role, name.clone())).or_insert(0);
+                        *max = (*max).max(*count);
                     }
                     _ => records.push((key, record)),
                 }
@@ -72,45 +64,73 @@ impl Cluster {
             state.profile()
         });
 
-        let counted = |((role, name), count): ((Role, UserName), u32)| v2::CountedFailures {
-            role: role.into(),
-            user: name.to_string(),
-            count,
-        };
+        let failures = max_failures
+            .into_iter()
+            .map(|((role, name), count)| v2::CountedFailures {
+                role: role.into(),
+                user: name.to_string(),
+                count,
+            })
+            .collect();
         let head = v2::Backup {
             serial: self.nodes.token_serial().to_owned(),
             profile: profile.into(),
-            // This is read after the state, so that no object in it has a number that is still to be given.
+            // Reading the next handle after the records ensures that it is above the handles of all their
+            // objects.
             next_handle: self.coordinator.next_handle(),
             masking: self.nodes.masking.export(records.iter_mut().map(|(_, record)| record)),
             records: Vec::new(),
-            failures: failures.into_iter().map(counted).collect(),
+            failures,
         };
         Backup { layout, head, records }
     }
 
-    /// Returns what the cluster is.
+    /// Returns the cluster's identity, independent of its name.
     pub fn lineage(&self) -> Lineage {
         Lineage::new(self.nodes.token_serial(), &self.nodes.masking.export(std::iter::empty()))
+    }
+
+    /// Returns the cluster's name, nodes and revision. The nodes' addresses are left for the daemon to fill
+    /// in.
+    fn layout(&self) -> v2::ClusterLayout {
+        let revision = self.info().revision;
+        let members = self.coordinator.registers.read().members.clone();
+
+        v2::ClusterLayout {
+            name: self.name().to_owned(),
+            nodes: members.nodes.iter().map(|node| (node.0, None)).collect(),
+            next_node: members.next,
+            revision,
+            is_hidden: if members.is_hidden { Some(true) } else { None },
+        }
     }
 }
 
 impl Backup {
-    /// Returns the serial number of the token.
+    /// Returns the serial number of the cluster's token.
     pub fn serial(&self) -> &str {
         &self.head.serial
     }
 
-    /// Adds the objects of an earlier snapshot that were destroyed since.
+    /// Adds the objects of an `earlier` snapshot that have been destroyed since that snapshot.
     pub fn keep_objects_of(&mut self, earlier: Self) {
-        // Objects under a masking key that was replaced meanwhile couldn't be used.
+        // If the masking key has been rotated in between, the earlier objects couldn't be decrypted.
         if self.head.masking != earlier.head.masking {
             return;
         }
-        let handle = |key: &RecordKey| if let RecordKey::Object(handle) = key { Some(*handle) } else { None };
-        let present: HashSet<_> = self.records.iter().filter_map(|(key, _)| handle(key)).collect();
-        let is_gone = |key: &RecordKey| handle(key).is_some_and(|handle| !present.contains(&handle));
-        self.records.extend(earlier.records.into_iter().filter(|(key, _)| is_gone(key)));
+
+        let mut handles = HashSet::new();
+        for (key, _) in &self.records {
+            if let RecordKey::Object(handle) = key {
+                handles.insert(*handle);
+            }
+        }
+
+        for (key, record) in earlier.records {
+            if matches!(key, RecordKey::Object(handle) if !handles.contains(&handle)) {
+                self.records.push((key, record));
+            }
+        }
     }
 
     /// Returns the number of users and objects.
@@ -122,7 +142,8 @@ impl Backup {
         summary
     }
 
-    /// Converts the records one by one.
+    /// Returns the records in their stored form. The conversion is lazy, so only one record is copied at a
+    /// time.
     pub(super) fn stored_records(&self) -> impl Iterator<Item = v2::BackupRecord> {
         self.records
             .iter()
@@ -131,6 +152,7 @@ impl Backup {
 }
 
 impl Summary {
+    /// Counts `record` if it is a user or an object.
     pub(super) const fn count(&mut self, record: &Record) {
         match record {
             Record::User(_) => self.users += 1,
@@ -145,8 +167,8 @@ impl Lineage {
         Self { serial: serial.to_owned(), family: mac::hmac(Hash::Sha256, masking, &[b"strongroom family"]) }
     }
 
-    /// Returns whether both are of one cluster, or of clones. Before format 5, each restore changed the
-    /// serial number.
+    /// Returns whether two lineages belong to the same cluster, or to clones of one cluster. The serial
+    /// numbers alone aren't enough, because every restore before format 5 changed the serial number.
     pub fn is_related(&self, other: &Self) -> bool {
         self.serial == other.serial || self.family == other.family
     }

@@ -1,54 +1,66 @@
-//! Writes an image, one part after the other.
+//! Writes a backup archive, one part after another.
 
 use std::io::{self, Read, Write};
 
 use strongroom_formats::v2::{ImageItem, Installation, RawRecord};
 
-use super::chunks::{CHUNK, ChunkWriter};
+use super::chunks::{ChunkWriter, TARGET_CHUNK_SIZE};
 use super::{Backup, BackupRoots, Header};
 
-/// An image that is being written. All methods fail with the errors of the output, and with
-/// [`io::ErrorKind::FileTooLarge`] above [`MAX_IMAGE`](super::MAX_IMAGE).
-pub struct ImageWriter<W>(pub(super) ChunkWriter<W>);
+/// Writes a backup archive to an output.
+///
+/// All methods return the output's I/O errors, and fail with [`io::ErrorKind::FileTooLarge`] if the archive
+/// would exceed [`MAX_IMAGE`](super::MAX_IMAGE).
+pub struct ImageWriter<W> {
+    pub(super) chunks: ChunkWriter<W>,
+}
 
 impl<W: Write> ImageWriter<W> {
-    /// Begins an image with a new key.
+    /// Generates a key for a new archive, and writes the archive's header.
     pub fn new(out: W, roots: &BackupRoots, header: Header) -> io::Result<Self> {
-        let key = roots.new_key(header).map_err(io::Error::other)?;
-        ChunkWriter::begin(out, key).map(Self)
+        let cipher = roots.new_cipher(header).map_err(io::Error::other)?;
+        Ok(Self { chunks: ChunkWriter::start(out, cipher)? })
     }
 
-    /// Adds a cluster.
+    /// Adds a cluster with all its records.
     pub fn add_cluster(&mut self, backup: &Backup) -> io::Result<()> {
-        self.0.add(&ImageItem::Cluster(backup.layout.clone(), backup.head.clone()))?;
-        backup.stored_records().try_for_each(|record| self.0.add(&ImageItem::ClusterRecord(record)))
+        self.chunks.add(&ImageItem::Cluster(backup.layout.clone(), backup.head.clone()))?;
+        for record in backup.stored_records() {
+            self.chunks.add(&ImageItem::ClusterRecord(record))?;
+        }
+        Ok(())
     }
 
-    /// Adds the records of an API. The installation must list it, too.
+    /// Adds the records of an AWS API. The installation that is passed to [`Self::finish`] must list the API
+    /// too.
     pub fn add_api(
         &mut self,
         name: &str,
-        mut records: impl Iterator<Item = (Vec<u8>, Vec<u8>)>,
+        records: impl Iterator<Item = (Vec<u8>, Vec<u8>)>,
     ) -> io::Result<()> {
-        self.0.add(&ImageItem::Api(name.to_owned()))?;
-        records.try_for_each(|(key, value)| self.0.add(&ImageItem::ApiRecord(RawRecord { key, value })))
+        self.chunks.add(&ImageItem::Api(name.to_owned()))?;
+        for (key, value) in records {
+            self.chunks.add(&ImageItem::ApiRecord(RawRecord { key, value }))?;
+        }
+        Ok(())
     }
 
-    /// Adds another backup: its entry in the list of backups, and its image.
-    pub fn add_nested(&mut self, entry: Vec<u8>, mut image: impl Read) -> io::Result<()> {
-        self.0.add(&ImageItem::Nested(entry))?;
+    /// Embeds another backup, given its `entry` in the list of backups and its `archive`.
+    pub fn add_nested(&mut self, entry: Vec<u8>, mut archive: impl Read) -> io::Result<()> {
+        self.chunks.add(&ImageItem::Nested(entry))?;
+
         loop {
             let mut bytes = Vec::new();
-            if image.by_ref().take(CHUNK as u64).read_to_end(&mut bytes)? == 0 {
+            if archive.by_ref().take(TARGET_CHUNK_SIZE as u64).read_to_end(&mut bytes)? == 0 {
                 return Ok(());
             }
-            self.0.add(&ImageItem::NestedBytes(bytes))?;
+            self.chunks.add(&ImageItem::NestedBytes(bytes))?;
         }
     }
 
-    /// Adds the rest of the installation, which ends the image.
+    /// Adds the rest of the installation, and completes the archive.
     pub fn finish(mut self, installation: Installation) -> io::Result<()> {
-        self.0.add(&ImageItem::Installation(installation))?;
-        self.0.finish()
+        self.chunks.add(&ImageItem::Installation(installation))?;
+        self.chunks.finish()
     }
 }

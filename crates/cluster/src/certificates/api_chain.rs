@@ -1,45 +1,48 @@
-//! The certificates through which clients of the AWS APIs trust the home directory's CA, but only for the
-//! APIs' names.
+//! A name-constrained certificate chain for the AWS APIs. It lets their clients trust the home directory's
+//! CA, but only for the APIs' host names and addresses.
 
 use strongroom_crypto::x509::{Certificate, CertificateOrder, Issuer, PermittedNames, Usage};
 use strongroom_model::Result;
 
 use super::Authority;
-use super::authority::{DAY, EARLIER, ORGANIZATION, ROOT_DAYS, new_ec_key};
+use super::authority::{BACKDATE_SECONDS, ORGANIZATION, ROOT_VALIDITY_SECONDS, new_ec_key};
 
-/// The start of a certificate in PEM.
-const BEGIN: &str = "-----BEGIN";
+/// The start of a block in PEM.
+const PEM_BEGIN: &str = "-----BEGIN";
 
-/// A root, and its certificate for the key and the name of the home directory's CA. Both have name
-/// constraints.
+/// A root certificate, and an intermediate certificate that the root has issued for the key and the subject
+/// of the home directory's CA. Both certificates have name constraints.
 ///
-/// The root's key is dropped after it has signed, so nothing else chains to it. A single constrained
-/// certificate wouldn't do, because RFC 5280 lets a verifier ignore the extensions of a trust anchor.
+/// The root's key is discarded after it has signed the intermediate, so nothing else can chain to the root. A
+/// single constrained certificate wouldn't be enough, because RFC 5280 lets a verifier ignore a trust
+/// anchor's extensions.
 #[derive(Debug)]
 pub struct ApiChain {
-    /// What clients trust.
+    /// The trust anchor for clients.
     pub root: Certificate,
-    /// What the server sends with its own certificate.
+    /// The certificate that the server sends together with its own.
     pub intermediate: Certificate,
 }
 
 impl ApiChain {
-    /// Creates a chain for an authority. `now` is in seconds since 1970.
+    /// Creates a chain that certifies `authority` for the permitted `names`. `now` is in seconds since 1970.
     ///
     /// # Errors
     ///
-    /// The errors of AWS-LC, and `FUNCTION_FAILED` for a name that isn't ASCII.
+    /// `CKR_FUNCTION_FAILED` for a name that isn't ASCII, or any error of AWS-LC.
     pub fn new(authority: &Authority, names: &PermittedNames, now: u64) -> Result<Self> {
         let key = new_ec_key()?;
         let order = CertificateOrder {
-            subject: &format!("CN=Strongroom root for the AWS APIs,OU={},{ORGANIZATION}", super::new_id()),
+            subject: &format!("CN=Strongroom root for the AWS APIs,OU={},{ORGANIZATION}", super::random_id()),
             public_key_info: &key.public_key_info()?,
             usage: Usage::ServerAuthority(names.clone()),
-            // A client's clock may be wrong, as the server's certificate allows for.
-            not_before: authority.certificate().not_before().min(now.saturating_sub(EARLIER)),
-            not_after: now + ROOT_DAYS * DAY,
+            // The server's certificate is backdated for clients whose clocks are wrong, and the chain must be
+            // too.
+            not_before: authority.certificate().not_before().min(now.saturating_sub(BACKDATE_SECONDS)),
+            not_after: now + ROOT_VALIDITY_SECONDS,
         };
         let root = Issuer { key: &key, certificate: None }.issue(&order)?;
+
         let intermediate = Issuer { key: &key, certificate: Some(&root) }.issue(&CertificateOrder {
             subject: &authority.certificate().subject(),
             public_key_info: &authority.certificate().public_key_info()?,
@@ -48,18 +51,22 @@ impl ApiChain {
         Ok(Self { root, intermediate })
     }
 
-    /// Reads the result of [`Self::to_pem`]. Returns `None` unless it's intact.
+    /// Parses the result of [`Self::to_pem`]. Returns `None` if the text is malformed, or a signature is
+    /// invalid.
     pub fn from_pem(content: &[u8]) -> Option<Self> {
         let text = str::from_utf8(content).ok()?;
-        let (intermediate, root) = text.split_at(text.rfind(BEGIN)?);
+        let (intermediate, root) = text.split_at(text.rfind(PEM_BEGIN)?);
         let intermediate = Certificate::from_pem(intermediate).ok()?;
         let root = Certificate::from_pem(root).ok()?;
-        intermediate.check_signature(&root).and_then(|()| root.check_signature(&root)).ok()?;
+
+        intermediate.check_signature(&root).ok()?;
+        root.check_signature(&root).ok()?;
         Some(Self { root, intermediate })
     }
 
-    /// Returns whether the chain certifies this authority for these names. A chain for all IP addresses stays
-    /// in use when the server needs fewer, because clients already trust its root.
+    /// Returns whether the chain certifies `authority` for `names`. A chain that permits all IP addresses
+    /// also qualifies if the server needs fewer, because replacing it would force clients to trust a new
+    /// root.
     pub fn is_for(&self, authority: &Authority, names: &PermittedNames) -> bool {
         if self.intermediate.public_key_info().ok() != authority.certificate().public_key_info().ok() {
             return false;
@@ -69,7 +76,7 @@ impl ApiChain {
         names.are_those_of(&self.intermediate) || any_address.are_those_of(&self.intermediate)
     }
 
-    /// Returns both certificates.
+    /// Returns the intermediate and the root certificate as PEM, in that order.
     pub fn to_pem(&self) -> String {
         self.intermediate.to_pem() + &self.root.to_pem()
     }

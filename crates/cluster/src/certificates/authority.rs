@@ -1,4 +1,5 @@
-//! Certificate authorities: two roots for the emulated hardware, and one that acts as the customer's.
+//! The installation's certificate authorities: two roots for the emulated hardware, and one CA that acts as
+//! the customer's.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -9,28 +10,27 @@ use strongroom_model::{
     AttributeType, Attributes, Blob, Error, Mechanism, MechanismType, Result, ReturnCode,
 };
 
-/// The validity of the certificates that they sign, in days: ten years, as in AWS's example for customers.
-const DAYS: u64 = 3652;
-/// The validity of their own certificates, in days.
-pub(super) const ROOT_DAYS: u64 = 2 * DAYS;
-pub(super) const DAY: u64 = 24 * 3600;
-/// How long before its creation a certificate becomes valid, in seconds, because clocks differ.
-pub(super) const EARLIER: u64 = 3600;
+/// The validity of the certificates that a CA issues: ten years, as in AWS's example for customers.
+const VALIDITY_SECONDS: u64 = 3652 * 24 * 3600;
+/// The validity of a CA's own certificate.
+pub(super) const ROOT_VALIDITY_SECONDS: u64 = 2 * VALIDITY_SECONDS;
+/// How long before its creation a certificate becomes valid, to allow for clocks that are behind.
+pub(super) const BACKDATE_SECONDS: u64 = 3600;
 /// The size of RSA keys, in bits.
 const RSA_BITS: u64 = 2048;
-/// The OID of secp256r1, as in `CKA_EC_PARAMS`.
+/// The DER encoding of the OID of secp256r1, as `CKA_EC_PARAMS` requires it.
 const P256: [u8; 10] = [0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
-/// Part of every name, so that nobody mistakes a certificate for a real one.
+/// The organization in every subject, which keeps the certificates from being mistaken for real ones.
 pub(super) const ORGANIZATION: &str = "O=Strongroom EMULATOR";
 
-/// The role of an authority.
+/// The role of a certificate authority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AuthorityKind {
-    /// Emulates the AWS root for CloudHSM hardware.
+    /// The CA emulates AWS's root for CloudHSM hardware.
     AwsRoot,
-    /// Emulates the hardware manufacturer's root.
+    /// The CA emulates the hardware manufacturer's root.
     ManufacturerRoot,
-    /// Acts as the customer's authority.
+    /// The CA acts as the customer's, and certifies clusters and the AWS APIs.
     Customer,
 }
 
@@ -47,7 +47,7 @@ impl AuthorityKind {
             Self::ManufacturerRoot => "HSM manufacturer root EMULATOR",
             Self::Customer => "customer CA of this installation",
         };
-        format!("CN=Strongroom {name},OU={},{ORGANIZATION}", super::new_id())
+        format!("CN=Strongroom {name},OU={},{ORGANIZATION}", super::random_id())
     }
 
     fn new_key(self) -> Result<Key> {
@@ -59,11 +59,11 @@ impl AuthorityKind {
 }
 
 impl Authority {
-    /// Creates an authority. `now` is in seconds since 1970.
+    /// Generates the key and the self-signed certificate of a new CA. `now` is in seconds since 1970.
     ///
     /// # Errors
     ///
-    /// The errors of AWS-LC.
+    /// Fails if AWS-LC can't generate the key or sign the certificate.
     pub fn make(kind: AuthorityKind, now: u64) -> Result<Self> {
         let key = kind.new_key()?;
         let public_key_info = key.public_key_info()?;
@@ -71,18 +71,20 @@ impl Authority {
             subject: &kind.subject(),
             public_key_info: &public_key_info,
             usage: Usage::Authority(None),
-            not_before: now.saturating_sub(EARLIER),
-            not_after: now + ROOT_DAYS * DAY,
+            not_before: now.saturating_sub(BACKDATE_SECONDS),
+            not_after: now + ROOT_VALIDITY_SECONDS,
         };
+
         let certificate = Issuer { key: &key, certificate: None }.issue(&order)?;
         Ok(Self { key, certificate })
     }
 
-    /// Returns the certificate and the private key, unencrypted.
+    /// Serializes the CA as `certificate length (4, little-endian) | certificate in DER | key in PKCS#8`. The
+    /// key isn't encrypted.
     ///
     /// # Errors
     ///
-    /// The errors of AWS-LC.
+    /// Fails if AWS-LC can't encode the key.
     pub fn to_bytes(&self) -> Result<Blob> {
         let der = self.certificate.der();
         let mut bytes = Blob::from((der.len() as u32).to_le_bytes());
@@ -91,43 +93,38 @@ impl Authority {
         Ok(bytes)
     }
 
-    /// Reads the result of [`Self::to_bytes`].
+    /// Parses the result of [`Self::to_bytes`].
     ///
     /// # Errors
     ///
-    /// `ARGUMENTS_BAD` for anything else.
+    /// Fails if the bytes are malformed, or the key doesn't match the certificate.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
-        let bad = || {
-            Error::new(
-                ReturnCode::ARGUMENTS_BAD,
-                "the file doesn't contain a CA's certificate and key: restore it from your copy",
-            )
-        };
-        let (len, rest) = bytes.split_first_chunk::<4>().ok_or_else(bad)?;
-        let (der, pkcs8) = rest.split_at_checked(u32::from_le_bytes(*len) as usize).ok_or_else(bad)?;
+        let (len, rest) = bytes.split_first_chunk::<4>().ok_or_else(malformed_error)?;
+        let (der, pkcs8) =
+            rest.split_at_checked(u32::from_le_bytes(*len) as usize).ok_or_else(malformed_error)?;
         let certificate = Certificate::from_der(der)?;
         let key = read_key(pkcs8)?;
+
         if key.public_key_info()? != certificate.public_key_info()? {
-            return Err(bad());
+            return Err(malformed_error());
         }
         Ok(Self { key, certificate })
     }
 
-    /// Returns its certificate.
+    /// Returns the CA's self-signed certificate.
     pub fn certificate(&self) -> &Certificate {
         &self.certificate
     }
 
-    /// Returns a certificate for the AWS APIs as DER, and its new key as PKCS#8. `names` are host names and
-    /// IP addresses, and `validity` is in seconds since 1970.
+    /// Generates a key for the AWS APIs' server, and certifies it. Returns the certificate in DER and the key
+    /// in PKCS#8. `names` are host names and IP addresses, and `validity` is in seconds since 1970.
     ///
     /// # Errors
     ///
-    /// The errors of AWS-LC, and `FUNCTION_FAILED` for a name that isn't ASCII.
+    /// `CKR_FUNCTION_FAILED` for a name that isn't ASCII, or any error of AWS-LC.
     pub fn certify_apis(&self, names: Vec<String>, validity: RangeInclusive<u64>) -> Result<(Vec<u8>, Blob)> {
         let key = new_ec_key()?;
-        let issuer = Issuer { key: &self.key, certificate: Some(&self.certificate) };
-        let certificate = issuer.issue(&CertificateOrder {
+        let certificate = self.issuer().issue(&CertificateOrder {
             subject: &format!("CN=Strongroom AWS APIs,{ORGANIZATION}"),
             public_key_info: &key.public_key_info()?,
             usage: Usage::Server(names),
@@ -137,19 +134,20 @@ impl Authority {
         Ok((certificate.der().to_vec(), to_pkcs8(&key)?))
     }
 
-    /// Signs a certificate for another authority.
+    /// Issues a certificate for an intermediate CA, which may only certify end entities.
     pub(super) fn certify_authority(&self, key: &Key, subject: &str, now: u64) -> Result<Certificate> {
-        self.certify(key, subject, Usage::Authority(Some(0)), now)
+        certify(self.issuer(), key, subject, Usage::Authority(Some(0)), now)
     }
 
-    /// Signs a certificate for a cluster's key, and returns it as DER.
+    /// Issues a certificate for a cluster's key, and returns it in DER.
     pub(super) fn certify_cluster(&self, key: &Key, serial: &str, now: u64) -> Result<Vec<u8>> {
         let subject = format!("CN=Strongroom cluster {serial},{ORGANIZATION}");
-        Ok(self.certify(key, &subject, Usage::Server(Vec::new()), now)?.der().to_vec())
+        let certificate = certify(self.issuer(), key, &subject, Usage::Server(Vec::new()), now)?;
+        Ok(certificate.der().to_vec())
     }
 
-    fn certify(&self, key: &Key, subject: &str, usage: Usage, now: u64) -> Result<Certificate> {
-        certify(Issuer { key: &self.key, certificate: Some(&self.certificate) }, key, subject, usage, now)
+    fn issuer(&self) -> Issuer<'_> {
+        Issuer { key: &self.key, certificate: Some(&self.certificate) }
     }
 }
 
@@ -159,7 +157,7 @@ impl fmt::Debug for Authority {
     }
 }
 
-/// Signs a certificate that is valid for ten years.
+/// Issues a certificate for `key` that is valid for ten years from `now`.
 pub(super) fn certify(
     issuer: Issuer<'_>,
     key: &Key,
@@ -172,11 +170,19 @@ pub(super) fn certify(
         subject,
         public_key_info: &public_key_info,
         usage,
-        not_before: now.saturating_sub(EARLIER),
-        not_after: now + DAYS * DAY,
+        not_before: now.saturating_sub(BACKDATE_SECONDS),
+        not_after: now + VALIDITY_SECONDS,
     })
 }
 
+fn malformed_error() -> Error {
+    Error::new(
+        ReturnCode::ARGUMENTS_BAD,
+        "the file doesn't contain a CA's certificate and key: restore it from your copy",
+    )
+}
+
+/// Parses a private key in PKCS#8.
 pub(super) fn read_key(pkcs8: &[u8]) -> Result<Key> {
     parse_pkcs8(pkcs8).map(|(_, _, key)| key)
 }

@@ -1,141 +1,219 @@
-//! Checks the certificates with which a customer initializes a cluster.
+//! Validates the certificates with which a customer initializes a cluster.
 //!
 //! The trust anchor is a self-signed certificate, or a chain that ends in one (AWS CloudHSM User Guide,
 //! "Initialize the cluster in AWS CloudHSM":
-//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/initialize-cluster.html>). That page also has the
-//! keys and the length of a chain. The other checks are Strongroom's.
+//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/initialize-cluster.html>). That page also specifies the
+//! allowed keys and the maximum length of a chain. All other checks are Strongroom's own.
 
 use strongroom_crypto::x509::{AuthorityError, Certificate, PemKind, all_from_pem, check_authority};
-use strongroom_model::ReturnCode;
-use strongroom_tls::check_node_certificate;
+use strongroom_model::{Error, ReturnCode};
+use strongroom_tls::{TlsError, check_node_certificate};
 
-/// The greatest length of a certificate as PEM, in characters, as in the API's model (AWS CloudHSM API Reference,
-/// "Certificates": <https://docs.aws.amazon.com/cloudhsm/latest/APIReference/API_Certificates.html>).
-const MAX_TEXT: usize = 20_000;
-/// The most certificates in a trust anchor.
-const MAX_CHAIN: usize = 4;
+use crate::ClusterError;
 
-/// Checks that the anchor has signed the other certificate, and that this has one of the cluster's keys.
-/// Returns that certificate and its issuer's. Errors are messages for users.
-pub(super) fn check(
+/// The maximum length of a certificate as PEM, in characters. The limit is that of the AWS CloudHSM API
+/// Reference,
+/// "Certificates": <https://docs.aws.amazon.com/cloudhsm/latest/APIReference/API_Certificates.html>.
+const MAX_PEM_LEN: usize = 20_000;
+/// The maximum number of certificates in a trust anchor.
+const MAX_CHAIN_LEN: usize = 4;
+
+/// The certificate that an error is about. It is displayed as the subject of the error message.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Input {
+    Signed,
+    TrustAnchor,
+    /// The certificate at this position in a trust anchor that has several, counted from 1.
+    ChainEntry(usize),
+    /// Any certificate in the trust anchor after the first.
+    ParentCa,
+}
+
+/// The reason why a customer's certificates are rejected. Each message says what to correct.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CertificateError {
+    #[error("{input} has {len} characters, and the maximum is {MAX_PEM_LEN}")]
+    TooLong { input: Input, len: usize },
+    #[error(
+        "{input} has the character {character:?}, which PEM doesn't allow: give only the lines from BEGIN to END (run `openssl x509 -in FILE`)"
+    )]
+    InvalidCharacter { input: Input, character: char },
+    /// The certificate can't be parsed, or uses an unsupported algorithm.
+    #[error("{input} {}", error.message)]
+    Unusable { input: Input, error: Error },
+    #[error("the trust anchor has {0} certificates, and the maximum is {MAX_CHAIN_LEN}")]
+    ChainTooLong(usize),
+    #[error(
+        "{0} isn't self-signed, because its issuer isn't its subject: append the CAs above it, up to the root certificate"
+    )]
+    RootMissing(Input),
+    #[error("{0} is out of order: begin with the CA that has signed the request, and end with its root")]
+    OutOfOrder(Input),
+    #[error("{input} {error}: it must be signed by its own key")]
+    BadRootSignature { input: Input, error: AuthorityError },
+    #[error("{input} {error}: it must be signed by the next certificate's key")]
+    BadChainSignature { input: Input, error: AuthorityError },
+    #[error("{input} {error}")]
+    InvalidAuthority { input: Input, error: AuthorityError },
+    #[error(
+        "the issuer of the signed certificate is {issuer:?}, but the trust anchor is {anchor:?}: give the certificate that signed it"
+    )]
+    WrongIssuer { issuer: String, anchor: String },
+    #[error("the signed certificate {} by the trust anchor's key: sign the cluster's request again", .0.message)]
+    BadSignature(Error),
+    #[error("{}", .0.message)]
+    UnreadableKey(Error),
+    #[error(
+        "the signed certificate has another key than the cluster: sign the request that the cluster shows now"
+    )]
+    WrongKey,
+    #[error("the signed certificate is a CA certificate (CA:TRUE): sign the request without this extension")]
+    SignedIsAuthority,
+    #[error("{input} isn't valid yet ({validity}): create it again, and check this machine's clock")]
+    NotYetValid { input: Input, validity: String },
+    #[error("{input} has expired ({validity}): create it again, and check this machine's clock")]
+    Expired { input: Input, validity: String },
+    #[error(
+        "Strongroom's clients would refuse the signed certificate, because {0}. They can't verify ECDSA with P-521 \
+         or SHA-512, and need serverAuth among any extended key usages: sign the cluster's request again"
+    )]
+    RejectedByClients(TlsError),
+}
+
+impl std::fmt::Display for Input {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Signed => f.write_str("the signed certificate"),
+            Self::TrustAnchor => f.write_str("the trust anchor"),
+            Self::ChainEntry(position) => write!(f, "certificate {position} of the trust anchor"),
+            Self::ParentCa => f.write_str("a CA in the trust anchor"),
+        }
+    }
+}
+
+impl From<CertificateError> for ClusterError {
+    fn from(error: CertificateError) -> Self {
+        Self::Rejected(error.to_string())
+    }
+}
+
+/// Checks that the `signed` certificate has one of the cluster's `public_keys`, and was issued by the first
+/// certificate in `trust_anchor`. Both inputs are PEM. Returns the signed certificate and its issuer's
+/// certificate.
+pub(super) fn check_certificates(
     public_keys: &[&[u8]],
     signed: &str,
     trust_anchor: &str,
     now: u64,
-) -> Result<(Certificate, Certificate), String> {
-    let signed = Certificate::from_pem(checked_text("the signed certificate", signed)?)
-        .map_err(|error| format!("the signed certificate {}", error.message))?;
-    let mut chain = all_from_pem(PemKind::Certificate, checked_text("the trust anchor", trust_anchor)?)
-        .and_then(|all| all.iter().map(|der| Certificate::from_der(der)).collect::<Result<Vec<_>, _>>())
-        .map_err(|error| format!("the trust anchor {}", error.message))?;
+) -> Result<(Certificate, Certificate), CertificateError> {
+    let signed = Certificate::from_pem(check_pem_text(Input::Signed, signed)?)
+        .map_err(|error| CertificateError::Unusable { input: Input::Signed, error })?;
+    let mut chain = parse_chain(check_pem_text(Input::TrustAnchor, trust_anchor)?)
+        .map_err(|error| CertificateError::Unusable { input: Input::TrustAnchor, error })?;
     check_chain(&chain)?;
 
     let anchor = chain.remove(0);
-    if signed.issuer() != anchor.subject() || !signed.names_as_issuer(&anchor) {
-        return Err(format!(
-            "the issuer of the signed certificate is {:?}, but the trust anchor is {:?}: give the certificate that signed it",
-            signed.issuer(),
-            anchor.subject()
-        ));
-    }
-    signed.check_signature(&anchor).map_err(|error| match error.code {
-        // This message already says what to change.
-        ReturnCode::MECHANISM_INVALID => format!("the signed certificate {}", error.message),
-        _ => format!(
-            "the signed certificate {} by the trust anchor's key: sign the cluster's request again",
-            error.message
-        ),
-    })?;
-    if !public_keys.contains(&signed.public_key_info().map_err(|error| error.message)?.as_slice()) {
-        return Err(
-            "the signed certificate has another key than the cluster: sign the request that the cluster shows now"
-                .to_owned(),
-        );
+    check_issued_by(&signed, &anchor)?;
+
+    let public_key = signed.public_key_info().map_err(CertificateError::UnreadableKey)?;
+    if !public_keys.contains(&public_key.as_slice()) {
+        return Err(CertificateError::WrongKey);
     }
     if signed.is_authority() == Some(true) {
-        return Err(
-            "the signed certificate is a CA certificate (CA:TRUE): sign the request without this extension"
-                .to_owned(),
-        );
+        return Err(CertificateError::SignedIsAuthority);
     }
-    within("the signed certificate", &signed, now)?;
-    within("the trust anchor", &anchor, now)?;
-    chain.iter().try_for_each(|above| within("a CA in the trust anchor", above, now))?;
 
-    // Clients verify with *ring*, which has fewer algorithms than the daemon.
-    check_node_certificate(signed.der(), anchor.der(), now).map_err(|error| {
-        format!(
-            "Strongroom's clients would refuse the signed certificate, because {error}. They can't verify ECDSA with P-521 \
-             or SHA-512, and need serverAuth among any extended key usages: sign the cluster's request again"
-        )
-    })?;
+    check_validity(Input::Signed, &signed, now)?;
+    check_validity(Input::TrustAnchor, &anchor, now)?;
+    for parent in &chain {
+        check_validity(Input::ParentCa, parent, now)?;
+    }
+
+    // Clients verify certificates with `ring`, which supports fewer algorithms than the daemon, so the checks
+    // above aren't enough.
+    check_node_certificate(signed.der(), anchor.der(), now).map_err(CertificateError::RejectedByClients)?;
     Ok((signed, anchor))
 }
 
-fn checked_text<'a>(what: &str, text: &'a str) -> Result<&'a str, String> {
-    // Some editors begin a file with a byte-order mark.
+/// Checks the length and the characters of PEM text as the AWS API does. Returns the text without a byte
+/// order mark, which some editors add.
+fn check_pem_text(input: Input, text: &str) -> Result<&str, CertificateError> {
     let text = text.trim_start_matches('\u{feff}');
-    if text.len() > MAX_TEXT {
-        return Err(format!("{what} has {} characters, and the maximum is {MAX_TEXT}", text.len()));
+    if text.len() > MAX_PEM_LEN {
+        return Err(CertificateError::TooLong { input, len: text.len() });
     }
-    // These are the characters that the API's pattern for certificates allows. Its `+-/` is a range.
-    let fits = |char: char| char.is_ascii_alphanumeric() || "+,-./=".contains(char) || char.is_whitespace();
-    if let Some(odd) = text.chars().find(|char| !fits(*char)) {
-        return Err(format!(
-            "{what} has the character {odd:?}, which PEM doesn't allow: give only the lines from BEGIN to END (run `openssl x509 -in FILE`)"
-        ));
+
+    if let Some(character) = text.chars().find(|character| !is_allowed_in_pem(*character)) {
+        return Err(CertificateError::InvalidCharacter { input, character });
     }
     Ok(text)
 }
 
-fn check_chain(chain: &[Certificate]) -> Result<(), String> {
-    if chain.len() > MAX_CHAIN {
-        return Err(format!(
-            "the trust anchor has {} certificates, and the maximum is {MAX_CHAIN}",
-            chain.len()
-        ));
+/// Returns whether the AWS API's pattern for certificates allows `character`. The `+-/` in that pattern is a
+/// range, so it includes the comma and the period.
+fn is_allowed_in_pem(character: char) -> bool {
+    character.is_ascii_alphanumeric() || "+,-./=".contains(character) || character.is_whitespace()
+}
+
+fn parse_chain(pem: &str) -> Result<Vec<Certificate>, Error> {
+    all_from_pem(PemKind::Certificate, pem)?.iter().map(|der| Certificate::from_der(der)).collect()
+}
+
+/// Checks that each certificate in `chain` is a CA that was issued by the next one, and that the last is
+/// self-signed.
+fn check_chain(chain: &[Certificate]) -> Result<(), CertificateError> {
+    if chain.len() > MAX_CHAIN_LEN {
+        return Err(CertificateError::ChainTooLong(chain.len()));
     }
 
-    for (at, authority) in chain.iter().enumerate() {
-        let position = if chain.len() > 1 { format!("certificate {} of ", at + 1) } else { String::new() };
-        check_link(authority, chain.get(at + 1))
-            .map_err(|why| format!("{position}the trust anchor {why}"))?;
+    for (index, authority) in chain.iter().enumerate() {
+        let input = if chain.len() > 1 { Input::ChainEntry(index + 1) } else { Input::TrustAnchor };
+        check_chain_entry(input, authority, chain.get(index + 1))?;
     }
     Ok(())
 }
 
-/// Checks a CA's certificate and its place in the chain. Only the root has no `issuer`.
-fn check_link(authority: &Certificate, issuer: Option<&Certificate>) -> Result<(), String> {
-    let refused = |why: &str| Err(why.to_owned());
+/// Checks a CA's certificate against the next certificate in the chain. `issuer` is `None` for the last
+/// certificate.
+fn check_chain_entry(
+    input: Input,
+    authority: &Certificate,
+    issuer: Option<&Certificate>,
+) -> Result<(), CertificateError> {
     let is_self_issued = authority.names_as_issuer(authority);
     if issuer.is_none() && !is_self_issued {
-        return refused(
-            "isn't self-signed, because its issuer isn't its subject: append the CAs above it, up to the root certificate",
-        );
+        return Err(CertificateError::RootMissing(input));
     }
     if issuer.is_some_and(|issuer| is_self_issued || !authority.names_as_issuer(issuer)) {
-        return refused(
-            "is out of order: begin with the CA that has signed the request, and end with its root",
-        );
+        return Err(CertificateError::OutOfOrder(input));
     }
 
     check_authority(authority, Some(issuer.unwrap_or(authority))).map_err(|error| match error {
-        AuthorityError::Signature(_) if is_self_issued => {
-            format!("{error}: it must be signed by its own key")
-        }
-        AuthorityError::Signature(_) => format!("{error}: it must be signed by the next certificate's key"),
-        _ => error.to_string(),
+        AuthorityError::Signature(_) if is_self_issued => CertificateError::BadRootSignature { input, error },
+        AuthorityError::Signature(_) => CertificateError::BadChainSignature { input, error },
+        _ => CertificateError::InvalidAuthority { input, error },
     })
 }
 
-fn within(what: &str, certificate: &Certificate, now: u64) -> Result<(), String> {
-    let (from, to) = (certificate.not_before(), certificate.not_after());
-    let why = if now < from {
-        "isn't valid yet"
-    } else if now > to {
-        "has expired"
-    } else {
-        return Ok(());
-    };
-    Err(format!("{what} {why} ({}): create it again, and check this machine's clock", certificate.validity()))
+/// Checks that `signed` names `anchor` as its issuer, and carries a valid signature by the anchor's key.
+fn check_issued_by(signed: &Certificate, anchor: &Certificate) -> Result<(), CertificateError> {
+    if signed.issuer() != anchor.subject() || !signed.names_as_issuer(anchor) {
+        return Err(CertificateError::WrongIssuer { issuer: signed.issuer(), anchor: anchor.subject() });
+    }
+
+    signed.check_signature(anchor).map_err(|error| match error.code {
+        // The message for an unsupported algorithm already says what to change.
+        ReturnCode::MECHANISM_INVALID => CertificateError::Unusable { input: Input::Signed, error },
+        _ => CertificateError::BadSignature(error),
+    })
+}
+
+fn check_validity(input: Input, certificate: &Certificate, now: u64) -> Result<(), CertificateError> {
+    if now < certificate.not_before() {
+        return Err(CertificateError::NotYetValid { input, validity: certificate.validity() });
+    }
+    if now > certificate.not_after() {
+        return Err(CertificateError::Expired { input, validity: certificate.validity() });
+    }
+    Ok(())
 }

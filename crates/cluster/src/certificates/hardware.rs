@@ -1,8 +1,9 @@
-//! The hardware's certificates, by which a customer can verify that a request comes from an HSM.
+//! The hardware certificates with which a customer verifies that a signing request comes from an HSM.
 //!
-//! Two chains lead from a root over the hardware's key to the cluster's (AWS CloudHSM User Guide, "Verify the Identity and
-//! Authenticity of Your Cluster's HSM": <https://github.com/awsdocs/aws-cloudhsm-user-guide>). Strongroom has no hardware, and
-//! every name in these certificates says so.
+//! Two chains each lead from a root, through the hardware key, to the cluster's key (AWS CloudHSM User Guide,
+//! "Verify
+//! the Identity and Authenticity of Your Cluster's HSM": <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
+//! Strongroom has no hardware, so every subject in these certificates is marked as an emulator's.
 
 use strongroom_crypto::Key;
 use strongroom_crypto::x509::{Issuer, Usage, request};
@@ -11,46 +12,50 @@ use strongroom_node::state::Identity;
 
 use super::authority::{Authority, AuthorityKind, ORGANIZATION, certify, new_rsa_key};
 
-/// The two roots that certify the hardware.
+/// The two root CAs that certify the emulated hardware.
 #[derive(Debug)]
 pub struct HardwareRoots {
-    /// Emulates AWS's root.
+    /// The CA that emulates AWS's root.
     pub aws: Authority,
-    /// Emulates the manufacturer's root.
+    /// The CA that emulates the hardware manufacturer's root.
     pub manufacturer: Authority,
 }
 
 impl HardwareRoots {
-    /// Creates both. `now` is in seconds since 1970.
+    /// Generates both root CAs. `now` is in seconds since 1970.
     ///
     /// # Errors
     ///
-    /// The errors of AWS-LC.
-    pub fn make(now: u64) -> Result<Self> {
+    /// Fails if AWS-LC can't generate a key or sign a certificate.
+    pub fn generate(now: u64) -> Result<Self> {
         Ok(Self {
             aws: Authority::make(AuthorityKind::AwsRoot, now)?,
             manufacturer: Authority::make(AuthorityKind::ManufacturerRoot, now)?,
         })
     }
 
-    /// Adds the request and the certificates of both chains to a cluster's identity. The hardware's key isn't stored, because
-    /// it signs nothing else.
+    /// Adds the signing request for `key` and the certificates of both chains to a cluster's `identity`. The
+    /// hardware key is discarded afterward, because it never signs anything else.
     pub(super) fn certify(&self, key: &Key, identity: &mut Identity, subject: &str, now: u64) -> Result<()> {
-        let hardware = new_rsa_key()?;
-        let name = format!("CN=Strongroom EMULATOR hardware {},OU=EMULATOR,{ORGANIZATION}", super::new_id());
-        let by_aws = self.aws.certify_authority(&hardware, &name, now)?;
-        let by_manufacturer = self.manufacturer.certify_authority(&hardware, &name, now)?;
-        let issuer = Issuer { key: &hardware, certificate: Some(&by_aws) };
+        let hardware_key = new_rsa_key()?;
+        let hardware_subject =
+            format!("CN=Strongroom EMULATOR hardware {},OU=EMULATOR,{ORGANIZATION}", super::random_id());
+        let aws_hardware = self.aws.certify_authority(&hardware_key, &hardware_subject, now)?;
+        let manufacturer_hardware =
+            self.manufacturer.certify_authority(&hardware_key, &hardware_subject, now)?;
+
+        let issuer = Issuer { key: &hardware_key, certificate: Some(&aws_hardware) };
         let hsm = certify(issuer, key, subject, Usage::Server(Vec::new()), now)?;
+
         identity.request = Some(request(key, subject)?);
         identity.hsm = Some(hsm.der().to_vec());
-        identity.aws_hardware = Some(by_aws.der().to_vec());
-        identity.manufacturer_hardware = Some(by_manufacturer.der().to_vec());
+        identity.aws_hardware = Some(aws_hardware.der().to_vec());
+        identity.manufacturer_hardware = Some(manufacturer_hardware.der().to_vec());
         Ok(())
     }
 }
 
-/// Returns the subject of a cluster's request. It has the form of AWS's sample.
+/// Returns the subject of a cluster's signing request. It follows the form of the sample in AWS's user guide.
 pub(super) fn subject(serial: &str, mode: Mode) -> String {
     let mode = match mode {
         Mode::Fips => "for FIPS mode",

@@ -1,10 +1,13 @@
-//! A cluster's key for TLS, the certificates of that key, and the clients that the cluster accepts.
+//! A cluster's TLS key, the certificates for that key, and the rules for client certificates.
 //!
-//! The key is generated with the cluster. On CloudHSM the customer certifies it: they sign a request, which two chains of
-//! hardware certificates prove to come from the HSM, and call [`Cluster::initialize`] (AWS CloudHSM User Guide, "Initialize the
-//! cluster in AWS CloudHSM": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/initialize-cluster.html>). Clusters of other
-//! profiles get their certificate at once from an authority in the home directory. `docs/guides/cluster-certificates.md` explains this to
-//! users.
+//! The key is generated together with the cluster. As on AWS, the customer certifies the key of a CloudHSM
+//! cluster: the customer signs a certificate request and calls [`Cluster::initialize`]. Two chains of
+//! hardware certificates prove that the request comes from the HSM (AWS CloudHSM User Guide, "Initialize the
+//! cluster in AWS CloudHSM":
+//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/initialize-cluster.html>).
+//!
+//! Clusters with other profiles get their certificate immediately, from a CA in the home directory.
+//! `docs/guides/cluster-certificates.md` explains both ways to users.
 
 mod api_chain;
 mod authority;
@@ -26,39 +29,42 @@ pub use authority::{Authority, AuthorityKind};
 pub use hardware::HardwareRoots;
 pub use renewal::{RENEWAL_PERIOD, Renewal};
 
+use self::check::check_certificates;
 use crate::{Cluster, ClusterError};
 
-/// The issuer of a new cluster's certificate.
+/// Selects who issues the TLS certificate of a new cluster.
 #[derive(Clone, Default)]
 pub enum Issue {
-    /// None: the cluster has no key, and clients use its sockets only.
+    /// The cluster gets no key and no certificate, so clients can only use its local sockets.
     #[default]
     Nothing,
-    /// The customer, by [`Cluster::initialize`]. These roots certify the hardware.
+    /// The customer issues the certificate later, and installs it with [`Cluster::initialize`]. The given
+    /// roots certify the emulated hardware.
     Awaiting(Arc<HardwareRoots>),
-    /// An authority in the home directory, at once.
+    /// The given CA from the home directory issues the certificate immediately.
     SelfIssued(Arc<Authority>),
 }
 
-/// A cluster's certificates, each as PEM. Those that don't exist now are `None`.
+/// A cluster's certificates, each as PEM. A certificate that doesn't currently exist is `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Certificates {
-    /// The request for the cluster's certificate, until the cluster is initialized. After that the daemon
-    /// adds one for the renewal, except in the AWS API.
+    /// The certificate signing request for the cluster's key, until the cluster is initialized. After that,
+    /// the daemon fills in a request for the renewal, except in responses of the AWS API.
     pub csr: Option<String>,
-    /// The certificate of the cluster's key by the first HSM's hardware.
+    /// The certificate of the cluster's key, issued by the first HSM's hardware key.
     pub hsm: Option<String>,
-    /// The certificate of the hardware's key by the AWS root.
+    /// The certificate of the hardware key, issued by the emulated AWS root.
     pub aws_hardware: Option<String>,
-    /// The certificate of the hardware's key by the manufacturer's root.
+    /// The certificate of the hardware key, issued by the emulated manufacturer's root.
     pub manufacturer_hardware: Option<String>,
-    /// The AWS root. The daemon adds it while there is a request.
+    /// The emulated AWS root. The daemon fills it in while there is a signing request.
     pub aws_root: Option<String>,
-    /// The manufacturer's root. The daemon adds it while there is a request.
+    /// The emulated manufacturer's root. The daemon fills it in while there is a signing request.
     pub manufacturer_root: Option<String>,
-    /// The certificate of the cluster's key by the customer, after the cluster is initialized.
+    /// The certificate of the cluster's key, issued by the customer's CA. It exists once the cluster is
+    /// initialized.
     pub cluster: Option<String>,
-    /// The customer's own certificate, which clients trust.
+    /// The certificate of the customer's CA, which clients trust.
     pub trust_anchor: Option<String>,
 }
 
@@ -67,9 +73,9 @@ pub struct Certificates {
 pub struct TlsIdentity {
     /// The cluster's certificate, in DER.
     pub chain: Vec<Vec<u8>>,
-    /// Its private key, in PKCS#8.
+    /// The cluster's private key, in PKCS#8.
     pub key: Blob,
-    /// The customer's certificate, which signed it, in DER.
+    /// The certificate of the CA that issued the cluster's certificate, in DER.
     pub trust_anchor: Vec<u8>,
 }
 
@@ -78,13 +84,14 @@ pub struct TlsIdentity {
 pub struct TrustedClients {
     /// The trust anchors of clients' certificates, in DER. If this is empty, any certificate is accepted.
     pub anchors: Vec<Vec<u8>>,
-    /// Whether clients need a certificate that chains to one of these.
+    /// Whether clients must present a certificate that chains to one of the `anchors`.
     pub enforced: bool,
 }
 
 impl Issue {
-    /// Generates a new cluster's key, and its first certificates.
-    pub(crate) fn identity(
+    /// Generates a new cluster's key and its initial certificates, or returns `None` if the cluster gets no
+    /// key.
+    pub(crate) fn generate_identity(
         &self,
         serial: &str,
         mode: Mode,
@@ -114,74 +121,80 @@ impl Cluster {
     /// Returns the cluster's certificates, or `None` if it has no key.
     pub fn certificates(&self) -> Option<Certificates> {
         let identity = self.identity()?;
-        let pem = |der: &Option<Vec<u8>>| der.as_ref().map(|der| to_pem(PemKind::Certificate, der));
         Some(Certificates {
             csr: identity.request.as_ref().map(|der| to_pem(PemKind::Request, der)),
-            hsm: pem(&identity.hsm),
-            aws_hardware: pem(&identity.aws_hardware),
-            manufacturer_hardware: pem(&identity.manufacturer_hardware),
+            hsm: identity.hsm.as_deref().map(certificate_pem),
+            aws_hardware: identity.aws_hardware.as_deref().map(certificate_pem),
+            manufacturer_hardware: identity.manufacturer_hardware.as_deref().map(certificate_pem),
             aws_root: None,
             manufacturer_root: None,
-            cluster: pem(&identity.cluster),
-            trust_anchor: pem(&identity.trust_anchor),
+            cluster: identity.cluster.as_deref().map(certificate_pem),
+            trust_anchor: identity.trust_anchor.as_deref().map(certificate_pem),
         })
     }
 
-    /// Installs the certificate that the customer signed, and the customer's own, both as PEM. From then on nodes accept
-    /// clients over TLS, and the request no longer exists.
+    /// Installs the cluster certificate that the customer has `signed`, and the customer's `trust_anchor`,
+    /// both as PEM. From then on, nodes accept clients over TLS, and the signing request no longer exists.
     ///
     /// # Errors
     ///
-    /// [`ClusterError::Refused`] says what to correct. Then nothing has changed.
+    /// [`ClusterError::Rejected`] with a message that says what to correct. Nothing has changed then.
     pub fn initialize(&self, signed: &str, trust_anchor: &str) -> Result<(), ClusterError> {
-        let refuse = |message: String| Err(ClusterError::Refused(message));
+        let name = self.name();
         let Some((version, Record::Identity(identity))) =
             self.coordinator.read(|state| state.get(&RecordKey::Identity))
         else {
-            return refuse(format!(
-                "cluster {} has no key for TLS, so it can't be initialized: create a new cluster",
-                self.name()
-            ));
+            return Err(ClusterError::Rejected(format!(
+                "cluster {name} has no key for TLS, so it can't be initialized: create a new cluster"
+            )));
         };
         if !identity.is_awaiting() {
-            return refuse(format!(
-                "cluster {} is already initialized: its certificate can't be changed",
-                self.name()
-            ));
+            return Err(ClusterError::Rejected(format!(
+                "cluster {name} is already initialized: its certificate can't be changed"
+            )));
         }
-        let (signed, anchor) =
-            check::check(&[&identity.public_key_info], signed, trust_anchor, self.nodes.clock.now())
-                .map_err(ClusterError::Refused)?;
+
+        let (certificate, anchor) =
+            check_certificates(&[&identity.public_key_info], signed, trust_anchor, self.nodes.clock.now())?;
         let mut initialized = (*identity).clone();
         initialized.request = None;
-        initialized.cluster = Some(signed.der().to_vec());
+        initialized.cluster = Some(certificate.der().to_vec());
         initialized.trust_anchor = Some(anchor.der().to_vec());
+
         let record = Record::Identity(Arc::new(initialized));
-        match self.coordinator.commit(Change::of(RecordKey::Identity, Expect::Version(version), Some(record)))
-        {
+        let change = Change::of(RecordKey::Identity, Expect::Version(version), Some(record));
+        match self.coordinator.commit(change) {
             Ok(_) => Ok(()),
             Err(CommitError::Failed(error)) => Err(error.into()),
             Err(CommitError::Conflict) => {
-                refuse(format!("another command has just initialized cluster {}", self.name()))
+                Err(ClusterError::Rejected(format!("another command has just initialized cluster {name}")))
             }
         }
     }
 
-    /// Returns the certificate and the key that nodes use for TLS, or `None` until the cluster is initialized.
+    /// Returns the certificate and the key that nodes use for TLS, or `None` until the cluster is
+    /// initialized.
     pub fn tls_identity(&self) -> Option<TlsIdentity> {
         let identity = self.identity()?;
-        let (cluster, trust_anchor) = (identity.cluster.as_ref()?, identity.trust_anchor.as_ref()?);
-        let key = self.nodes.masking.ring().open(|masking| identity.private_key(masking));
-        // The record is authentic, so this fails only if it was written under another masking key.
-        let key = key
-            .inspect_err(|error| {
-                tracing::error!("the private key of cluster {} can't be decrypted: {error}", self.name())
-            })
-            .ok()?;
-        Some(TlsIdentity { chain: vec![cluster.clone()], key, trust_anchor: trust_anchor.clone() })
+        let certificate = identity.cluster.as_ref()?;
+        let trust_anchor = identity.trust_anchor.as_ref()?;
+
+        // The record is authenticated, so decrypting the key fails only if it was sealed under another
+        // masking key.
+        match self.nodes.masking.ring().open(|masking| identity.private_key(masking)) {
+            Ok(key) => Some(TlsIdentity {
+                chain: vec![certificate.clone()],
+                key,
+                trust_anchor: trust_anchor.clone(),
+            }),
+            Err(error) => {
+                tracing::error!("the private key of cluster {} can't be decrypted: {error}", self.name());
+                None
+            }
+        }
     }
 
-    /// Returns the clients that the cluster accepts. Each handshake calls this.
+    /// Returns the current rules for client certificates. Every TLS handshake calls this method.
     pub fn client_trust(&self) -> TrustedClients {
         let trust = self.coordinator.read(|state| state.client_trust().cloned());
         trust.map_or_else(TrustedClients::default, |trust| TrustedClients {
@@ -202,7 +215,11 @@ impl Cluster {
     }
 }
 
-/// Returns a random id in hexadecimal.
-fn new_id() -> String {
+fn certificate_pem(der: &[u8]) -> String {
+    to_pem(PemKind::Certificate, der)
+}
+
+/// Returns a random ID in hexadecimal, which makes the subject of a generated certificate unique.
+fn random_id() -> String {
     hex(&random::bytes::<8>())
 }

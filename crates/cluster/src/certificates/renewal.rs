@@ -1,4 +1,4 @@
-//! Replaces the certificate of a cluster that has one, and on request its key.
+//! Renews the TLS certificate of an initialized cluster, optionally with a new key.
 
 use std::sync::Arc;
 
@@ -8,39 +8,42 @@ use strongroom_crypto::{Key, to_pkcs8};
 use strongroom_node::state::{Change, Expect, Identity, Record, RecordKey};
 
 use super::authority::{Authority, new_ec_key, new_rsa_key, read_key};
-use super::{check, hardware};
+use super::check::check_certificates;
+use super::hardware;
 use crate::{Cluster, ClusterError};
 
-/// How long before its end a certificate should be renewed, in seconds.
+/// How long before it expires a certificate should be renewed, in seconds.
 pub const RENEWAL_PERIOD: u64 = 365 * 24 * 3600;
 
-/// What a renewal changes beside the certificate.
+/// The options for renewing a cluster's certificate.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Renewal {
-    /// Whether the cluster gets a new key for TLS.
+    /// Whether the cluster also gets a new TLS key.
     pub new_key: bool,
-    /// Whether the authority may be another than the one that clients trust so far.
+    /// Whether the certificate may come from another CA than the one that clients currently trust.
     pub new_ca: bool,
 }
 
 impl Cluster {
-    /// Returns whether the customer's authority certifies the cluster, and not that of a home directory.
+    /// Returns whether the cluster is certified by the customer's own CA, rather than by a home directory's
+    /// CA.
     pub fn has_customer_ca(&self) -> bool {
         self.identity().is_some_and(|identity| identity.aws_hardware.is_some())
     }
 
-    /// Returns whether the cluster's certificate ends within [`RENEWAL_PERIOD`], or has ended.
+    /// Returns whether the cluster's certificate has expired, or expires within [`RENEWAL_PERIOD`].
     pub fn is_renewal_due(&self, now: u64) -> bool {
         let certificate =
             self.identity().and_then(|identity| Certificate::from_der(identity.cluster.as_ref()?).ok());
         certificate.is_some_and(|certificate| certificate.not_after() < now.saturating_add(RENEWAL_PERIOD))
     }
 
-    /// Replaces the certificate by one from the home directory's authority that is valid from `now` on.
+    /// Replaces the certificate with a new one from the home directory's CA, which is valid from `now` on.
     ///
     /// # Errors
     ///
-    /// [`ClusterError::Refused`] if clients trust another authority; errors of the store.
+    /// [`ClusterError::Rejected`] if clients trust another CA and `renewal` doesn't allow a new one. Also
+    /// fails if the commit fails.
     pub fn renew_certificate(
         &self,
         authority: &Authority,
@@ -50,96 +53,112 @@ impl Cluster {
         let anchor = authority.certificate().der();
         self.change_identity(|old| {
             if old.trust_anchor.as_deref() != Some(anchor) && !renewal.new_ca {
-                return Err(ClusterError::Refused(format!(
+                return Err(ClusterError::Rejected(format!(
                     "this home directory lacks the CA that has certified cluster {0}: run `strongroom \
                      cluster renew-certificate --cluster {0} --new-ca`, and give clients the file that it \
                      prints",
                     self.name()
                 )));
             }
-            let key = if renewal.new_key { new_ec_key()? } else { self.key_of(old)? };
-            let mut new = self.identity_of(&key)?;
+
+            let key = if renewal.new_key { new_ec_key()? } else { self.decrypt_key(old)? };
+            let mut new = self.new_identity(&key)?;
             new.cluster = Some(authority.certify_cluster(&key, self.nodes.token_serial(), now)?);
             new.trust_anchor = Some(anchor.to_vec());
             Ok(new)
         })
     }
 
-    /// Generates the key for the customer's next certificate. Nodes use the present one until then.
+    /// Generates the key for the customer's next certificate. Nodes keep using the current key until that
+    /// certificate is installed.
     ///
     /// # Errors
     ///
-    /// [`ClusterError::Refused`] if the cluster has no certificate; errors of the store.
+    /// [`ClusterError::Rejected`] if the cluster has no certificate. Also fails if the commit fails.
     pub fn prepare_new_key(&self) -> Result<(), ClusterError> {
         self.change_identity(|old| {
             let mut new = old.clone();
-            new.next = Some(Box::new(self.identity_of(&new_rsa_key()?)?));
+            new.next = Some(Box::new(self.new_identity(&new_rsa_key()?)?));
             Ok(new)
         })
     }
 
-    /// Returns the request for the customer's next certificate as PEM; `None` without a customer's authority.
+    /// Returns the signing request for the customer's next certificate as PEM, or `None` if the cluster isn't
+    /// certified by the customer's CA.
     ///
     /// # Errors
     ///
-    /// The errors of AWS-LC.
+    /// Fails if the key can't be decrypted, or AWS-LC can't sign the request.
     pub fn renewal_request(&self) -> Result<Option<String>, ClusterError> {
-        let Some(identity) = self.identity().filter(|_| self.has_customer_ca()) else { return Ok(None) };
-        let key = self.key_of(identity.next.as_deref().unwrap_or(&identity))?;
+        let Some(identity) = self.identity() else { return Ok(None) };
+        if !self.has_customer_ca() {
+            return Ok(None);
+        }
+
+        let key = self.decrypt_key(identity.next.as_deref().unwrap_or(&identity))?;
         let subject = hardware::subject(self.nodes.token_serial(), self.info().cloudhsm_options.mode);
         Ok(Some(to_pem(PemKind::Request, &request(&key, &subject)?)))
     }
 
-    /// Replaces the certificate by one that the customer has signed, for the present key or that of
-    /// [`Cluster::prepare_new_key`]. The trust anchor can be a new one. Both are PEM.
+    /// Replaces the certificate with one that the customer has `signed`, either for the current key or for
+    /// the key from [`Cluster::prepare_new_key`]. The `trust_anchor` may differ from the current one. Both
+    /// arguments are PEM.
     ///
     /// # Errors
     ///
-    /// [`ClusterError::Refused`] says what to correct; errors of the store.
+    /// [`ClusterError::Rejected`] with a message that says what to correct. Also fails if the commit fails.
     pub fn replace_certificate(&self, signed: &str, trust_anchor: &str) -> Result<(), ClusterError> {
         self.change_identity(|old| {
             if !self.has_customer_ca() {
-                return Err(ClusterError::Refused(format!(
+                return Err(ClusterError::Rejected(format!(
                     "cluster {0} is already initialized, by the daemon's own CA: renew its certificate with \
                      `strongroom cluster renew-certificate --cluster {0}`",
                     self.name()
                 )));
             }
+
             let next = old.next.as_deref().unwrap_or(old);
-            let keys = [&old.public_key_info[..], &next.public_key_info];
-            let (signed, anchor) = check::check(&keys, signed, trust_anchor, self.nodes.clock.now())
-                .map_err(ClusterError::Refused)?;
-            // A new key has no certificate by the hardware, whose key isn't stored.
-            let mut new = if signed.public_key_info()? == old.public_key_info { old } else { next }.clone();
+            let public_keys = [&old.public_key_info[..], &next.public_key_info];
+            let (certificate, anchor) =
+                check_certificates(&public_keys, signed, trust_anchor, self.nodes.clock.now())?;
+
+            // A new key gets no HSM certificate, because the hardware key that would have to sign it isn't
+            // stored.
+            let keeps_key = certificate.public_key_info()? == old.public_key_info;
+            let mut new = if keeps_key { old.clone() } else { next.clone() };
             new.aws_hardware.clone_from(&old.aws_hardware);
             new.manufacturer_hardware.clone_from(&old.manufacturer_hardware);
-            new.cluster = Some(signed.der().to_vec());
+            new.cluster = Some(certificate.der().to_vec());
             new.trust_anchor = Some(anchor.der().to_vec());
             Ok(new)
         })
     }
 
+    /// Commits the identity that `change` derives from the current one. Fails if the cluster has no
+    /// certificate yet.
     fn change_identity(
         &self,
         change: impl Fn(&Identity) -> Result<Identity, ClusterError>,
     ) -> Result<(), ClusterError> {
-        self.coordinator.change(|| match self.read(|state| state.get(&RecordKey::Identity)) {
+        self.coordinator.commit_with_retries(|| match self.read(|state| state.get(&RecordKey::Identity)) {
             Some((version, Record::Identity(old))) if old.cluster.is_some() => {
                 let new = Record::Identity(Arc::new(change(&old)?));
                 Ok(Change::of(RecordKey::Identity, Expect::Version(version), Some(new)))
             }
-            _ => Err(ClusterError::Refused(format!(
+            _ => Err(ClusterError::Rejected(format!(
                 "cluster {} has no certificate yet: install one with `strongroom cluster initialize`",
                 self.name()
             ))),
         })
     }
 
-    fn identity_of(&self, key: &Key) -> Result<Identity, ClusterError> {
+    /// Returns an identity without certificates, with `key` sealed under the current masking key.
+    fn new_identity(&self, key: &Key) -> Result<Identity, ClusterError> {
         Ok(Identity::new(self.nodes.masking.ring().current(), key.public_key_info()?, &to_pkcs8(key)?))
     }
 
-    fn key_of(&self, identity: &Identity) -> Result<Key, ClusterError> {
-        Ok(read_key(&self.nodes.masking.ring().open(|masking| identity.private_key(masking))?)?)
+    fn decrypt_key(&self, identity: &Identity) -> Result<Key, ClusterError> {
+        let pkcs8 = self.nodes.masking.ring().open(|masking| identity.private_key(masking))?;
+        Ok(read_key(&pkcs8)?)
     }
 }

@@ -1,4 +1,5 @@
-//! A batch: changes that are written to the store together. Each is checked against the state after those before it.
+//! Builds a batch of changes that are written to the store together. Each change is checked against the state
+//! that results from the changes before it.
 
 use std::collections::HashMap;
 
@@ -7,262 +8,294 @@ use strongroom_model::{Blob, NodeId};
 use strongroom_node::state::{Expect, Pending, RecordKey, Replica, Revision, Write as NodeWrite, Written};
 use strongroom_store::Write;
 
-use crate::commit::draft::{Draft, DraftWrite};
+use super::draft::{Draft, DraftWrite};
 use crate::records::codec::Persistent;
 use crate::records::keys;
+use crate::records::registers::InternalWrite;
 use crate::records::sealer::{Fingerprint, RecordSealer};
 use crate::records::stale::{StaleRecord, StaleRecords, may_be_stale};
 
-/// The state that a batch starts from.
+/// The committed state on which a batch builds.
 #[derive(Clone, Copy)]
 pub(crate) struct BatchBase<'a> {
     pub(crate) sealer: &'a RecordSealer,
-    pub(crate) master: &'a Replica,
-    /// The versions of the records that only the cluster uses.
-    pub(crate) notes: &'a HashMap<Vec<u8>, Revision>,
+    pub(crate) committed: &'a Replica,
+    /// The version of each internal record, by its key in the store.
+    pub(crate) internal_versions: &'a HashMap<Vec<u8>, Revision>,
     pub(crate) stale_records: &'a StaleRecords,
-    /// The disconnected nodes, under `cloudhsm`. They don't get changes of users and policy later by
-    /// themselves.
+    /// The nodes on which the batch's changes to users and policy leave stale records. These are the
+    /// disconnected nodes if the cluster has the `cloudhsm` profile, and none otherwise.
     pub(crate) disconnected: &'a [NodeId],
 }
 
-/// Changes that are committed together.
+/// A batch to which changes can still be added.
 pub(crate) struct Batch<'a> {
-    batch_base: BatchBase<'a>,
-    base: Revision,
-    /// The versions of the records that these changes wrote; `None` for deleted ones.
+    base: BatchBase<'a>,
+    /// The new version of each record that the batch writes, or `None` if the batch deletes the record.
     versions: HashMap<Vec<u8>, Option<Revision>>,
-    /// The users and objects that these changes wrote.
+    /// The users and objects that the batch writes, for checking the constraints of later changes.
     pending: Pending,
     fingerprint: Fingerprint,
     changes: Vec<Vec<Write>>,
     writes: Vec<Written>,
     stale_changes: Vec<(NodeId, RecordKey, Option<StaleRecord>)>,
-    replicated: Vec<RecordKey>,
-    registers: Vec<(Vec<u8>, Blob)>,
+    per_node_keys: Vec<RecordKey>,
+    /// The key and the new, unencrypted value of each register that the batch writes.
+    register_values: Vec<(Vec<u8>, Blob)>,
 }
 
-/// The write of a record that only the cluster uses.
-pub(crate) struct Note {
-    pub(crate) key: Vec<u8>,
-    /// The new version; `None` deletes the record.
-    pub(crate) version: Option<Revision>,
-    /// The new content with its format; `None` for a deleted record, and for a stale one.
-    pub(crate) content: Option<(u8, Blob)>,
-}
-
-/// A batch with encrypted records, and the state after its commit.
-pub(crate) struct Sealed {
+/// A complete batch: the encrypted records for the store, and the batch's effect on the state in memory.
+pub(crate) struct SealedBatch {
+    /// The revision before the batch.
     pub(crate) base: Revision,
-    pub(crate) to: Revision,
+    /// The revision after the batch.
+    pub(crate) revision: Revision,
+    /// The encrypted writes of each change, for the store.
     pub(crate) changes: Vec<Vec<Write>>,
-    /// The writes for the nodes' replicas, in their order.
+    /// The writes for the nodes' replicas, in order.
     pub(crate) writes: Vec<Written>,
+    /// The fingerprint of all records after the batch.
     pub(crate) fingerprint: Fingerprint,
-    pub(crate) notes: Vec<Note>,
-    /// The records that become stale on a node; `None` for those that are no longer stale.
+    pub(crate) internal_writes: Vec<InternalWrite>,
+    /// The records that become stale on a node. `None` means that the record is no longer stale there.
     pub(crate) stale_changes: Vec<(NodeId, RecordKey, Option<StaleRecord>)>,
-    /// The records that nodes get although the batch doesn't write them.
-    pub(crate) replicated: Vec<RecordKey>,
+    /// The records that must be looked up for each node separately, because some node has or had a stale
+    /// version.
+    pub(crate) per_node_keys: Vec<RecordKey>,
 }
 
-impl Sealed {
-    /// Returns a batch without writes.
-    pub(crate) fn empty(base: Revision, to: Revision, fingerprint: Fingerprint) -> Self {
+impl SealedBatch {
+    /// Returns a batch that advances from `base` to `revision`, and has no writes yet.
+    pub(crate) fn empty(base: Revision, revision: Revision, fingerprint: Fingerprint) -> Self {
         Self {
             base,
-            to,
+            revision,
             changes: Vec::new(),
             writes: Vec::new(),
             fingerprint,
-            notes: Vec::new(),
+            internal_writes: Vec::new(),
             stale_changes: Vec::new(),
-            replicated: Vec::new(),
+            per_node_keys: Vec::new(),
         }
     }
 }
 
 impl<'a> Batch<'a> {
-    pub(crate) fn new(batch_base: BatchBase<'a>, fingerprint: Fingerprint) -> Self {
+    /// Creates an empty batch. `fingerprint` is the fingerprint of all records in `base`.
+    pub(crate) fn new(base: BatchBase<'a>, fingerprint: Fingerprint) -> Self {
         Self {
-            batch_base,
-            base: batch_base.master.revision(),
+            base,
             versions: HashMap::new(),
             pending: Pending::default(),
             fingerprint,
             changes: Vec::new(),
             writes: Vec::new(),
             stale_changes: Vec::new(),
-            replicated: Vec::new(),
-            registers: Vec::new(),
+            per_node_keys: Vec::new(),
+            register_values: Vec::new(),
         }
     }
 
-    /// Adds a change and returns its revision. Returns `None` if a record that it depends on has changed, or a
-    /// constraint doesn't hold.
+    /// Adds a change, and returns its revision. Returns `None` if the change conflicts, because a record that
+    /// it depends on has changed or one of its constraints doesn't hold.
     pub(crate) fn add(&mut self, draft: &Draft) -> Option<Revision> {
-        if !self.permits(draft) {
+        if !self.preconditions_hold(draft) {
             return None;
         }
-        let revision = self.base + self.changes.len() as u64 + 1;
+
+        // The extra capacity is for the fingerprint, which is appended to the batch's last change.
         self.changes.push(Vec::with_capacity(draft.writes.len() + 1));
-        for DraftWrite { key, plain, node } in &draft.writes {
-            let Some(NodeWrite { key: node_key, record, .. }) = node else {
-                self.write(revision, key.clone(), plain.as_ref(), None);
-                self.registers.extend(plain.clone().map(|plain| (key.clone(), plain)));
-                continue;
-            };
-            self.pending.note(node_key, record.as_ref());
-            self.note_stale_records(revision, node_key);
-            self.write(revision, key.clone(), plain.as_ref(), Some(node_key));
-            self.writes.push(Written { key: node_key.clone(), version: revision, record: record.clone() });
+        for write in &draft.writes {
+            self.add_write(write);
         }
-        for (node, key) in &draft.ended {
-            if self.end_staleness(revision, *node, key) {
-                self.replicated.push(key.clone());
+
+        for (node, key) in &draft.refreshed {
+            if self.clear_stale_record(*node, key) {
+                self.per_node_keys.push(key.clone());
             }
         }
-        Some(revision)
+        Some(self.revision())
     }
 
-    /// Returns whether the records that a change depends on are unchanged after the changes before it, and whether its
-    /// constraints hold.
-    fn permits(&self, draft: &Draft) -> bool {
-        for (bytes, expected) in &draft.expected {
-            if self.version(bytes, None) != *expected {
+    /// Appends the deletion of `expired` records to the last change, except for records that the batch
+    /// writes. Does nothing if the batch is empty.
+    pub(crate) fn sweep(&mut self, expired: impl Iterator<Item = RecordKey>) {
+        if self.changes.is_empty() {
+            return;
+        }
+
+        for key in expired {
+            let store_key = keys::encode(&key);
+            if !self.versions.contains_key(&store_key) {
+                self.write(store_key, None, Some(&key));
+                self.writes.push(Written { key, version: self.revision(), record: None });
+            }
+        }
+    }
+
+    /// Completes the batch by appending the new fingerprint. Returns `None` if the batch is empty.
+    pub(crate) fn seal(mut self) -> Option<SealedBatch> {
+        let revision = self.revision();
+        let last_change = self.changes.last_mut()?;
+        last_change.push(self.base.sealer.seal_write(
+            keys::FINGERPRINT,
+            revision,
+            &self.fingerprint.encode(),
+        ));
+
+        let mut register_values: HashMap<_, _> = self.register_values.into_iter().collect();
+        let mut internal_writes = Vec::new();
+        for (key, version) in self.versions {
+            if keys::is_internal(&key) {
+                let plain = if version.is_some() { register_values.remove(&key) } else { None };
+                internal_writes.push(InternalWrite {
+                    key,
+                    version,
+                    content: plain.map(|plain| (NEWEST, plain)),
+                });
+            }
+        }
+
+        Some(SealedBatch {
+            base: self.base.committed.revision(),
+            revision,
+            changes: self.changes,
+            writes: self.writes,
+            fingerprint: self.fingerprint,
+            internal_writes,
+            stale_changes: self.stale_changes,
+            per_node_keys: self.per_node_keys,
+        })
+    }
+
+    /// Returns the revision of the last change that was added.
+    fn revision(&self) -> Revision {
+        self.base.committed.revision() + self.changes.len() as u64
+    }
+
+    /// Returns whether all expected versions and constraints of `draft` hold after the changes so far.
+    fn preconditions_hold(&self, draft: &Draft) -> bool {
+        for (store_key, expected) in &draft.expected_versions {
+            if self.version(store_key, None) != *expected {
                 return false;
             }
         }
+
         for write in &draft.writes {
-            if let Some(node) = &write.node
-                && !self.meets(node.expect, &write.key, &node.key)
+            if let Some(replicated) = &write.replicated
+                && !self.is_met(replicated.expect, &write.key, &replicated.key)
             {
                 return false;
             }
         }
-        for (bytes, key, expect) in &draft.checks {
-            if !self.meets(*expect, bytes, key) {
+
+        for (store_key, key, expect) in &draft.checks {
+            if !self.is_met(*expect, store_key, key) {
                 return false;
             }
         }
-        draft.constraints.is_empty() || self.keeps_constraints(draft)
+
+        draft.constraints.is_empty() || self.constraints_hold(draft)
     }
 
-    /// Returns whether a record has the expected version after the changes so far.
-    fn meets(&self, expect: Expect, bytes: &[u8], key: &RecordKey) -> bool {
-        expect == Expect::Anything || expect.is_met(self.version(bytes, Some(key)))
+    /// Returns whether a replicated record has the expected version after the changes so far.
+    fn is_met(&self, expect: Expect, store_key: &[u8], key: &RecordKey) -> bool {
+        expect == Expect::Anything || expect.is_met(self.version(store_key, Some(key)))
     }
 
-    /// Returns whether the constraints of a change hold after it.
-    fn keeps_constraints(&self, draft: &Draft) -> bool {
-        let mut own = Pending::default();
-        for write in draft.writes.iter().filter_map(|write| write.node.as_ref()) {
-            own.note(&write.key, write.record.as_ref());
+    /// Returns whether the constraints of `draft` would hold after it has been applied.
+    fn constraints_hold(&self, draft: &Draft) -> bool {
+        let mut own_writes = Pending::default();
+        for write in draft.writes.iter().filter_map(|write| write.replicated.as_ref()) {
+            own_writes.note(&write.key, write.record.as_ref());
         }
-        let master = self.batch_base.master;
-        draft.constraints.iter().all(|constraint| constraint.holds(master, &self.pending, &own))
+
+        draft
+            .constraints
+            .iter()
+            .all(|constraint| constraint.holds(self.base.committed, &self.pending, &own_writes))
     }
 
-    /// Adds the deletion of expired records to the last change. Skips records that the batch writes.
-    pub(crate) fn sweep(&mut self, expired: impl Iterator<Item = RecordKey>) {
-        let revision = self.revision();
-        if self.changes.is_empty() {
-            return;
-        }
-        for key in expired {
-            let bytes = keys::encode(&key);
-            if !self.versions.contains_key(&bytes) {
-                self.write(revision, bytes, None, Some(&key));
-                self.writes.push(Written { key, version: revision, record: None });
+    /// Adds one write of a draft to the last change.
+    fn add_write(&mut self, DraftWrite { key: store_key, plain, replicated }: &DraftWrite) {
+        let Some(NodeWrite { key, record, .. }) = replicated else {
+            self.write(store_key.clone(), plain.as_ref(), None);
+            if let Some(plain) = plain {
+                self.register_values.push((store_key.clone(), plain.clone()));
             }
-        }
+            return;
+        };
+
+        self.pending.note(key, record.as_ref());
+        self.update_stale_records(key);
+        self.write(store_key.clone(), plain.as_ref(), Some(key));
+        self.writes.push(Written { key: key.clone(), version: self.revision(), record: record.clone() });
     }
 
-    /// Completes the batch; returns `None` if it's empty.
-    pub(crate) fn seal(mut self) -> Option<Sealed> {
-        let to = self.revision();
-        let last = self.changes.last_mut()?;
-        let value = self.batch_base.sealer.seal(keys::STATE, to, &self.fingerprint.encode());
-        last.push(Write { key: keys::STATE.to_owned(), value: Some(value) });
-        let mut registers: HashMap<_, _> = self.registers.into_iter().collect();
-        let notes = self.versions.into_iter().filter(|(key, _)| keys::decode(key).is_none());
-        let notes = notes
-            .map(|(key, version)| {
-                let plain = registers.remove(&key).filter(|_| version.is_some());
-                Note { key, version, content: plain.map(|plain| (NEWEST, plain)) }
-            })
-            .collect();
-        Some(Sealed {
-            base: self.base,
-            to,
-            changes: self.changes,
-            writes: self.writes,
-            fingerprint: self.fingerprint,
-            notes,
-            stale_changes: self.stale_changes,
-            replicated: self.replicated,
-        })
-    }
-
-    fn revision(&self) -> Revision {
-        self.base + self.changes.len() as u64
-    }
-
-    /// Notes that this record becomes stale on disconnected nodes, with the version that they have. On nodes that get the
-    /// change, it's no longer stale.
-    fn note_stale_records(&mut self, revision: Revision, key: &RecordKey) {
+    /// Updates the stale records for a write of the record `key`. Each disconnected node keeps the version
+    /// that it has, and every other node receives the write, which replaces any stale version there.
+    fn update_stale_records(&mut self, key: &RecordKey) {
         if !may_be_stale(key) {
             return;
         }
-        let BatchBase { master, stale_records, disconnected, .. } = self.batch_base;
-        for node in disconnected {
-            if !self.is_stale(*node, key) {
-                let stale_record = master.get(key);
-                let plain = stale_record.encode();
-                self.write(revision, keys::encode_stale(*node, key), Some(&plain), None);
-                self.stale_changes.push((*node, key.clone(), Some(stale_record)));
+        let BatchBase { committed, stale_records, disconnected, .. } = self.base;
+
+        for &node in disconnected {
+            if !self.is_stale(node, key) {
+                let stale_record = committed.get(key);
+                self.write(keys::encode_stale(node, key), Some(&stale_record.encode()), None);
+                self.stale_changes.push((node, key.clone(), Some(stale_record)));
             }
         }
+
         for node in stale_records.nodes().filter(|node| !disconnected.contains(node)) {
-            self.end_staleness(revision, node, key);
+            self.clear_stale_record(node, key);
         }
     }
 
-    /// Gives a node the committed version of a record. Returns whether its version was stale.
-    fn end_staleness(&mut self, revision: Revision, node: NodeId, key: &RecordKey) -> bool {
-        let is_stale = self.is_stale(node, key);
-        if is_stale {
-            self.write(revision, keys::encode_stale(node, key), None, None);
-            self.stale_changes.push((node, key.clone(), None));
+    /// Deletes a node's stale version of a record, so that the node receives the committed version. Returns
+    /// whether the node had a stale version.
+    fn clear_stale_record(&mut self, node: NodeId, key: &RecordKey) -> bool {
+        if !self.is_stale(node, key) {
+            return false;
         }
-        is_stale
+
+        self.write(keys::encode_stale(node, key), None, None);
+        self.stale_changes.push((node, key.clone(), None));
+        true
     }
 
-    /// Returns whether a node's version of a record is stale, after the changes so far.
+    /// Returns whether a node has a stale version of a record after the changes so far.
     fn is_stale(&self, node: NodeId, key: &RecordKey) -> bool {
         self.version(&keys::encode_stale(node, key), None).is_some()
     }
 
-    fn write(&mut self, revision: Revision, bytes: Vec<u8>, plain: Option<&Blob>, key: Option<&RecordKey>) {
-        let sealer = self.batch_base.sealer;
-        if let Some(old) = self.version(&bytes, key) {
-            self.fingerprint.remove(sealer.mark(&bytes, old));
-        }
-        let value = plain.map(|plain| sealer.seal(&bytes, revision, plain));
-        if value.is_some() {
-            self.fingerprint.add(sealer.mark(&bytes, revision));
-        }
-        self.versions.insert(bytes.clone(), value.is_some().then_some(revision));
+    /// Encrypts a record into the last change, or deletes the record if `plain` is `None`, and updates the
+    /// fingerprint. `key` is the decoded key of a replicated record, and `None` for an internal record.
+    fn write(&mut self, store_key: Vec<u8>, plain: Option<&Blob>, key: Option<&RecordKey>) {
+        let sealer = self.base.sealer;
+        let revision = self.revision();
+        let new_version = plain.map(|_| revision);
+
+        let old_version = self.version(&store_key, key);
+        self.fingerprint.update(sealer, &store_key, old_version, new_version);
+        self.versions.insert(store_key.clone(), new_version);
+
+        let value = plain.map(|plain| sealer.seal(&store_key, revision, plain));
         let change = self.changes.last_mut().expect("`add` has opened a change");
-        change.push(Write { key: bytes, value });
+        change.push(Write { key: store_key, value });
     }
 
-    /// Returns the version of a record after the changes so far.
-    fn version(&self, bytes: &[u8], key: Option<&RecordKey>) -> Option<Revision> {
-        match (self.versions.get(bytes), key) {
-            (Some(version), _) => *version,
-            (None, Some(key)) => self.batch_base.master.version(key),
-            (None, None) => self.batch_base.notes.get(bytes).copied(),
+    /// Returns a record's version after the changes so far, or `None` if the record doesn't exist. `key` is
+    /// the decoded key of a replicated record, and `None` for an internal record.
+    fn version(&self, store_key: &[u8], key: Option<&RecordKey>) -> Option<Revision> {
+        if let Some(version) = self.versions.get(store_key) {
+            return *version;
+        }
+
+        match key {
+            Some(key) => self.base.committed.version(key),
+            None => self.base.internal_versions.get(store_key).copied(),
         }
     }
 }

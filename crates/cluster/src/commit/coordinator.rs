@@ -1,7 +1,8 @@
-//! Commits a cluster's changes: orders them, makes them durable, and sends them to every node.
+//! The commit coordinator, which orders a cluster's changes, makes them durable, and replicates them to every
+//! node.
 //!
-//! The changes that wait in the [`Queue`] are checked one after the other, and written together with one flush. No lock
-//! that a reader needs is held while the store is busy.
+//! The changes that wait in the [`Queue`] are checked in order, and then written together with one flush.
+//! While the store is busy, the coordinator holds no lock that a reader needs.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -10,17 +11,19 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, RwLock};
 use strongroom_model::{Error, NodeId, Profile, ReturnCode};
 use strongroom_node::Clock;
-use strongroom_node::state::{Change, CommitError, MaskingKeys, RecordKey, Replica, Revision, Update};
+use strongroom_node::state::{
+    Change, CommitError, MaskingKeys, RecordKey, Replica, Revision, Update, Written,
+};
+use strongroom_store::etcd::DaemonId;
 use strongroom_store::{Store, StoreError};
 use strongroom_wire::Member;
 
-use crate::admin::external_state::CommitHook;
-use crate::commit::batch::{Batch, BatchBase, Note, Sealed};
-use crate::commit::draft::Draft;
-use crate::commit::handle_allocator::HandleAllocator;
-use crate::commit::queue::{CommitResult, Queue};
-use crate::commit::slow_commits::SlowCommits;
-use crate::machines::remote_nodes::OtherMachines;
+use super::batch::{Batch, BatchBase, SealedBatch};
+use super::draft::Draft;
+use super::handle_allocator::HandleAllocator;
+use super::queue::{CommitResult, Queue};
+use super::slow_commits::SlowCommits;
+use crate::machines::remote_nodes::RemoteNodes;
 use crate::records::load::Content;
 use crate::records::meta::{Meta, OpenMeta};
 use crate::records::registers::Registers;
@@ -30,58 +33,67 @@ use crate::replication::history::History;
 use crate::replication::link::ReplicationLink;
 use crate::replication::transport::Transport;
 
-/// The interval at which expired logouts are deleted, in seconds, and how many are deleted at a time.
-const SWEEP_EVERY: u64 = 60;
-const SWEEP_MOST: usize = 1000;
-/// The shortest interval between log messages about a failing store.
-const COMPLAIN_EVERY: Duration = Duration::from_secs(10);
-/// How often changes are checked and committed again, because other daemons commit theirs.
-pub(crate) const COMMIT_ATTEMPTS: usize = 200;
+/// The minimum interval between two sweeps for expired logouts, in seconds.
+const SWEEP_INTERVAL_SECONDS: u64 = 60;
+/// The maximum number of expired logouts that one sweep deletes.
+const MAX_SWEPT_RECORDS: usize = 1000;
+/// The minimum interval between two log messages about failed commits.
+const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
+/// How often a change is attempted while it keeps conflicting with other commits.
+pub(crate) const MAX_COMMIT_ATTEMPTS: usize = 200;
 
-/// Commits the changes of one cluster. Nodes use it through their
+/// Commits the changes of one cluster. Each node uses it through its
 /// [`NodeClusterHandle`](crate::replication::cluster_handle::NodeClusterHandle).
+///
+/// Only the holder of `leader_state` may write `sealer`, `masking`, `committed`, `stale_records` and
+/// `registers`. The last three are locked in that order, and never for writing while the store is busy.
 pub(crate) struct CommitCoordinator {
-    cluster: String,
+    cluster_name: String,
     store: RwLock<Arc<dyn Store>>,
-    /// Counts the stores that the cluster has had, from 1.
+    /// Starts at 1, and increases whenever the cluster moves to another store.
     pub(crate) store_number: AtomicU64,
-    /// Whether other daemons use the store, too.
-    pub(crate) is_shared: AtomicBool,
-    /// Only the holder of `leader_state` replaces it, and the masking keys.
+    /// Whether other daemons can use the store too. It is cached here because every request reads it.
+    is_shared: AtomicBool,
     sealer: RwLock<Arc<RecordSealer>>,
     pub(crate) masking: Arc<MaskingKeys>,
     clock: Arc<dyn Clock>,
     pub(crate) transport: Arc<dyn Transport>,
-    /// The committed state. Only the holder of `leader_state` writes it, and never while the store is busy.
-    pub(crate) master: RwLock<Replica>,
-    /// The stale records of all nodes. Written like `master`.
+
+    /// The committed state of the replicated records.
+    pub(crate) committed: RwLock<Replica>,
+    /// The outdated versions of records that individual nodes still have.
     pub(crate) stale_records: RwLock<StaleRecords>,
-    /// Written like `master`, and locked after it.
+    /// The committed values of the cluster's counters and node lists.
     pub(crate) registers: RwLock<Registers>,
-    /// Locked while a batch is committed and sent to the nodes, and while a node is connected or disconnected. Readers
-    /// don't need it.
+    /// Locked while a batch is committed and replicated, and while a node is connected or disconnected.
+    /// Readers don't need this lock.
     pub(crate) leader_state: Mutex<LeaderState>,
     queue: Queue,
+
     pub(crate) roster: RwLock<Roster>,
-    /// Returns the addresses of a node of this daemon.
-    addresses: RwLock<Box<Addresses>>,
+    addresses: RwLock<Box<AddressLookup>>,
     /// The number of connected nodes of this daemon.
     pub(crate) connected: AtomicUsize,
-    /// The last revision that every node has, on all machines. Nodes that may not answer don't count.
-    pub(crate) settled: AtomicU64,
-    /// The last revision that may have changed something other than logouts. Written before `master`.
-    pub(crate) last_change: AtomicU64,
-    /// The epoch of the list of nodes.
+    /// The last revision that is known to have reached every node, on all machines, that may serve requests.
+    pub(crate) synced: AtomicU64,
+    /// The last revision that may have changed anything other than logouts. It is updated before `committed`.
+    pub(crate) last_non_logout: AtomicU64,
+    /// The membership epoch of the list of nodes in `roster`.
     epoch: AtomicU64,
+
     pub(crate) handle_allocator: Mutex<HandleAllocator>,
-    pub(crate) other_machines: OtherMachines,
+    pub(crate) remote_nodes: RemoteNodes,
     pub(crate) slow_commits: SlowCommits,
     pub(crate) commit_hook: OnceLock<CommitHook>,
 }
 
-type Addresses = dyn Fn(NodeId) -> Member + Send + Sync;
+/// A function that returns the addresses of one of this daemon's nodes.
+type AddressLookup = dyn Fn(NodeId) -> Member + Send + Sync;
 
-/// The initial values of a [`CommitCoordinator`].
+/// A function that receives the writes of each batch before they are committed. Its error fails the commit.
+type CommitHook = Box<dyn Fn(&[Written]) -> Result<(), Error> + Send + Sync>;
+
+/// The inputs for creating a [`CommitCoordinator`].
 pub(crate) struct CoordinatorParts {
     pub(crate) open_meta: OpenMeta,
     pub(crate) store: Arc<dyn Store>,
@@ -92,19 +104,20 @@ pub(crate) struct CoordinatorParts {
     pub(crate) content: Content,
 }
 
-/// The state that only the queue's leader uses.
+/// The state that only the committing thread uses. That thread is usually the leader of the [`Queue`].
 pub(crate) struct LeaderState {
     pub(crate) history: History,
     pub(crate) fingerprint: Fingerprint,
     pub(crate) open_meta: OpenMeta,
+    /// When expired logouts are next deleted, in seconds since 1970.
     next_sweep: u64,
-    complained: Option<Instant>,
+    last_failure_logged: Option<Instant>,
 }
 
-/// The nodes of the cluster.
+/// The cluster's nodes, and the links to those that run in this daemon.
 #[derive(Default)]
 pub(crate) struct Roster {
-    /// All nodes, running or not.
+    /// All nodes with their addresses, whether they are running or not.
     pub(crate) members: Vec<Member>,
     /// The links to the running nodes of this daemon.
     pub(crate) links: Vec<Arc<ReplicationLink>>,
@@ -113,8 +126,9 @@ pub(crate) struct Roster {
 impl CommitCoordinator {
     pub(crate) fn new(parts: CoordinatorParts) -> Self {
         let Content { revision, records, fingerprint, registers, stale_records } = parts.content;
+
         Self {
-            cluster: parts.open_meta.meta.name.clone(),
+            cluster_name: parts.open_meta.meta.name.clone(),
             is_shared: AtomicBool::new(parts.store.shared().is_some()),
             store: RwLock::new(parts.store),
             store_number: AtomicU64::new(1),
@@ -127,127 +141,85 @@ impl CommitCoordinator {
                 fingerprint,
                 open_meta: parts.open_meta,
                 next_sweep: 0,
-                complained: None,
+                last_failure_logged: None,
             }),
-            master: RwLock::new(Replica::load(revision, records)),
+            committed: RwLock::new(Replica::load(revision, records)),
             stale_records: RwLock::new(stale_records),
             registers: RwLock::new(registers),
             queue: Queue::default(),
             roster: RwLock::default(),
             addresses: RwLock::new(Box::new(|node| Member { node, socket: String::new(), address: None })),
             connected: AtomicUsize::new(0),
-            settled: AtomicU64::new(revision),
-            last_change: AtomicU64::new(revision),
+            synced: AtomicU64::new(revision),
+            last_non_logout: AtomicU64::new(revision),
             epoch: AtomicU64::new(0),
             handle_allocator: Mutex::default(),
-            other_machines: OtherMachines::default(),
+            remote_nodes: RemoteNodes::default(),
             slow_commits: SlowCommits::default(),
             commit_hook: OnceLock::new(),
         }
     }
 
-    /// Returns the cluster's name.
-    pub(crate) fn cluster(&self) -> &str {
-        &self.cluster
+    pub(crate) fn cluster_name(&self) -> &str {
+        &self.cluster_name
     }
 
-    /// Returns the store.
+    /// Returns the current store, which changes if the cluster is migrated.
     pub(crate) fn store(&self) -> Arc<dyn Store> {
         Arc::clone(&self.store.read())
     }
 
-    /// Returns the sealer of records.
+    /// Returns the current sealer, which changes if the masking key is rotated.
     pub(crate) fn sealer(&self) -> Arc<RecordSealer> {
         Arc::clone(&self.sealer.read())
     }
 
-    /// Uses the masking keys of a first record from now on. The caller holds `leader_state`.
-    pub(crate) fn adopt(&self, meta: &Meta) -> Result<(), Error> {
-        self.masking.adopt(&meta.masking, &meta.former)?;
-        *self.sealer.write() = Arc::new(meta.sealer()?);
-        self.other_machines.exchange_again();
-        Ok(())
-    }
-
-    /// Replaces the store by a copy of it. The caller holds `leader_state`.
-    pub(crate) fn replace_store(&self, store: &Arc<dyn Store>) {
-        *self.store.write() = Arc::clone(store);
-        self.store_number.fetch_add(1, Ordering::AcqRel);
-        self.other_machines.forget();
-        self.is_shared.store(store.shared().is_some(), Ordering::Release);
-    }
-
-    /// Returns whether other daemons use the store, too.
+    /// Returns whether other daemons can use the store too.
     pub(crate) fn is_shared(&self) -> bool {
         self.is_shared.load(Ordering::Acquire)
     }
 
-    /// Commits a change that no node requested.
-    pub(crate) fn write(&self, draft: Draft) -> Result<(), Error> {
-        match self.submit(draft) {
-            Ok(_) => Ok(()),
-            Err(CommitError::Failed(error)) => Err(error),
-            Err(CommitError::Conflict) => Err(ReturnCode::DEVICE_ERROR.into()),
-        }
+    /// Returns this daemon's ID in a shared store, or `None` if the store is local.
+    pub(crate) fn daemon_id(&self) -> Option<DaemonId> {
+        self.store().shared().map(|shared| shared.daemon())
     }
 
-    /// Commits a change of records that only the cluster uses. `decide` gets their present values. It's called again if another
-    /// daemon changes them meanwhile.
-    pub(crate) fn change_registers<T, E: From<Error>>(
-        &self,
-        mut decide: impl FnMut(&Registers) -> Result<(Draft, T), E>,
-    ) -> Result<T, E> {
-        for _ in 0..COMMIT_ATTEMPTS {
-            // A copy, because `decide` may lock the committed state.
-            let registers = self.registers.read().clone();
-            let (draft, result) = decide(&registers)?;
-            match self.submit(draft.given(&registers.versions)) {
-                Ok(_) => return Ok(result),
-                Err(CommitError::Failed(error)) => return Err(error.into()),
-                Err(CommitError::Conflict) => {}
-            }
-        }
-        Err(busy().into())
+    /// Calls `inspect` with the committed state.
+    pub(crate) fn read<T>(&self, inspect: impl FnOnce(&Replica) -> T) -> T {
+        inspect(&self.committed.read())
     }
 
-    /// Commits the change that `decide` returns. It's called again if another change comes between.
-    pub(crate) fn change<E: From<Error>>(
-        &self,
-        mut decide: impl FnMut() -> Result<Change, E>,
-    ) -> Result<(), E> {
-        for _ in 0..COMMIT_ATTEMPTS {
-            match self.commit(decide()?) {
-                Ok(_) => return Ok(()),
-                Err(CommitError::Failed(error)) => return Err(error.into()),
-                Err(CommitError::Conflict) => {}
-            }
-        }
-        Err(busy().into())
+    /// Switches to the masking keys in a new meta record. The caller must hold `leader_state`.
+    pub(crate) fn adopt_masking_keys(&self, meta: &Meta) -> Result<(), Error> {
+        self.masking.adopt(&meta.masking, &meta.previous)?;
+        *self.sealer.write() = Arc::new(meta.sealer()?);
+        self.remote_nodes.invalidate();
+        Ok(())
     }
 
-    /// Commits a node's change, and applies it to all connected nodes.
-    pub(crate) fn commit(&self, change: Change) -> CommitResult {
-        if change.writes.is_empty() {
-            return Ok(self.read(Replica::revision));
-        }
-        self.submit(Draft::of(change).map_err(CommitError::Failed)?)
+    /// Switches to `store`, which must be a copy of the current store. The caller must hold `leader_state`.
+    pub(crate) fn replace_store(&self, store: &Arc<dyn Store>) {
+        *self.store.write() = Arc::clone(store);
+        self.store_number.fetch_add(1, Ordering::AcqRel);
+        self.remote_nodes.clear();
+        self.is_shared.store(store.shared().is_some(), Ordering::Release);
     }
 
-    /// Returns the nodes, and the epoch of their list.
+    /// Returns all nodes with their addresses, and the membership epoch of that list.
     pub(crate) fn members(&self) -> (Vec<Member>, u64) {
         let roster = self.roster.read();
         (roster.members.clone(), self.epoch())
     }
 
-    /// Returns the epoch of the list of nodes.
+    /// Returns the membership epoch, which tells clients when to fetch the list of nodes again.
     pub(crate) fn epoch(&self) -> u64 {
         self.epoch.load(Ordering::Acquire)
     }
 
-    /// Sets how the addresses of this daemon's nodes are found.
-    pub(crate) fn set_addresses(&self, addresses: Box<Addresses>) {
+    /// Sets the function that provides the addresses of this daemon's nodes.
+    pub(crate) fn set_addresses(&self, addresses: Box<AddressLookup>) {
         *self.addresses.write() = addresses;
-        self.publish();
+        self.publish_members();
     }
 
     /// Returns the TCP address of a node of this daemon, if it has one.
@@ -255,162 +227,263 @@ impl CommitCoordinator {
         (self.addresses.read())(node).address
     }
 
-    /// Updates the list of nodes that clients get.
-    pub(crate) fn publish(&self) {
-        let daemon = self.store().shared().map(|shared| shared.daemon());
+    /// Rebuilds the list of nodes that clients receive from the committed membership.
+    pub(crate) fn publish_members(&self) {
+        let daemon = self.daemon_id();
         let (members, epoch) = {
-            let (addresses, registers) = (self.addresses.read(), self.registers.read());
-            let own = registers.nodes_of(daemon);
-            let member = |node: &NodeId| match registers.machine_of(*node) {
-                Some((_, machine)) if !own.contains(node) => {
-                    let address = machine.nodes.get(node).cloned().flatten();
-                    Member { node: *node, socket: String::new(), address }
+            let local_addresses = self.addresses.read();
+            let registers = self.registers.read();
+            let own_nodes = registers.nodes_of(daemon);
+
+            let members = registers.members.nodes.iter().map(|&node| match registers.machine_of(node) {
+                // A node on another machine has no socket here, so clients can reach it only over TCP.
+                Some((_, machine)) if !own_nodes.contains(&node) => {
+                    let address = machine.nodes.get(&node).cloned().flatten();
+                    Member { node, socket: String::new(), address }
                 }
-                _ => addresses(*node),
-            };
-            (registers.members.nodes.iter().map(member).collect(), registers.members.epoch)
+                _ => local_addresses(node),
+            });
+            (members.collect(), registers.members.epoch)
         };
+
         let mut roster = self.roster.write();
         roster.members = members;
         self.epoch.store(epoch, Ordering::Release);
     }
 
-    /// Calls `look` with the committed state.
-    pub(crate) fn read<T>(&self, look: impl FnOnce(&Replica) -> T) -> T {
-        look(&self.master.read())
+    /// Commits a change, and applies it to all connected nodes.
+    pub(crate) fn commit(&self, change: Change) -> CommitResult {
+        if change.writes.is_empty() {
+            return Ok(self.read(Replica::revision));
+        }
+        self.submit(Draft::from_change(change).map_err(CommitError::Failed)?)
     }
 
-    fn submit(&self, draft: Draft) -> CommitResult {
-        let (store, is_only_logout) = (self.store(), draft.is_only_logout());
-        let begun = Instant::now();
-        let result = self.queue.submit(draft, store.batch_limit(), |drafts| self.carry_out(drafts));
-        let for_store = begun.elapsed();
-        // The node knows the ticket, and calls `settle_logout`.
-        if let (Ok(revision), false) = (&result, is_only_logout) {
-            self.settle(*revision);
+    /// Commits a draft without retrying. A conflict is reported as `CKR_DEVICE_ERROR`.
+    pub(crate) fn commit_draft(&self, draft: Draft) -> Result<(), Error> {
+        match self.submit(draft) {
+            Ok(_) => Ok(()),
+            Err(CommitError::Failed(error)) => Err(error),
+            Err(CommitError::Conflict) => Err(ReturnCode::DEVICE_ERROR.into()),
         }
-        self.slow_commits.note(begun, for_store);
+    }
+
+    /// Commits the change that `build` returns. After a conflict, `build` is called again.
+    pub(crate) fn commit_with_retries<E: From<Error>>(
+        &self,
+        mut build: impl FnMut() -> Result<Change, E>,
+    ) -> Result<(), E> {
+        for _ in 0..MAX_COMMIT_ATTEMPTS {
+            match self.commit(build()?) {
+                Ok(_) => return Ok(()),
+                Err(CommitError::Failed(error)) => return Err(error.into()),
+                Err(CommitError::Conflict) => {}
+            }
+        }
+        Err(contention_error().into())
+    }
+
+    /// Commits the draft that `build` derives from the current registers, and returns the value that comes
+    /// with the draft. If a register that the draft writes has changed meanwhile, `build` is called again.
+    pub(crate) fn change_registers<T, E: From<Error>>(
+        &self,
+        mut build: impl FnMut(&Registers) -> Result<(Draft, T), E>,
+    ) -> Result<T, E> {
+        for _ in 0..MAX_COMMIT_ATTEMPTS {
+            // Pass a copy instead of holding the lock, because `build` may lock `committed`, which comes
+            // first in the lock order.
+            let registers = self.registers.read().clone();
+            let (draft, result) = build(&registers)?;
+
+            match self.submit(draft.expecting_versions(&registers.versions)) {
+                Ok(_) => return Ok(result),
+                Err(CommitError::Failed(error)) => return Err(error.into()),
+                Err(CommitError::Conflict) => {}
+            }
+        }
+        Err(contention_error().into())
+    }
+
+    /// Queues a draft, and waits until it is durable and has reached the nodes.
+    fn submit(&self, draft: Draft) -> CommitResult {
+        let store = self.store();
+        let is_only_logout = draft.is_only_logout();
+
+        let started_at = Instant::now();
+        let result = self.queue.submit(draft, store.batch_limit(), |drafts| self.commit_batch(drafts));
+        let store_time = started_at.elapsed();
+
+        // For a logout, the node calls `sync_logout` instead, which waits only for the machines that may
+        // serve the ticket.
+        if let Ok(revision) = result
+            && !is_only_logout
+        {
+            self.sync(revision);
+        }
+
+        self.slow_commits.record(started_at, store_time);
         result
     }
 
-    /// Waits until all nodes that may answer have a revision. On other machines, they may lack the logouts at its end.
-    pub(crate) fn settle(&self, revision: Revision) {
-        let last = if self.is_shared() { self.last_change.load(Ordering::Acquire) } else { revision };
-        self.settle_everywhere(revision.min(last));
+    /// Waits until every node that may serve requests has `revision`. Nodes on other machines may still be
+    /// missing the logouts that follow the last other change.
+    pub(crate) fn sync(&self, revision: Revision) {
+        if self.is_shared() {
+            self.sync_including_logouts(revision.min(self.last_non_logout.load(Ordering::Acquire)));
+        } else {
+            self.sync_including_logouts(revision);
+        }
     }
 
-    /// Waits until all nodes that may answer have a revision.
-    pub(crate) fn settle_everywhere(&self, revision: Revision) {
-        if self.settled.load(Ordering::Acquire) >= revision {
+    /// Waits until every node that may serve requests has all changes up to `revision`.
+    pub(crate) fn sync_including_logouts(&self, revision: Revision) {
+        if self.synced.load(Ordering::Acquire) >= revision {
             return;
         }
+
         match self.store().shared() {
             Some(shared) => shared.sync(revision),
-            // The leader sends it to the nodes with this lock.
+            // The committing thread holds this lock until it has replicated the revision to the local nodes.
             None => drop(self.leader_state.lock()),
         }
-        self.settled.fetch_max(revision, Ordering::AcqRel);
+        self.synced.fetch_max(revision, Ordering::AcqRel);
     }
 
-    /// Commits changes, and returns a result for each.
-    pub(crate) fn carry_out(&self, mut drafts: Vec<Draft>) -> Vec<CommitResult> {
-        let mut leader_state = self.leader_state.lock();
-        let leader_state = &mut *leader_state;
+    /// Commits `drafts` with one write to the store, and returns a result for each draft.
+    pub(crate) fn commit_batch(&self, mut drafts: Vec<Draft>) -> Vec<CommitResult> {
+        let leader_state = &mut *self.leader_state.lock();
         let store = self.store();
-        let mut attempts = 0;
+        let mut conflicts = 0;
+
         loop {
-            let ring = self.masking.ring();
-            drafts.iter_mut().for_each(|draft| draft.remask(&ring));
-            let (mut outcomes, sealed) = self.seal(leader_state, &drafts);
-            let Some(sealed) = sealed else { return outcomes };
-            let accepted = self.commit_hook.get().map_or(Ok(()), |hook| hook(&sealed.writes));
-            let error = match (accepted.map(|()| store.commit(sealed.base, &sealed.changes)), store.shared())
-            {
-                (Ok(Ok(_)), _) => {
-                    self.apply(leader_state, sealed);
-                    return outcomes;
-                }
-                (Ok(Err(StoreError::Conflict { revision, .. })), Some(shared)) => {
-                    attempts += 1;
-                    match self.catch_up_with_others(leader_state, shared, revision) {
-                        Ok(()) if attempts < COMMIT_ATTEMPTS => continue,
-                        Ok(()) => busy(),
-                        Err(error) => error,
-                    }
-                }
-                (Ok(Err(error)), _) => Error::from(error),
-                (Err(error), _) => error,
-            };
-            self.complain(leader_state, &error);
-            for outcome in outcomes.iter_mut().filter(|outcome| outcome.is_ok()) {
-                *outcome = Err(CommitError::Failed(error.clone()));
+            let masking_keys = self.masking.ring();
+            for draft in &mut drafts {
+                draft.remask(&masking_keys);
             }
-            return outcomes;
+            let (results, batch) = self.seal_batch(leader_state, &drafts);
+            let Some(batch) = batch else { return results };
+
+            if let Some(hook) = self.commit_hook.get()
+                && let Err(error) = hook(&batch.writes)
+            {
+                return self.fail_batch(leader_state, results, &error);
+            }
+
+            let Err(store_error) = store.commit(batch.base, &batch.changes) else {
+                self.apply(leader_state, batch);
+                return results;
+            };
+
+            // If another daemon has committed first, apply its changes, and check the drafts against the new
+            // state.
+            let error = if let StoreError::Conflict { revision, .. } = store_error
+                && let Some(shared) = store.shared()
+            {
+                conflicts += 1;
+                match self.catch_up_with_others(leader_state, shared, revision) {
+                    Ok(()) if conflicts < MAX_COMMIT_ATTEMPTS => continue,
+                    Ok(()) => contention_error(),
+                    Err(error) => error,
+                }
+            } else {
+                Error::from(store_error)
+            };
+            return self.fail_batch(leader_state, results, &error);
         }
     }
 
-    /// Checks changes one after the other, and encrypts their records.
-    fn seal(&self, leader_state: &mut LeaderState, drafts: &[Draft]) -> (Vec<CommitResult>, Option<Sealed>) {
-        let (master, stale_records) = (self.master.read(), self.stale_records.read());
+    /// Checks `drafts` in order, and encrypts the records of those that don't conflict. Returns the result
+    /// that each draft will have if the commit succeeds, and the batch, which is `None` if all drafts
+    /// conflict.
+    fn seal_batch(
+        &self,
+        leader_state: &mut LeaderState,
+        drafts: &[Draft],
+    ) -> (Vec<CommitResult>, Option<SealedBatch>) {
+        let committed = self.committed.read();
+        let stale_records = self.stale_records.read();
         let disconnected =
-            if master.profile() == Profile::CloudHsm { self.disconnected_nodes() } else { Vec::new() };
+            if committed.profile() == Profile::CloudHsm { self.disconnected_nodes() } else { Vec::new() };
         let registers = self.registers.read();
-        let batch_base = BatchBase {
+
+        let base = BatchBase {
             sealer: &self.sealer(),
-            master: &master,
-            notes: &registers.versions,
+            committed: &committed,
+            internal_versions: &registers.versions,
             stale_records: &stale_records,
             disconnected: &disconnected,
         };
-        let mut batch = Batch::new(batch_base, leader_state.fingerprint.clone());
-        let outcomes = drafts.iter().map(|draft| batch.add(draft).ok_or(CommitError::Conflict)).collect();
+        let mut batch = Batch::new(base, leader_state.fingerprint.clone());
+        let results = drafts.iter().map(|draft| batch.add(draft).ok_or(CommitError::Conflict)).collect();
+
+        // Expired logouts are deleted as part of a regular batch, so they need no commit of their own.
         let now = self.clock.now();
         if leader_state.next_sweep <= now {
-            leader_state.next_sweep = now + SWEEP_EVERY;
-            batch.sweep(master.expired_revocations(now).map(RecordKey::Revocation).take(SWEEP_MOST));
+            leader_state.next_sweep = now + SWEEP_INTERVAL_SECONDS;
+            batch
+                .sweep(committed.expired_revocations(now).map(RecordKey::Revocation).take(MAX_SWEPT_RECORDS));
         }
-        (outcomes, batch.seal())
+        (results, batch.seal())
     }
 
-    /// Applies durable changes to the committed state, and sends them to the nodes.
-    pub(crate) fn apply(&self, leader_state: &mut LeaderState, sealed: Sealed) {
-        if !sealed.has_only_logouts() {
-            self.last_change.store(sealed.to, Ordering::Release);
+    /// Logs that a batch wasn't committed, and replaces each successful result with `error`.
+    fn fail_batch(
+        &self,
+        leader_state: &mut LeaderState,
+        mut results: Vec<CommitResult>,
+        error: &Error,
+    ) -> Vec<CommitResult> {
+        if leader_state.last_failure_logged.is_none_or(|last| last.elapsed() >= FAILURE_LOG_INTERVAL) {
+            leader_state.last_failure_logged = Some(Instant::now());
+            tracing::error!("cluster {}: nothing was committed: {error}", self.cluster_name);
         }
-        leader_state.fingerprint = sealed.fingerprint;
-        let update = Update { base: Some(sealed.base), to: sealed.to, writes: sealed.writes };
+
+        for result in results.iter_mut().filter(|result| result.is_ok()) {
+            *result = Err(CommitError::Failed(error.clone()));
+        }
+        results
+    }
+
+    /// Applies a durable batch to the committed state, and replicates it to the nodes.
+    pub(crate) fn apply(&self, leader_state: &mut LeaderState, batch: SealedBatch) {
+        let revision = batch.revision;
+        if !batch.has_only_logouts() {
+            self.last_non_logout.store(revision, Ordering::Release);
+        }
+        leader_state.fingerprint = batch.fingerprint;
+
+        let update = Update { base: Some(batch.base), to: revision, writes: batch.writes };
         {
-            let (mut master, mut stale_records) = (self.master.write(), self.stale_records.write());
+            let mut committed = self.committed.write();
+            let mut stale_records = self.stale_records.write();
             let mut registers = self.registers.write();
-            master.update(&update);
-            for Note { key, version, content } in &sealed.notes {
-                registers.set_own(key, *version, content.as_ref().map(|(format, plain)| (*format, plain)));
-            }
-            sealed
-                .stale_changes
-                .into_iter()
-                .for_each(|(node, key, stale_record)| stale_records.set(node, key, stale_record));
-        }
-        let written = update.writes.iter().map(|write| &write.key);
-        leader_state.history.push(update.to, written.chain(&sealed.replicated).cloned().collect());
-        // If the batch also replicates old records, each node needs its own update.
-        let news = sealed.replicated.is_empty().then(|| Arc::new(update));
-        self.spread(leader_state, sealed.to, news.as_ref());
-        match self.store().shared() {
-            Some(shared) => shared.set_applied(sealed.to),
-            None => self.settled.store(sealed.to, Ordering::Release),
-        }
-    }
 
-    pub(crate) fn complain(&self, leader_state: &mut LeaderState, error: &Error) {
-        if leader_state.complained.is_none_or(|last| last.elapsed() >= COMPLAIN_EVERY) {
-            leader_state.complained = Some(Instant::now());
-            tracing::error!("cluster {}: nothing was committed: {error}", self.cluster);
+            committed.update(&update);
+            for write in &batch.internal_writes {
+                let result = registers.apply(write);
+                debug_assert!(result.is_ok(), "it was read before");
+            }
+            for (node, key, stale_record) in batch.stale_changes {
+                stale_records.set(node, key, stale_record);
+            }
+        }
+
+        let written_keys = update.writes.iter().map(|write| &write.key);
+        leader_state.history.push(revision, written_keys.chain(&batch.per_node_keys).cloned().collect());
+
+        // All nodes can share one update, unless they must receive different versions of some records.
+        let common_update = if batch.per_node_keys.is_empty() { Some(Arc::new(update)) } else { None };
+        self.replicate(leader_state, revision, common_update.as_ref());
+
+        match self.store().shared() {
+            Some(shared) => shared.set_applied(revision),
+            None => self.synced.store(revision, Ordering::Release),
         }
     }
 }
 
-pub(crate) fn busy() -> Error {
+/// Returns the error for a change that has conflicted [`MAX_COMMIT_ATTEMPTS`] times.
+pub(crate) fn contention_error() -> Error {
     Error::new(
         ReturnCode::FUNCTION_FAILED,
         "other machines keep changing the cluster, and nothing was changed: try again later",

@@ -1,4 +1,5 @@
-//! Encoded changes that wait for their commit. Each caller's thread encodes its own.
+//! A draft is a change whose records are encoded, but not yet checked or encrypted. Each caller encodes its
+//! own draft before it enters the commit queue, which keeps that work off the queue's leader.
 
 use std::collections::HashMap;
 
@@ -6,45 +7,49 @@ use strongroom_model::{Blob, Error, NodeId, ReturnCode, leniency};
 use strongroom_node::state::{
     Change, CommitConstraint, Expect, MaskingKeySet, Record, RecordKey, Revision, Write,
 };
-use strongroom_store::{MAX_COMMIT, MAX_VALUE, StoreError};
+use strongroom_store::{MAX_COMMIT, MAX_VALUE, check_size};
 
 use crate::records::codec::Persistent;
 use crate::records::keys;
 use crate::records::sealer::OVERHEAD;
 
-/// The greatest size of a change, in bytes: that of a commit, without the records that each commit adds.
-const MAX_CHANGE: usize = MAX_COMMIT - 1024 * 1024;
+/// The maximum size of a change, in bytes. It leaves 1 MiB of a commit for the records that the coordinator
+/// adds.
+const MAX_CHANGE_SIZE: usize = MAX_COMMIT - 1024 * 1024;
 
-/// An encoded change.
+/// An encoded change that is waiting to be committed.
 #[derive(Default)]
 pub(crate) struct Draft {
     pub(crate) writes: Vec<DraftWrite>,
-    /// The records that the change depends on but doesn't write.
+    /// The records that the change depends on but doesn't write, each with its encoded and its decoded key.
     pub(crate) checks: Vec<(Vec<u8>, RecordKey, Expect)>,
     pub(crate) constraints: Vec<CommitConstraint>,
-    /// The expected versions of records that only the cluster uses; `None` for those that mustn't exist.
-    pub(crate) expected: Vec<(Vec<u8>, Option<Revision>)>,
-    /// The stale records that this change replaces by their committed versions.
-    pub(crate) ended: Vec<(NodeId, RecordKey)>,
+    /// The versions that registers must have for the change to commit. `None` means that the register must
+    /// not exist.
+    pub(crate) expected_versions: Vec<(Vec<u8>, Option<Revision>)>,
+    /// The stale records that the change replaces with their committed versions.
+    pub(crate) refreshed: Vec<(NodeId, RecordKey)>,
     size: usize,
 }
 
-/// The write of one record.
+/// The write of one record within a [`Draft`].
 pub(crate) struct DraftWrite {
+    /// The record's key in the store.
     pub(crate) key: Vec<u8>,
-    /// The new content; `None` deletes the record.
+    /// The new, unencrypted content. `None` deletes the record.
     pub(crate) plain: Option<Blob>,
-    /// The write for the nodes' replicas; `None` for a record that only the cluster uses.
-    pub(crate) node: Option<Write>,
+    /// The same write in the form that replicas apply, or `None` for a register.
+    pub(crate) replicated: Option<Write>,
 }
 
 impl Draft {
-    /// Encodes a node's change.
+    /// Encodes a change of replicated records.
     ///
     /// # Errors
     ///
-    /// The store's error if the change is too large; `CKR_GENERAL_ERROR` if a record doesn't fit its key.
-    pub(crate) fn of(change: Change) -> Result<Self, Error> {
+    /// `CKR_DATA_LEN_RANGE` if the change is too large, or `CKR_GENERAL_ERROR` if a record has the wrong kind
+    /// for its key.
+    pub(crate) fn from_change(change: Change) -> Result<Self, Error> {
         let checks = change.checks.into_iter().map(|(key, expect)| (keys::encode(&key), key, expect));
         let mut draft = Self {
             writes: Vec::with_capacity(change.writes.len()),
@@ -52,61 +57,64 @@ impl Draft {
             constraints: change.constraints,
             ..Self::default()
         };
+
         for write in change.writes {
             if write.record.as_ref().is_some_and(|record| !record.fits(&write.key)) {
                 let message = "a record of one kind was written as another; this is a bug in Strongroom";
                 return Err(Error::new(ReturnCode::GENERAL_ERROR, message));
             }
+
             let plain = write.record.as_ref().map(Record::encode);
             let key = keys::encode(&write.key);
-            draft.push(DraftWrite { key, plain, node: Some(write) })?;
+            draft.push(DraftWrite { key, plain, replicated: Some(write) })?;
         }
         Ok(draft)
     }
 
-    /// Creates a change of a record that only the cluster uses.
-    pub(crate) fn note(key: &[u8], content: &impl Persistent) -> Result<Self, Error> {
-        Self::default().and_note(key, content)
+    /// Creates a draft that sets the register `key` to `value`.
+    pub(crate) fn set_register(key: &[u8], value: &impl Persistent) -> Result<Self, Error> {
+        Self::default().with_register(key, value)
     }
 
-    /// Creates the deletion of a record that only the cluster uses.
-    pub(crate) fn deletion(key: &[u8]) -> Self {
-        let write = DraftWrite { key: key.to_owned(), plain: None, node: None };
+    /// Creates a draft that deletes the register `key`.
+    pub(crate) fn delete_register(key: &[u8]) -> Self {
+        let write = DraftWrite { key: key.to_owned(), plain: None, replicated: None };
         Self { writes: vec![write], ..Self::default() }
     }
 
-    /// Adds a write of a record that only the cluster uses.
-    pub(crate) fn and_note(mut self, key: &[u8], content: &impl Persistent) -> Result<Self, Error> {
-        let plain = Some(content.encode());
-        self.push(DraftWrite { key: key.to_owned(), plain, node: None })?;
+    /// Adds a write that sets the register `key` to `value`.
+    pub(crate) fn with_register(mut self, key: &[u8], value: &impl Persistent) -> Result<Self, Error> {
+        self.push(DraftWrite { key: key.to_owned(), plain: Some(value.encode()), replicated: None })?;
         Ok(self)
     }
 
-    /// Expects that the records that only the cluster uses, and which this writes, have these versions until then.
-    pub(crate) fn given(mut self, versions: &HashMap<Vec<u8>, Revision>) -> Self {
-        let own = self.writes.iter().filter(|write| write.node.is_none());
-        self.expected = own.map(|write| (write.key.clone(), versions.get(&write.key).copied())).collect();
+    /// Makes the draft conflict unless each register that it writes still has its version in `versions`.
+    pub(crate) fn expecting_versions(mut self, versions: &HashMap<Vec<u8>, Revision>) -> Self {
+        let register_writes = self.writes.iter().filter(|write| write.replicated.is_none());
+        self.expected_versions =
+            register_writes.map(|write| (write.key.clone(), versions.get(&write.key).copied())).collect();
         self
     }
 
-    /// Makes nodes get the committed versions of these stale records.
-    pub(crate) fn and_end(mut self, stale_records: impl IntoIterator<Item = (NodeId, RecordKey)>) -> Self {
-        self.ended.extend(stale_records);
+    /// Makes the draft replace the given stale records with their committed versions.
+    pub(crate) fn refreshing(mut self, stale_records: impl IntoIterator<Item = (NodeId, RecordKey)>) -> Self {
+        self.refreshed.extend(stale_records);
         self
     }
 
-    /// Seals key material under the current masking key, where a node has used a former one.
-    pub(crate) fn remask(&mut self, ring: &MaskingKeySet) {
+    /// Re-encrypts any key material that a node has sealed under a previous masking key. That happens if the
+    /// masking key is rotated between the creation of a change and its commit.
+    pub(crate) fn remask(&mut self, masking_keys: &MaskingKeySet) {
         for write in &mut self.writes {
-            if let Some(Write { record: Some(record), .. }) = &mut write.node
-                && ring.remask(record)
+            if let Some(Write { record: Some(record), .. }) = &mut write.replicated
+                && masking_keys.remask(record)
             {
                 write.plain = Some(Record::encode(record));
             }
         }
     }
 
-    /// Returns the size of the change in the store, in bytes.
+    /// Returns the size that the change will have in the store, in bytes.
     pub(crate) fn size(&self) -> usize {
         self.size
     }
@@ -116,16 +124,16 @@ impl Draft {
         self.writes.len()
     }
 
+    /// Adds a write. The sizes are checked here, so that an oversized change fails by itself instead of
+    /// failing the whole batch.
     fn push(&mut self, write: DraftWrite) -> Result<(), Error> {
-        let len = write.plain.as_ref().map_or(0, |plain| plain.len() + OVERHEAD);
-        within("value", len, leniency::max_size(MAX_VALUE))?;
-        self.size += write.key.len() + len;
-        within("change", self.size, MAX_CHANGE)?;
+        let value_size = write.plain.as_ref().map_or(0, |plain| plain.len() + OVERHEAD);
+        check_size("value", value_size, leniency::max_size(MAX_VALUE))?;
+
+        self.size += write.key.len() + value_size;
+        check_size("change", self.size, MAX_CHANGE_SIZE)?;
+
         self.writes.push(write);
         Ok(())
     }
-}
-
-fn within(what: &'static str, size: usize, limit: usize) -> Result<(), Error> {
-    if size <= limit { Ok(()) } else { Err(StoreError::TooLarge { what, size, limit }.into()) }
 }

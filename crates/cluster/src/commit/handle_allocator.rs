@@ -1,62 +1,76 @@
-//! Assigns handles to token objects.
+//! Assigns handles to token objects. Handles are reserved in blocks, so that most of them need no commit.
 
 use strongroom_model::{Error, Handle, ReturnCode};
 
-use crate::commit::coordinator::CommitCoordinator;
-use crate::commit::draft::Draft;
+use super::coordinator::CommitCoordinator;
+use super::draft::Draft;
 use crate::records::keys;
 
-/// The number of handles that are reserved at a time. Those that are left when the daemon ends are never used.
-pub(crate) const HANDLE_BLOCK: u64 = 1024;
+/// The number of handles that are reserved at a time. Any that are left when the daemon exits are never used.
+pub(crate) const HANDLE_BLOCK_SIZE: u64 = 1024;
 
-/// The handles that are reserved for this process: `next` is free, and `end` is the first that isn't reserved.
+/// The handles `next..end`, which this process has reserved but not yet assigned.
 #[derive(Default)]
 pub(crate) struct HandleAllocator {
-    pub(crate) next: u64,
+    next: u64,
     pub(crate) end: u64,
 }
 
+impl HandleAllocator {
+    /// Returns an allocator for the block that starts at `first`. Before the block is used, its `end` must be
+    /// committed to the register [`keys::HANDLES`].
+    pub(crate) fn with_block(first: u64) -> Result<Self, Error> {
+        let end = first.saturating_add(HANDLE_BLOCK_SIZE).min(Handle::MAX_TOKEN + 1);
+        if end <= first {
+            let message = "the cluster has no handles left for token objects: create a new cluster";
+            return Err(Error::new(ReturnCode::DEVICE_MEMORY, message));
+        }
+        Ok(Self { next: first, end })
+    }
+}
+
 impl CommitCoordinator {
-    /// Returns a handle that no token object has had.
+    /// Returns a handle that no token object has ever had.
     pub(crate) fn fresh_handle(&self) -> Result<Handle, Error> {
-        let mut handle_allocator = self.handle_allocator.lock();
-        if handle_allocator.next == handle_allocator.end {
-            // Durable before the first of them is used, or else a number could come back after a crash.
-            *handle_allocator = self.change_registers(|registers| {
-                let (next, end) = (registers.handles, next_end(registers.handles)?);
-                Ok::<_, Error>((Draft::note(keys::HANDLES, &end)?, HandleAllocator { next, end }))
+        let mut allocator = self.handle_allocator.lock();
+
+        // A reservation must be durable before its first handle is used, or a crash could lead to a reused
+        // handle.
+        if allocator.next == allocator.end {
+            *allocator = self.change_registers(|registers| {
+                let block = HandleAllocator::with_block(registers.handles)?;
+                Ok::<_, Error>((Draft::set_register(keys::HANDLES, &block.end)?, block))
             })?;
         }
-        let handle = Handle(handle_allocator.next);
-        handle_allocator.next += 1;
+
+        let handle = Handle(allocator.next);
+        allocator.next += 1;
         Ok(handle)
     }
 
     /// Returns a number that is higher than the handles of all token objects.
     pub(crate) fn next_handle(&self) -> u64 {
+        // Other daemons may have assigned handles above this daemon's block, so only the register is a safe
+        // bound.
         if self.is_shared() {
-            // Other daemons have reserved some below.
             return self.registers.read().handles;
         }
         self.handle_allocator.lock().next
     }
 
-    /// Makes the last assigned handle free again, which is a planted fault. Returns whether there was one.
+    /// Drops the rest of the reserved block, so that the next handle comes from the register
+    /// [`keys::HANDLES`].
+    pub(crate) fn discard_reserved_handles(&self) {
+        *self.handle_allocator.lock() = HandleAllocator::default();
+    }
+
+    /// Makes the last assigned handle available again, to test that the simulator detects a reused handle.
+    /// Returns whether a handle of the current block had been assigned.
     #[cfg(any(test, feature = "simulator"))]
     pub(crate) fn rewind_handles(&self) -> bool {
-        let mut handle_allocator = self.handle_allocator.lock();
-        let given = handle_allocator.end - handle_allocator.next < HANDLE_BLOCK;
-        handle_allocator.next -= u64::from(given);
-        given
+        let mut allocator = self.handle_allocator.lock();
+        let has_assigned = allocator.end - allocator.next < HANDLE_BLOCK_SIZE;
+        allocator.next -= u64::from(has_assigned);
+        has_assigned
     }
-}
-
-/// Returns the end of the next block of handles.
-pub(crate) fn next_end(end: u64) -> Result<u64, Error> {
-    let next = end.saturating_add(HANDLE_BLOCK).min(Handle::MAX_TOKEN + 1);
-    if next <= end {
-        let message = "the cluster has no handles left for token objects: create a new cluster";
-        return Err(Error::new(ReturnCode::DEVICE_MEMORY, message));
-    }
-    Ok(next)
 }

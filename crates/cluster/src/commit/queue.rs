@@ -1,8 +1,8 @@
-//! The queue of changes that wait for their commit.
+//! The group commit queue, in which changes wait to be committed.
 //!
-//! The first caller becomes the leader: it takes all waiting changes, commits them together, and passes each caller its
-//! result. Changes that arrive meanwhile wait, and the first of their callers becomes the next leader. So one flush
-//! serves many callers, and the queue needs no thread of its own.
+//! The first caller becomes the *leader*: it takes the waiting changes, commits them together, and passes
+//! each caller its result. Changes that arrive meanwhile wait, and the first of their callers becomes the
+//! next leader. So one flush serves many callers, and the queue needs no thread of its own.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,29 +12,29 @@ use strongroom_model::{Error, ReturnCode};
 use strongroom_node::state::{CommitError, Revision};
 use strongroom_store::BatchLimit;
 
-use crate::commit::draft::Draft;
+use super::draft::Draft;
 
-/// The result of a commit.
+/// The revision of a committed change, or the reason why the change wasn't committed.
 pub(crate) type CommitResult = Result<Revision, CommitError>;
 
-/// Changes that wait for their commit.
+/// A queue of changes that are waiting to be committed.
 #[derive(Default)]
 pub(crate) struct Queue(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    waiting: VecDeque<(Draft, Arc<Slot>)>,
-    /// True if there is a leader.
-    led: bool,
-    /// True after a leader panicked. The replicas may then differ from the store, so the queue accepts no more changes.
-    broken: bool,
+    waiting: VecDeque<(Draft, Arc<Waiter>)>,
+    has_leader: bool,
+    /// Set after a leader has panicked. The replicas may then differ from the store, so the queue rejects all
+    /// further changes.
+    is_poisoned: bool,
 }
 
-/// The state of a waiting caller.
+/// The mailbox through which a waiting caller receives its result, or the leadership.
 #[derive(Default)]
-struct Slot {
+struct Waiter {
     stage: Mutex<Stage>,
-    changed: Condvar,
+    stage_changed: Condvar,
 }
 
 #[derive(Default)]
@@ -46,42 +46,51 @@ enum Stage {
 }
 
 impl Queue {
-    /// Adds a change, and waits until this caller or another has committed it. `carry_out` gets changes in their order,
-    /// and returns a result for each. Only one caller at a time runs it. A single change can be larger than `limit`.
+    /// Adds a change, and waits until this caller or another one has committed it.
+    ///
+    /// If this caller becomes the leader, `commit_batch` receives a batch of changes in order, and must
+    /// return a result for each. Only one caller at a time runs its `commit_batch`. A batch exceeds `limit`
+    /// only if it consists of a single change.
     pub(crate) fn submit(
         &self,
         draft: Draft,
         limit: BatchLimit,
-        carry_out: impl FnOnce(Vec<Draft>) -> Vec<CommitResult>,
+        commit_batch: impl FnOnce(Vec<Draft>) -> Vec<CommitResult>,
     ) -> CommitResult {
-        let slot = Arc::new(Slot::default());
-        let leads = {
+        let waiter = Arc::new(Waiter::default());
+        let is_leader = {
             let mut state = self.0.lock();
-            if state.broken {
-                return Err(broken());
+            if state.is_poisoned {
+                return Err(poisoned_error());
             }
-            state.waiting.push_back((draft, Arc::clone(&slot)));
-            !std::mem::replace(&mut state.led, true)
+            state.waiting.push_back((draft, Arc::clone(&waiter)));
+            !std::mem::replace(&mut state.has_leader, true)
         };
-        if leads || slot.wait() {
-            // The caller's own change is the first of the group.
-            let (drafts, slots) = self.take_group(limit);
-            let leading = Leading { queue: self, slots };
-            let outcomes = carry_out(drafts);
-            for (slot, outcome) in leading.slots.iter().zip(outcomes) {
-                slot.set(Stage::Done(outcome));
+
+        if is_leader || waiter.wait_for_leadership() {
+            // The leader's own change is at the front of the queue, so the batch always includes it.
+            let (drafts, waiters) = self.take_batch(limit);
+            let guard = LeaderGuard { queue: self, waiters };
+            let results = commit_batch(drafts);
+            for (waiter, result) in guard.waiters.iter().zip(results) {
+                waiter.set(Stage::Done(result));
             }
         }
-        slot.outcome()
+
+        waiter.result()
     }
 
-    fn take_group(&self, limit: BatchLimit) -> (Vec<Draft>, Vec<Arc<Slot>>) {
+    /// Removes as many changes from the front of the queue as fit within `limit`, but at least one.
+    fn take_batch(&self, limit: BatchLimit) -> (Vec<Draft>, Vec<Arc<Waiter>>) {
         let mut state = self.0.lock();
-        let (mut count, mut records, mut size) = (0, 0, 0);
+        let mut count = 0;
+        let mut records = 0;
+        let mut bytes = 0;
+
         for (draft, _) in &state.waiting {
             records += draft.len();
-            size += draft.size();
-            if count > 0 && (records > limit.records || size > limit.bytes) {
+            bytes += draft.size();
+            if count > 0 && (records > limit.records || bytes > limit.bytes) {
                 break;
             }
             count += 1;
@@ -90,54 +99,57 @@ impl Queue {
     }
 }
 
-/// A caller's time as the leader. Dropping it makes the next caller the leader. After a panic, all callers get an
-/// error.
-struct Leading<'a> {
+/// Held by the leader while it commits a batch. Dropping the guard passes the leadership to the next waiting
+/// caller. If the leader has panicked, all callers receive an error instead.
+struct LeaderGuard<'a> {
     queue: &'a Queue,
-    slots: Vec<Arc<Slot>>,
+    /// The callers whose changes are in the batch.
+    waiters: Vec<Arc<Waiter>>,
 }
 
-impl Drop for Leading<'_> {
+impl Drop for LeaderGuard<'_> {
     fn drop(&mut self) {
         let mut state = self.queue.0.lock();
         if std::thread::panicking() {
-            state.broken = true;
-            let waiting: Vec<_> = state.waiting.drain(..).collect();
-            for slot in self.slots.iter().chain(waiting.iter().map(|(_, slot)| slot)) {
-                slot.set(Stage::Done(Err(broken())));
+            state.is_poisoned = true;
+            let queued: Vec<_> = state.waiting.drain(..).collect();
+            for waiter in self.waiters.iter().chain(queued.iter().map(|(_, waiter)| waiter)) {
+                waiter.set(Stage::Done(Err(poisoned_error())));
             }
         }
+
         match state.waiting.front() {
             Some((_, next)) => next.set(Stage::Leading),
-            None => state.led = false,
+            None => state.has_leader = false,
         }
     }
 }
 
-impl Slot {
+impl Waiter {
     fn set(&self, stage: Stage) {
         *self.stage.lock() = stage;
-        self.changed.notify_one();
+        self.stage_changed.notify_one();
     }
 
-    /// Waits for the result, or until the caller becomes the leader. Returns true in the second case.
-    fn wait(&self) -> bool {
+    /// Blocks until the caller becomes the leader (`true`), or another leader has delivered its result
+    /// (`false`).
+    fn wait_for_leadership(&self) -> bool {
         let mut stage = self.stage.lock();
         while matches!(*stage, Stage::Waiting) {
-            self.changed.wait(&mut stage);
+            self.stage_changed.wait(&mut stage);
         }
         matches!(*stage, Stage::Leading)
     }
 
-    fn outcome(&self) -> CommitResult {
+    fn result(&self) -> CommitResult {
         match &*self.stage.lock() {
-            Stage::Done(outcome) => outcome.clone(),
-            Stage::Waiting | Stage::Leading => Err(broken()),
+            Stage::Done(result) => result.clone(),
+            Stage::Waiting | Stage::Leading => Err(poisoned_error()),
         }
     }
 }
 
-fn broken() -> CommitError {
+fn poisoned_error() -> CommitError {
     let message =
         "the cluster stopped accepting changes after a bug, which is in the log: restart the daemon";
     CommitError::Failed(Error::new(ReturnCode::DEVICE_ERROR, message))

@@ -1,40 +1,44 @@
-//! Notes the commits that waited long, so that the console can show them.
+//! Records unusually slow commits, so that the console can show them.
 
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// A commit that takes this long has waited: a flush takes some milliseconds.
-const SLOW: Duration = Duration::from_millis(200);
-/// The most slow commits that are kept until somebody takes them.
-const MOST: usize = 100;
+/// The duration from which a commit counts as slow. A normal flush takes only a few milliseconds.
+const SLOW_THRESHOLD: Duration = Duration::from_millis(200);
+/// The maximum number of slow commits that are buffered. Further ones are dropped until the buffer is taken.
+const MAX_BUFFERED: usize = 100;
 
-/// A commit that has waited long.
+/// The timing of one slow commit.
 #[derive(Clone, Copy, Debug)]
 pub struct SlowCommit {
-    /// When it began.
+    /// When the change was submitted.
     pub begun: Instant,
-    /// How long it waited for earlier commits and for the store.
+    /// How long the change waited for earlier commits and for the store.
     pub for_store: Duration,
-    /// How long it waited afterwards, until all nodes had it.
+    /// How long the change then waited until all nodes had it.
     pub for_nodes: Duration,
 }
 
+/// A bounded buffer of the slow commits that the console hasn't collected yet.
 #[derive(Debug, Default)]
 pub(crate) struct SlowCommits(Mutex<Vec<SlowCommit>>);
 
 impl SlowCommits {
-    /// Notes a commit that ends now, if it was slow.
-    pub(crate) fn note(&self, begun: Instant, for_store: Duration) {
-        let took = begun.elapsed();
-        if took >= SLOW {
-            let mut slow = self.0.lock();
-            if slow.len() < MOST {
-                slow.push(SlowCommit { begun, for_store, for_nodes: took.saturating_sub(for_store) });
-            }
+    /// Records a commit that has just finished, if it was slow.
+    pub(crate) fn record(&self, begun: Instant, for_store: Duration) {
+        let total = begun.elapsed();
+        if total < SLOW_THRESHOLD {
+            return;
+        }
+
+        let mut buffer = self.0.lock();
+        if buffer.len() < MAX_BUFFERED {
+            buffer.push(SlowCommit { begun, for_store, for_nodes: total.saturating_sub(for_store) });
         }
     }
 
+    /// Empties the buffer, and returns its content.
     pub(crate) fn take(&self) -> Vec<SlowCommit> {
         std::mem::take(&mut self.0.lock())
     }

@@ -1,122 +1,137 @@
-//! Follows the commits of other daemons, if the store is in etcd.
+//! Applies the commits that other daemons make to a store in etcd.
 //!
-//! A thread waits for them, applies them to the nodes here, and tells the others. The queue's leader does the same when its own
-//! commit loses against another.
+//! A background thread waits for those commits, applies them to this daemon's nodes, and reports the applied
+//! revision to the other daemons. A committing thread does the same when its commit conflicts with another
+//! daemon's.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
-use std::thread::JoinHandle;
+use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use strongroom_model::{Error, ReturnCode};
-use strongroom_node::state::{Replica, Revision, Written};
+use strongroom_node::state::{Replica, Revision};
 use strongroom_store::{Commit, Events, SharedStore};
 
+use super::remote_commit::CommitDecoder;
 use crate::ClusterError;
-use crate::commit::batch::{Note, Sealed};
 use crate::commit::coordinator::{CommitCoordinator, LeaderState};
-use crate::records::keys::{self, META, STATE};
-use crate::records::load::{Content, Reader};
-use crate::records::sealer::{Fingerprint, split};
-use crate::records::stale::StaleRecords;
+use crate::records::keys::{self, META};
+use crate::records::load::{Content, RecordReader, find_value};
 use crate::replication::history::History;
 
-/// How long a thread waits for news before it looks at its own nodes.
-const NEWS_TIMEOUT: Duration = Duration::from_millis(250);
-/// The pause after a failure to follow etcd.
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
-/// How long the queue's leader waits for a commit that etcd has. After half of that, it loads everything.
+/// How long the thread waits for events before it checks whether the state of the local nodes has changed.
+const EVENTS_TIMEOUT: Duration = Duration::from_millis(250);
+/// The delay after a failure to read other daemons' commits. It avoids a busy loop during an outage of etcd.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// How long a thread waits for the watch to deliver a commit that etcd is known to have. After half of this
+/// time, the thread reloads the whole store.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The thread that follows other daemons. Dropping this ends it, and leaves the cluster.
+/// The thread that applies other daemons' commits. Dropping the follower stops the thread and leaves the
+/// store, so that other daemons no longer wait for this one.
 pub(crate) struct Follower {
     coordinator: Arc<CommitCoordinator>,
-    ends: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Follower {
-    /// Starts the thread if other daemons can use the store. When this returns, the nodes answer.
+    /// Starts the thread, or returns `None` if the store is local. The first heartbeat is sent before this
+    /// returns, so that the nodes can serve requests immediately.
     pub(crate) fn start(coordinator: &Arc<CommitCoordinator>) -> Result<Option<Self>, ClusterError> {
         let store = coordinator.store();
         let Some(shared) = store.shared() else { return Ok(None) };
         coordinator.follow(true);
         shared.compare_clocks()?;
-        let (ends, of) = (Arc::new(AtomicBool::new(false)), Arc::downgrade(coordinator));
-        let stop = Arc::clone(&ends);
-        let thread =
-            std::thread::Builder::new().name("etcd".to_owned()).spawn(move || run(&of, &stop)).map_err(
-                |error| Error::new(ReturnCode::HOST_MEMORY, format!("no thread can be started: {error}")),
-            )?;
-        Ok(Some(Self { coordinator: Arc::clone(coordinator), ends, thread: Some(thread) }))
+
+        let should_stop = Arc::new(AtomicBool::new(false));
+        let spawned = thread::Builder::new().name("etcd".to_owned()).spawn({
+            let coordinator = Arc::downgrade(coordinator);
+            let should_stop = Arc::clone(&should_stop);
+            move || run(&coordinator, &should_stop)
+        });
+        let thread = spawned.map_err(|error| {
+            Error::new(ReturnCode::HOST_MEMORY, format!("no thread can be started: {error}"))
+        })?;
+        Ok(Some(Self { coordinator: Arc::clone(coordinator), should_stop, thread: Some(thread) }))
     }
 }
 
 impl Drop for Follower {
     fn drop(&mut self) {
-        self.ends.store(true, Ordering::Release);
+        self.should_stop.store(true, Ordering::Release);
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
+
         if let Some(shared) = self.coordinator.store().shared() {
             shared.leave();
         }
     }
 }
 
-fn run(coordinator: &Weak<CommitCoordinator>, ends: &AtomicBool) {
-    while !ends.load(Ordering::Acquire) {
+fn run(coordinator: &Weak<CommitCoordinator>, should_stop: &AtomicBool) {
+    while !should_stop.load(Ordering::Acquire) {
         let Some(coordinator) = coordinator.upgrade() else { return };
         if let Some(shared) = coordinator.store().shared() {
-            shared.wait(NEWS_TIMEOUT);
+            shared.wait(EVENTS_TIMEOUT);
         }
+
         if !coordinator.follow(false) {
-            // Not at once again, because etcd may not answer for a long time.
-            std::thread::sleep(RETRY_PAUSE);
+            thread::sleep(RETRY_DELAY);
         }
     }
 }
 
 impl CommitCoordinator {
-    /// Applies what other daemons have committed, and tells them. `at_once` asks etcd whether that is everything. Returns false if
-    /// a commit can't be read now.
-    pub(crate) fn follow(&self, at_once: bool) -> bool {
+    /// Applies what other daemons have committed, and sends a heartbeat if one is scheduled. With
+    /// `force_heartbeat`, it first asks etcd for the latest revision. Returns `false` if some commits
+    /// couldn't be read.
+    pub(crate) fn follow(&self, force_heartbeat: bool) -> bool {
         let store = self.store();
         let Some(shared) = store.shared() else { return true };
-        let mut has_all = true;
-        if at_once {
+        if force_heartbeat {
             shared.heartbeat(true);
         }
+
+        let mut is_up_to_date = true;
         if shared.has_events() {
             let mut leader_state = self.leader_state.lock();
-            if let Err(error) = self.take_news(&mut leader_state, shared) {
-                tracing::debug!("cluster {}: {error}", self.cluster());
-                has_all = false;
+            if let Err(error) = self.apply_events(&mut leader_state, shared) {
+                tracing::debug!("cluster {}: {error}", self.cluster_name());
+                is_up_to_date = false;
             }
         }
-        self.exchange_states(shared);
+
+        self.exchange_node_states(shared);
         shared.heartbeat(false);
-        has_all
+        is_up_to_date
     }
 
-    /// Returns whether the committed state here may lack commits of other daemons. Called for each request.
+    /// Returns whether this daemon's committed state may be missing commits of other daemons. Every request
+    /// calls this method.
     pub(crate) fn is_stale(&self) -> bool {
         self.is_shared() && self.store().shared().is_some_and(|shared| !shared.is_current())
     }
 
-    /// Applies the commits of other daemons up to a revision that etcd has.
+    /// Applies the commits of other daemons until the state has reached `target`, a revision that etcd is
+    /// known to have.
     pub(crate) fn catch_up_with_others(
         &self,
         leader_state: &mut LeaderState,
         shared: &dyn SharedStore,
-        until: Revision,
+        target: Revision,
     ) -> Result<(), Error> {
+        let step = CATCH_UP_TIMEOUT / 8;
         let mut waited = Duration::ZERO;
+
         loop {
-            self.take_news(leader_state, shared)?;
-            if self.read(Replica::revision) >= until {
+            self.apply_events(leader_state, shared)?;
+            if self.read(Replica::revision) >= target {
                 return Ok(());
             }
+
             if waited >= CATCH_UP_TIMEOUT {
                 return Err(Error::new(
                     ReturnCode::DEVICE_ERROR,
@@ -126,165 +141,130 @@ impl CommitCoordinator {
             if waited == CATCH_UP_TIMEOUT / 2 {
                 self.reload(leader_state, shared)?;
             }
-            shared.wait_for(until, CATCH_UP_TIMEOUT / 8);
-            waited += CATCH_UP_TIMEOUT / 8;
+
+            shared.wait_for(target, step);
+            waited += step;
         }
     }
 
-    fn take_news(&self, leader_state: &mut LeaderState, shared: &dyn SharedStore) -> Result<(), Error> {
-        let is_complete = match shared.take_events()? {
-            Events::Commits(commits) => commits.into_iter().all(|commit| self.receive(leader_state, commit)),
-            Events::Reload => false,
+    /// Applies the commits that the store has received. Reloads the whole store if any of them can't be
+    /// applied.
+    fn apply_events(&self, leader_state: &mut LeaderState, shared: &dyn SharedStore) -> Result<(), Error> {
+        let Events::Commits(commits) = shared.take_events()? else {
+            return self.reload(leader_state, shared);
         };
-        if is_complete { Ok(()) } else { self.reload(leader_state, shared) }
+
+        for commit in commits {
+            if !self.apply_remote_commit(leader_state, commit) {
+                return self.reload(leader_state, shared);
+            }
+        }
+        Ok(())
     }
 
-    /// Applies a commit of another daemon. Returns false if that doesn't lead to the state that the other daemon had.
-    fn receive(&self, leader_state: &mut LeaderState, commit: Commit) -> bool {
-        let sealed = {
-            let (master, stale_records) = (self.master.read(), self.stale_records.read());
+    /// Applies a commit of another daemon. Returns `false` if the commit can't be decrypted, or wouldn't lead
+    /// to the state that the other daemon had.
+    fn apply_remote_commit(&self, leader_state: &mut LeaderState, commit: Commit) -> bool {
+        let decoded = {
+            let committed = self.committed.read();
+            let stale_records = self.stale_records.read();
             let registers = self.registers.read();
-            if commit.revision <= master.revision() {
+            if commit.revision <= committed.revision() {
                 return true;
             }
-            let meta = commit.writes.iter().find(|write| write.key == META);
-            if let Some(value) = meta.and_then(|write| write.value.as_ref()) {
-                leader_state.open_meta.follow(value);
-                if self.adopt(&leader_state.open_meta.meta).is_err() {
-                    return false;
-                }
-            }
-            let sealed = self.read_commit(&leader_state.fingerprint, &master, &registers.versions, commit);
-            sealed.map(|mut sealed| {
-                // For the other daemon, nodes were disconnected that are connected here. They keep their stale records.
-                let written = sealed.writes.iter().map(|write| &write.key);
-                let stale: Vec<_> = written
-                    .filter(|key| stale_records.iter().any(|(_, stale)| stale == *key))
-                    .cloned()
-                    .collect();
-                sealed.replicated.extend(stale);
-                sealed
-            })
-        };
-        match sealed {
-            Ok(sealed) => {
-                let is_published = sealed.notes.iter().any(|note| note.key.starts_with(b"m/m"));
-                self.apply(leader_state, sealed);
-                if is_published {
-                    self.disconnect_removed();
-                    self.publish();
-                }
-                true
-            }
-            Err(error) => {
-                tracing::warn!(
-                    "cluster {}: a change of another machine is incomplete: {error}",
-                    self.cluster()
-                );
-                false
-            }
-        }
-    }
 
-    fn read_commit(
-        &self,
-        fingerprint: &Fingerprint,
-        master: &Replica,
-        versions: &std::collections::HashMap<Vec<u8>, Revision>,
-        commit: Commit,
-    ) -> Result<Sealed, ClusterError> {
-        let reader = Reader { name: self.cluster(), sealer: &self.sealer() };
-        let mut sealed = Sealed::empty(master.revision(), commit.revision, fingerprint.clone());
-        let mut state = None;
-        for write in commit.writes {
-            let (key, value) = (write.key, write.value);
-            if key == STATE {
-                state = value.map(|value| reader.open::<Fingerprint>(STATE, &value)).transpose()?;
-                continue;
+            // A new meta record can contain the masking key that the rest of the commit is sealed under.
+            let meta_write = commit.writes.iter().find(|write| write.key == META);
+            if let Some(value) = meta_write.and_then(|write| write.value.as_ref())
+                && self.adopt_remote_meta(leader_state, value).is_err()
+            {
+                return false;
             }
-            let node_key = keys::decode(&key);
-            let old = match &node_key {
-                Some(node_key) => master.version(node_key),
-                None => versions.get(&key).copied(),
+
+            let decoder = CommitDecoder {
+                reader: RecordReader { cluster_name: self.cluster_name(), sealer: &self.sealer() },
+                committed: &committed,
+                stale_records: &stale_records,
+                registers: &registers,
             };
-            if let Some(old) = old {
-                sealed.fingerprint.remove(reader.sealer.mark(&key, old));
+            decoder.decode(commit, leader_state.fingerprint.clone())
+        };
+
+        let batch = match decoded {
+            Ok(batch) => batch,
+            Err(error) => {
+                let cluster = self.cluster_name();
+                tracing::warn!("cluster {cluster}: a change of another machine is incomplete: {error}");
+                return false;
             }
-            let version;
-            if let Some(node_key) = node_key {
-                let record = value.map(|value| reader.record(&key, &value)).transpose()?;
-                version = record.as_ref().map(|(version, ..)| *version);
-                let record = record.map(|(.., record)| record);
-                sealed.writes.push(Written {
-                    key: node_key,
-                    version: version.unwrap_or(commit.revision),
-                    record,
-                });
-            } else if let Some((node, stale)) = keys::decode_stale(&key) {
-                let mut stale_records = StaleRecords::default();
-                version =
-                    value.map(|value| reader.stale_record(&key, &value, &mut stale_records)).transpose()?;
-                sealed.stale_changes.push((node, stale.clone(), stale_records.get(node, &stale).cloned()));
-                // Each node gets its own version.
-                sealed.replicated.push(stale);
-                sealed.notes.push(Note { key: key.clone(), version, content: None });
-            } else if key == META {
-                // This daemon may lack the root key. The fingerprint vouches for the version.
-                version = value.and_then(|value| Some(split(&value).ok()?.1));
-                sealed.notes.push(Note { key: key.clone(), version, content: None });
-            } else {
-                let opened = value.map(|value| reader.unseal(&key, &value)).transpose()?;
-                version = opened.as_ref().map(|opened| opened.version);
-                let content = opened.map(|opened| (opened.format, opened.plain));
-                sealed.notes.push(Note { key: key.clone(), version, content });
-            }
-            if let Some(version) = version {
-                sealed.fingerprint.add(reader.sealer.mark(&key, version));
-            }
+        };
+
+        let may_change_members =
+            batch.internal_writes.iter().any(|write| keys::may_affect_members(&write.key));
+        self.apply(leader_state, batch);
+        if may_change_members {
+            self.disconnect_removed_nodes();
+            self.publish_members();
         }
-        match state {
-            Some((version, state)) if version == commit.revision && state == sealed.fingerprint => Ok(sealed),
-            _ => Err(ClusterError::Refused(format!("revision {} lacks records", commit.revision))),
-        }
+        true
     }
 
-    /// Loads everything, because some commits are no longer known.
+    /// Switches to a meta record that another daemon has written, and to the masking keys in it.
+    fn adopt_remote_meta(&self, leader_state: &mut LeaderState, stored: &[u8]) -> Result<(), Error> {
+        leader_state.open_meta.update_from_store(stored);
+        self.adopt_masking_keys(&leader_state.open_meta.meta)
+    }
+
+    /// Loads the whole store, and replaces the committed state if the store's state is newer.
     fn reload(&self, leader_state: &mut LeaderState, shared: &dyn SharedStore) -> Result<(), Error> {
-        let store = self.store();
-        let snapshot = store.load()?;
+        let snapshot = self.store().load()?;
         if snapshot.records.is_empty() {
             return Err(Error::new(ReturnCode::DEVICE_ERROR, "another machine has removed the cluster"));
         }
-        if let Some((_, value)) = snapshot.records.iter().find(|(key, _)| key == META)
+
+        if let Some(stored_meta) = find_value(&snapshot, META)
             && snapshot.revision > self.read(Replica::revision)
         {
-            leader_state.open_meta.follow(value);
-            self.adopt(&leader_state.open_meta.meta)?;
+            self.adopt_remote_meta(leader_state, stored_meta)?;
         }
+
         let members = self.registers.read().members.clone();
-        let content = Content::read(&snapshot, self.cluster(), &self.sealer(), members)
+        let content = Content::read(&snapshot, self.cluster_name(), &self.sealer(), members)
             .map_err(|error| Error::new(ReturnCode::DEVICE_ERROR, error.to_string()))?;
         if content.revision > self.read(Replica::revision) {
-            let Content { revision, records, fingerprint, registers, stale_records } = content;
-            tracing::info!("cluster {}: loaded all changes up to revision {revision}", self.cluster());
-            leader_state.fingerprint = fingerprint;
-            leader_state.history = History::new(revision);
-            self.last_change.store(revision, Ordering::Release);
-            *self.master.write() = Replica::load(revision, records);
-            *self.stale_records.write() = stale_records;
-            *self.registers.write() = registers;
-            self.disconnect_removed();
-            self.publish();
-            self.spread(leader_state, revision, None);
+            self.replace_state(leader_state, content);
         }
+
         shared.set_applied(self.read(Replica::revision));
         Ok(())
     }
 
-    /// Disconnects the nodes here that another daemon has removed from the cluster.
-    fn disconnect_removed(&self) {
+    /// Replaces the committed state with `content`, and sends the complete new state to the local nodes.
+    fn replace_state(&self, leader_state: &mut LeaderState, content: Content) {
+        let Content { revision, records, fingerprint, registers, stale_records } = content;
+        tracing::info!("cluster {}: loaded all changes up to revision {revision}", self.cluster_name());
+
+        leader_state.fingerprint = fingerprint;
+        leader_state.history = History::new(revision);
+        self.last_non_logout.store(revision, Ordering::Release);
+        *self.committed.write() = Replica::load(revision, records);
+        *self.stale_records.write() = stale_records;
+        *self.registers.write() = registers;
+
+        self.disconnect_removed_nodes();
+        self.publish_members();
+        self.replicate(leader_state, revision, None);
+    }
+
+    /// Disconnects the local nodes that another daemon has removed from the cluster.
+    fn disconnect_removed_nodes(&self) {
         let members = self.registers.read().members.nodes.clone();
         let links = self.roster.read().links.clone();
-        links.iter().filter(|link| !members.contains(&link.id())).for_each(|link| link.set_stopped());
+
+        for link in links {
+            if !members.contains(&link.id()) {
+                link.set_stopped();
+            }
+        }
     }
 }

@@ -1,13 +1,13 @@
-//! Encrypts the keys of records in etcd, which can contain names of users.
+//! Encrypts the keys under which records are stored in etcd, because those keys can contain user names.
 
 use strongroom_crypto::seal::SealingKey;
 use strongroom_store::etcd::KeyCipher;
 
-/// Encrypts keys with a key that is derived from the home directory's root key.
+/// A deterministic [`KeyCipher`] whose encryption key is derived from the home directory's root key.
 pub struct RecordKeyCipher(SealingKey);
 
 impl RecordKeyCipher {
-    /// Derives the key.
+    /// Derives the cipher from `root`. All machines of an installation get the same cipher.
     pub fn new(root: &SealingKey) -> Self {
         Self(root.derive("record keys in etcd"))
     }

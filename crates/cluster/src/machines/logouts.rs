@@ -1,23 +1,28 @@
-//! Logouts on several machines. A logout waits only for the machines that may serve its ticket.
+//! Logouts in a cluster on several machines. A logout waits only for the machines that may serve its ticket.
 //!
-//! Those are the machine that checked the password, and the machines that have the program as a guest (`guests.rs` of the store).
-//! The others can't tell whether they miss the logout, so no answer waits for them because of it.
+//! A ticket can be served by the machine that checked the password, and by the machines that have registered
+//! the program as a remote login (see `crates/store/src/etcd/remote_logins.rs`). Whether the other machines
+//! have the logout can't affect any of their responses, so nothing waits for them.
 
+use std::fmt::Display;
 use std::sync::atomic::Ordering;
 
 use strongroom_node::state::{Admission, RecordKey, Replica, Revision, TicketOrigin};
 use strongroom_store::SharedStore;
 use strongroom_store::etcd::{DaemonId, ProgramId, RemoteLogin};
 
-use crate::commit::batch::Sealed;
+use crate::commit::batch::SealedBatch;
 use crate::commit::coordinator::CommitCoordinator;
 use crate::commit::draft::Draft;
 use crate::replication::link::ReplicationLink;
 
 impl CommitCoordinator {
-    /// Makes sure that a node has the earlier logouts of a ticket, and that later ones wait for it. Returns false if etcd doesn't
-    /// answer.
-    pub(crate) fn admit(
+    /// Prepares the node behind `link` to serve a ticket: ensures that the node has all earlier logouts of
+    /// the ticket, and that later logouts wait for this daemon. Returns `false` if that can't be ensured, for
+    /// example because etcd doesn't respond.
+    ///
+    /// `admission` caches the result, which stays valid until the cluster moves to another store.
+    pub(crate) fn register_ticket(
         &self,
         link: &ReplicationLink,
         origin: &TicketOrigin,
@@ -27,65 +32,94 @@ impl CommitCoordinator {
         if admission.store_number == store_number {
             return true;
         }
+
         let store = self.store();
-        if let Some(shared) = store.shared().filter(|shared| origin.machine != Some(shared.daemon().0)) {
-            let Some(guest) = self.admit_guest(link, shared, ProgramId(origin.process_group.0)) else {
+        if let Some(shared) = store.shared()
+            && origin.machine != Some(shared.daemon().0)
+        {
+            let Some(login) = self.register_remote_login(link, shared, ProgramId(origin.process_group.0))
+            else {
                 return false;
             };
-            admission.guest = Some(Box::new(guest));
+            admission.guest = Some(Box::new(login));
         }
+
         admission.store_number = store_number;
         true
     }
 
-    fn admit_guest(
+    /// Registers a program whose ticket another machine has issued, and waits until the node has applied all
+    /// logouts from before the registration.
+    fn register_remote_login(
         &self,
         link: &ReplicationLink,
         shared: &dyn SharedStore,
         program: ProgramId,
     ) -> Option<RemoteLogin> {
-        let complain = |error: &dyn std::fmt::Display| {
-            tracing::debug!(
-                "cluster {}: a login of another machine can't be checked: {error}",
-                self.cluster()
-            );
+        let login = match shared.register_remote_login(program) {
+            Ok(login) => login,
+            Err(error) => {
+                self.log_registration_failure(&error);
+                return None;
+            }
         };
-        let guest = shared.register_remote_login(program).inspect_err(|error| complain(error)).ok()?;
-        if link.acked() < guest.revision {
-            let caught_up = self.catch_up_with_others(&mut self.leader_state.lock(), shared, guest.revision);
-            caught_up.inspect_err(|error| complain(error)).ok()?;
+
+        if link.acked() < login.revision {
+            let caught_up = self.catch_up_with_others(&mut self.leader_state.lock(), shared, login.revision);
+            if let Err(error) = caught_up {
+                self.log_registration_failure(&error);
+                return None;
+            }
         }
-        // The node may have lost its connection while it waited.
-        (link.acked() >= guest.revision && link.is_connected() && shared.is_current()).then_some(guest)
+
+        // The node may have been disconnected, or the daemon may have lost its read lease, during the wait.
+        if link.acked() < login.revision || !link.is_connected() || !shared.is_current() {
+            return None;
+        }
+        Some(login)
     }
 
-    /// Waits until all nodes that may serve a ticket have a logout; [`Revision::MAX`] stands for the last change.
-    pub(crate) fn settle_logout(&self, revision: Revision, origin: &TicketOrigin) {
+    fn log_registration_failure(&self, error: &dyn Display) {
+        tracing::debug!(
+            "cluster {}: a login of another machine can't be checked: {error}",
+            self.cluster_name()
+        );
+    }
+
+    /// Waits until all nodes that may serve a ticket have the logout at `revision`. Pass [`Revision::MAX`] to
+    /// wait for the latest change.
+    pub(crate) fn sync_logout(&self, revision: Revision, origin: &TicketOrigin) {
         let revision = revision.min(self.read(Replica::revision));
-        if self.settled.load(Ordering::Acquire) >= revision {
+        if self.synced.load(Ordering::Acquire) >= revision {
             return;
         }
-        match (self.store().shared(), origin.machine) {
-            (Some(shared), Some(machine)) => {
-                shared.sync_logout(revision, ProgramId(origin.process_group.0), DaemonId(machine));
-            }
-            _ => self.settle_everywhere(revision),
+
+        if let Some(shared) = self.store().shared()
+            && let Some(issuer) = origin.machine
+        {
+            shared.sync_logout(revision, ProgramId(origin.process_group.0), DaemonId(issuer));
+        } else {
+            self.sync_including_logouts(revision);
         }
     }
 }
 
 impl Draft {
-    /// Returns whether the change is a logout, and ends no quorum token.
+    /// Returns whether the draft consists only of logouts. A logout that also deletes a quorum token doesn't
+    /// count.
     pub(crate) fn is_only_logout(&self) -> bool {
-        let mut keys = self.writes.iter().map(|write| write.node.as_ref().map(|write| &write.key));
-        !self.writes.is_empty() && self.ended.is_empty() && keys.all(|key| key.is_some_and(is_logout))
+        let writes_only_logouts = self
+            .writes
+            .iter()
+            .all(|write| write.replicated.as_ref().is_some_and(|write| is_logout(&write.key)));
+        !self.writes.is_empty() && self.refreshed.is_empty() && writes_only_logouts
     }
 }
 
-impl Sealed {
-    /// Returns whether the batch changes nothing but logouts.
+impl SealedBatch {
+    /// Returns whether the batch consists only of logouts.
     pub(crate) fn has_only_logouts(&self) -> bool {
-        self.notes.is_empty()
+        self.internal_writes.is_empty()
             && !self.writes.is_empty()
             && self.writes.iter().all(|write| is_logout(&write.key))
     }

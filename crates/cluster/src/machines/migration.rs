@@ -1,183 +1,167 @@
-//! Moves a cluster to another store, while its nodes answer. Changes wait until that is complete.
+//! Moves a running cluster to another store, such as from the home directory into etcd. The nodes keep
+//! serving requests during the move, but changes wait until it is complete.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use strongroom_crypto::seal::SealingKey;
+use strongroom_model::NodeId;
 use strongroom_node::state::Replica;
-use strongroom_store::{Snapshot, Store, Write};
+use strongroom_store::{SharedStore, Snapshot, Store, Write};
 
+use super::follower::Follower;
 use crate::commit::draft::Draft;
-use crate::machines::follower::Follower;
-use crate::records::keys::{self, BACKUP, BOOTS, HANDLES, META, RESTORING};
+use crate::records::keys::{self, BACKUP, META, RESTORING};
+use crate::records::load::find_value;
 use crate::records::meta::OpenMeta;
 use crate::records::registers::Machine;
 use crate::{Cluster, ClusterError};
 
-/// The numbers that are skipped after a loss: more than anybody assigns between two snapshots of etcd.
-const SKIPPED_HANDLES: u64 = 1 << 32;
-const SKIPPED_STARTS: u64 = 1000;
-
 impl Cluster {
-    /// Moves the cluster to `target`. `before_last` is called when only the last commit is missing there. If the process dies before
-    /// that commit, the cluster in `target` is incomplete, and [`Cluster::open`] returns [`ClusterError::Empty`].
+    /// Moves the cluster to the store `target`.
+    ///
+    /// `before_last_commit` is called when only the final commit to `target` remains. If the process dies
+    /// before that commit, the copy is incomplete, and [`Cluster::open`] returns [`ClusterError::Empty`] for
+    /// it.
     ///
     /// # Errors
     ///
-    /// [`ClusterError::Exists`] if the new store has another cluster; [`ClusterError::Refused`] if another machine serves nodes, and
-    /// the new store is on this machine; errors of the stores. Then
-    /// the cluster stays where it is.
+    /// [`ClusterError::Exists`] if `target` contains another cluster, [`ClusterError::Rejected`] if another
+    /// machine still has nodes or `before_last_commit` fails, or the error of either store. The cluster then
+    /// stays in its current store.
     pub fn move_to(
         &self,
         target: Arc<dyn Store>,
         roots: &[&SealingKey],
-        before_last: impl FnOnce() -> Result<(), String>,
+        before_last_commit: impl FnOnce() -> Result<(), String>,
     ) -> Result<(), ClusterError> {
         let coordinator = &self.coordinator;
-        let own = self.own_nodes();
+        let own_nodes = self.own_nodes();
         if let Some(shared) = target.shared() {
-            // Other machines must find it in the new store from the beginning.
-            let nodes = own.iter().map(|node| (*node, coordinator.address_of(*node))).collect();
-            let machine = Machine { name: shared.machine().to_owned(), nodes };
-            coordinator.write(Draft::note(&keys::encode_machine(shared.daemon()), &machine)?)?;
+            self.register_machine(shared, &own_nodes)?;
         }
+
         let _control = self.nodes.lock();
         {
             let mut leader_state = coordinator.leader_state.lock();
-            let store = coordinator.store();
-            if let Some(shared) = store.shared() {
+            let source = coordinator.store();
+            if let Some(shared) = source.shared() {
                 coordinator.catch_up_with_others(&mut leader_state, shared, 0)?;
-                let members = coordinator.registers.read().members.nodes.clone();
-                if let Some(other) = members.iter().find(|node| !own.contains(node)) {
-                    return Err(ClusterError::Refused(format!(
-                        "node {} of cluster {} runs on another machine: remove the nodes of other machines with `strongroom node \
-                         remove`, then try again",
-                        other.0,
-                        self.name()
-                    )));
-                }
+                self.check_no_remote_nodes(&own_nodes)?;
             }
-            let snapshot = store.load()?;
-            copy(&snapshot, &*target, roots, before_last)?;
+
+            copy_records(&source.load()?, &*target, roots, before_last_commit)?;
             coordinator.replace_store(&target);
             if let Some(shared) = target.shared() {
                 shared.set_applied(coordinator.read(Replica::revision));
             }
         }
-        // The old one leaves the old store, which nothing uses any more.
+
+        // Dropping the old follower makes this daemon leave the old store, which is no longer in use.
         let follower = Follower::start(coordinator)?;
-        let old = std::mem::replace(&mut *self.follower.lock(), follower);
-        drop(old);
+        let old_follower = std::mem::replace(&mut *self.follower.lock(), follower);
+        drop(old_follower);
+
         if target.shared().is_none() {
-            // Earlier versions know no such records.
-            let versions = coordinator.registers.read().versions.clone();
-            let is_of_etcd = |key: &&Vec<u8>| *key == BACKUP || keys::decode_machine(key).is_some();
-            versions.keys().filter(is_of_etcd).try_for_each(|key| coordinator.write(Draft::deletion(key)))?;
+            self.delete_etcd_registers()?;
         }
-        coordinator.publish();
+        coordinator.publish_members();
         Ok(())
     }
 
-    /// Returns whether a store has a complete cluster.
+    /// Returns whether `snapshot` contains a complete cluster, rather than nothing or an interrupted copy.
     pub fn is_complete(snapshot: &Snapshot) -> bool {
-        !snapshot.records.is_empty() && !snapshot.records.iter().any(|(key, _)| key == RESTORING)
+        !snapshot.records.is_empty() && find_value(snapshot, RESTORING).is_none()
     }
 
-    /// Returns whether a store has nothing but what an earlier copy of this cluster left. `roots` are the
-    /// present and former root keys.
+    /// Returns whether the records in `found` can be overwritten with a copy of `cluster`, because they are
+    /// at most the remains of an earlier copy of that cluster. `roots` are the current and the previous root
+    /// keys.
     pub fn is_left_over(found: &Snapshot, cluster: &Snapshot, roots: &[&SealingKey]) -> bool {
-        let meta = |snapshot: &Snapshot| {
-            snapshot.records.iter().find(|(key, _)| key == META).map(|(_, value)| value.clone())
-        };
-        if meta(found).is_none_or(|found| meta(cluster) == Some(found)) {
+        let Some(found_meta) = find_value(found, META) else { return true };
+        if find_value(cluster, META) == Some(found_meta) {
             return true;
         }
-        // A rotation of keys since an interrupted copy has changed the first record.
-        let serial = |snapshot| Some(OpenMeta::open(roots, &meta(snapshot)?).ok()?.meta.serial);
-        !Self::is_complete(found) && serial(found).is_some_and(|found| serial(cluster) == Some(found))
+
+        // A key rotation after an interrupted copy changes the meta record, but not the serial number in it.
+        !Self::is_complete(found)
+            && read_serial(found, roots).is_some_and(|serial| read_serial(cluster, roots) == Some(serial))
     }
 
-    /// Claims a scheduled backup for this machine. Returns false if another one has made it within `interval` seconds. A cluster
-    /// that only this machine can serve needs no claim.
-    ///
-    /// # Errors
-    ///
-    /// Those of the store.
-    pub fn claim_backup(&self, now: u64, interval: u64) -> Result<bool, ClusterError> {
-        let is_due = |last: u64| now.abs_diff(last) >= interval;
-        if !self.is_shared() {
-            return Ok(true);
-        }
-        if !is_due(self.coordinator.registers.read().backup) {
-            return Ok(false);
-        }
-        self.coordinator.change_registers(|registers| {
-            let is_due = is_due(registers.backup);
-            let draft = if is_due { Draft::note(BACKUP, &now)? } else { Draft::default() };
-            Ok((draft, is_due))
-        })
+    /// Commits this machine's register to the current store. The copy then includes the register from the
+    /// start, so other machines never see the cluster's nodes without their machine.
+    fn register_machine(&self, target: &dyn SharedStore, own_nodes: &[NodeId]) -> Result<(), ClusterError> {
+        let nodes = own_nodes.iter().map(|node| (*node, self.coordinator.address_of(*node))).collect();
+        let machine = Machine { name: target.machine().to_owned(), nodes };
+
+        let draft = Draft::set_register(&keys::encode_machine(target.daemon()), &machine)?;
+        Ok(self.coordinator.commit_draft(draft)?)
     }
 
-    /// Skips numbers that lost objects and nodes may have had, after somebody has accepted an older state.
-    ///
-    /// # Errors
-    ///
-    /// Those of the store.
-    pub fn skip_numbers(&self) -> Result<(), ClusterError> {
-        self.coordinator.change_registers(|registers| {
-            let handles = registers.handles + SKIPPED_HANDLES;
-            let draft =
-                Draft::note(HANDLES, &handles)?.and_note(BOOTS, &(registers.boots + SKIPPED_STARTS))?;
-            Ok::<_, ClusterError>((draft, ()))
-        })?;
-        *self.coordinator.handle_allocator.lock() = Default::default();
+    fn check_no_remote_nodes(&self, own_nodes: &[NodeId]) -> Result<(), ClusterError> {
+        let Some(remote) = self.members().into_iter().find(|node| !own_nodes.contains(node)) else {
+            return Ok(());
+        };
+        Err(ClusterError::Rejected(format!(
+            "node {} of cluster {} runs on another machine: remove the nodes of other machines with `strongroom node \
+             remove`, then try again",
+            remote.0,
+            self.name()
+        )))
+    }
+
+    /// Deletes the registers that only a cluster in etcd has, because earlier versions of Strongroom don't
+    /// know them.
+    fn delete_etcd_registers(&self) -> Result<(), ClusterError> {
+        let versions = self.coordinator.registers.read().versions.clone();
+        for key in versions.keys() {
+            if key == BACKUP || keys::decode_machine(key).is_some() {
+                self.coordinator.commit_draft(Draft::delete_register(key))?;
+            }
+        }
         Ok(())
-    }
-
-    /// Returns whether other machines can serve the cluster, because its store is in etcd.
-    pub fn is_shared(&self) -> bool {
-        self.coordinator.is_shared.load(Ordering::Acquire)
-    }
-
-    /// Returns whether another machine serves the cluster now.
-    pub fn has_other_machines(&self) -> bool {
-        let store = self.coordinator.store();
-        store.shared().is_some_and(|shared| shared.others().iter().any(|other| other.is_reachable))
-    }
-
-    /// Returns why this machine must not go on with the cluster until somebody intervenes.
-    pub fn stopped(&self) -> Option<String> {
-        self.coordinator.store().shared()?.stopped().map(|error| error.to_string())
     }
 }
 
-/// Copies all records into a store.
-fn copy(
+/// Returns the serial number in the meta record of `snapshot`, if one of the keys in `roots` decrypts that
+/// record.
+fn read_serial(snapshot: &Snapshot, roots: &[&SealingKey]) -> Option<String> {
+    Some(OpenMeta::open(roots, find_value(snapshot, META)?).ok()?.meta.serial)
+}
+
+/// Copies all records of `snapshot` into `target`, and verifies the copy by reading it back.
+fn copy_records(
     snapshot: &Snapshot,
     target: &dyn Store,
     roots: &[&SealingKey],
-    before_last: impl FnOnce() -> Result<(), String>,
+    before_last_commit: impl FnOnce() -> Result<(), String>,
 ) -> Result<(), ClusterError> {
-    let old = target.load()?;
-    if !Cluster::is_left_over(&old, snapshot, roots) {
+    let existing = target.load()?;
+    if !Cluster::is_left_over(&existing, snapshot, roots) {
         return Err(ClusterError::Exists);
     }
-    let mark = |value: Option<Vec<u8>>| Write { key: RESTORING.to_owned(), value };
-    // What an interrupted copy left.
-    let kept: BTreeSet<_> = snapshot.records.iter().map(|(key, _)| key).collect();
-    let leftovers = old.records.iter().filter(|(key, _)| !kept.contains(key) && key != RESTORING);
-    let leftovers = leftovers.map(|(key, _)| Write { key: key.clone(), value: None });
-    target.copy(old.revision, [mark(Some(vec![1]))].into_iter().chain(leftovers).collect(), 0)?;
+
+    // Mark the target as incomplete, and delete the records of an interrupted copy that won't be overwritten.
+    let copied_keys: BTreeSet<_> = snapshot.records.iter().map(|(key, _)| key).collect();
+    let mut first_commit = vec![Write { key: RESTORING.to_owned(), value: Some(vec![1]) }];
+    for (key, _) in &existing.records {
+        if !copied_keys.contains(key) && key != RESTORING {
+            first_commit.push(Write { key: key.clone(), value: None });
+        }
+    }
+    target.copy(existing.revision, first_commit, 0)?;
 
     let writes = snapshot.records.iter().cloned().map(|(key, value)| Write { key, value: Some(value) });
-    target.batch_limit().split(writes).try_for_each(|batch| target.copy(0, batch, 0))?;
-    before_last().map_err(ClusterError::Refused)?;
-    target.copy(0, vec![mark(None)], snapshot.revision)?;
-    if target.load()? == *snapshot {
-        return Ok(());
+    for batch in target.batch_limit().split(writes) {
+        target.copy(0, batch, 0)?;
     }
-    Err(ClusterError::Refused(
-        "the new store doesn't return what was written: nothing was changed".to_owned(),
-    ))
+
+    before_last_commit().map_err(ClusterError::Rejected)?;
+    target.copy(0, vec![Write { key: RESTORING.to_owned(), value: None }], snapshot.revision)?;
+
+    if target.load()? != *snapshot {
+        let message = "the new store doesn't return what was written: nothing was changed";
+        return Err(ClusterError::Rejected(message.to_owned()));
+    }
+    Ok(())
 }

@@ -1,4 +1,5 @@
-//! What this daemon knows of the nodes on other machines, if the store is in etcd.
+//! Exchanges the state of the nodes between the machines that share a cluster: which nodes are connected, and
+//! which users are logged in.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,114 +13,151 @@ use strongroom_store::etcd::{DaemonId, OtherDaemon};
 use crate::commit::coordinator::CommitCoordinator;
 use crate::records::registers::Machine;
 
-/// The place of the state of a machine's nodes, for its encryption.
-const PLACE: &[u8] = b"nodes of a machine";
+/// The name under which a machine's node states are sealed. It takes the place of a record's key in the
+/// associated data.
+const NODE_STATES_KEY: &[u8] = b"nodes of a machine";
 
-/// The state of the nodes on other machines.
+/// What this daemon knows about the nodes on other machines.
 #[derive(Default)]
-pub(crate) struct OtherMachines {
-    /// The number of machines with nodes, and of those with a connected node.
-    known: AtomicUsize,
-    connected: AtomicUsize,
+pub(crate) struct RemoteNodes {
+    /// The number of other machines that have nodes.
+    machines: AtomicUsize,
+    /// The number of other machines that have a connected node.
+    connected_machines: AtomicUsize,
     state: RwLock<State>,
 }
 
 #[derive(Default)]
 struct State {
-    /// The nodes that don't get changes.
+    /// The nodes on other machines that receive no changes.
     disconnected: BTreeSet<NodeId>,
+    /// The users who are logged in on other machines.
     logged_in: BTreeSet<(Role, UserName)>,
-    /// What the others know of this daemon's nodes.
-    told: Option<v2::NodeStates>,
-    /// What this was read from.
-    source: Option<(Vec<OtherDaemon>, BTreeMap<DaemonId, Machine>)>,
+    /// The state of the local nodes that this daemon has last published.
+    published: Option<v2::NodeStates>,
+    /// The inputs from which `disconnected` and `logged_in` were computed. While the inputs stay the same,
+    /// nothing has to be decrypted again.
+    inputs: Option<(Vec<OtherDaemon>, BTreeMap<DaemonId, Machine>)>,
 }
 
-impl OtherMachines {
-    /// Makes the next exchange seal and open the states again, because the masking key may be another.
-    pub(crate) fn exchange_again(&self) {
+impl RemoteNodes {
+    /// Makes the next exchange encrypt and decrypt all states again, because the masking key may have
+    /// changed.
+    pub(crate) fn invalidate(&self) {
         let mut state = self.state.write();
-        (state.told, state.source) = (None, None);
+        state.published = None;
+        state.inputs = None;
     }
 
-    /// Forgets everything, because the cluster has another store.
-    pub(crate) fn forget(&self) {
-        self.known.store(0, Ordering::Release);
+    /// Discards everything that is known about other machines, because the cluster has moved to another
+    /// store.
+    pub(crate) fn clear(&self) {
+        self.machines.store(0, Ordering::Release);
         *self.state.write() = State::default();
     }
 }
 
 impl CommitCoordinator {
-    /// Returns the number of other machines with a connected node; `None` if no other machine has nodes.
+    /// Returns the number of other machines that have a connected node, or `None` if no other machine has any
+    /// nodes.
     pub(crate) fn connected_machines(&self) -> Option<usize> {
-        let is_alone = self.other_machines.known.load(Ordering::Acquire) == 0;
-        (!is_alone).then(|| self.other_machines.connected.load(Ordering::Acquire))
-    }
-
-    /// Returns whether another machine serves a node.
-    pub(crate) fn is_elsewhere(&self, node: NodeId) -> bool {
-        let registers = self.registers.read();
-        let own = self.store().shared().map(|shared| shared.daemon());
-        registers.machine_of(node).is_some_and(|(id, _)| Some(id) != own)
-    }
-
-    /// Returns whether a node on another machine doesn't get changes.
-    pub(crate) fn is_disconnected_elsewhere(&self, node: NodeId) -> bool {
-        self.other_machines.state.read().disconnected.contains(&node)
-    }
-
-    /// Returns whether a user is logged in on another machine. It takes a moment until others know of a login.
-    pub(crate) fn is_logged_in_elsewhere(&self, role: Role, user: &UserName) -> bool {
-        self.other_machines.state.read().logged_in.contains(&(role, user.clone()))
-    }
-
-    /// Exchanges the state of nodes with the other machines.
-    pub(crate) fn exchange_states(&self, shared: &dyn SharedStore) {
-        let own = self.own_states();
-        if self.other_machines.state.read().told.as_ref() != Some(&own) {
-            shared.set_nodes(self.sealer().seal(PLACE, 0, &write(&own)));
-            self.other_machines.state.write().told = Some(own);
+        if self.remote_nodes.machines.load(Ordering::Acquire) == 0 {
+            return None;
         }
-        let source = (shared.others(), self.registers.read().machines.clone());
-        if self.other_machines.state.read().source.as_ref() == Some(&source) {
+        Some(self.remote_nodes.connected_machines.load(Ordering::Acquire))
+    }
+
+    /// Returns whether another machine serves `node`.
+    pub(crate) fn is_remote(&self, node: NodeId) -> bool {
+        let registers = self.registers.read();
+        let own_id = self.daemon_id();
+        registers.machine_of(node).is_some_and(|(id, _)| Some(id) != own_id)
+    }
+
+    /// Returns whether `node` is on another machine, and receives no changes there.
+    pub(crate) fn is_disconnected_remotely(&self, node: NodeId) -> bool {
+        self.remote_nodes.state.read().disconnected.contains(&node)
+    }
+
+    /// Returns whether a user is logged in on any node. A login on another machine becomes visible only after
+    /// a short delay.
+    pub(crate) fn is_logged_in(&self, role: Role, user: &UserName) -> bool {
+        let links = self.roster.read().links.clone();
+        links.iter().any(|link| link.is_logged_in(role, user))
+            || self.remote_nodes.state.read().logged_in.contains(&(role, user.clone()))
+    }
+
+    /// Publishes the state of the local nodes, and reads the states that the other machines have published.
+    pub(crate) fn exchange_node_states(&self, shared: &dyn SharedStore) {
+        let local = self.local_node_states();
+        if self.remote_nodes.state.read().published.as_ref() != Some(&local) {
+            shared.set_nodes(self.sealer().seal(NODE_STATES_KEY, 0, &write(&local)));
+            self.remote_nodes.state.write().published = Some(local);
+        }
+
+        self.update_remote_nodes(shared);
+    }
+
+    fn update_remote_nodes(&self, shared: &dyn SharedStore) {
+        let inputs = (shared.others(), self.registers.read().machines.clone());
+        if self.remote_nodes.state.read().inputs.as_ref() == Some(&inputs) {
             return;
         }
-        let (others, machines) = &source;
-        let (mut known, mut connected) = (0, 0);
-        let (mut disconnected, mut logged_in) = (BTreeSet::new(), BTreeSet::new());
+        let (daemons, machines) = &inputs;
+
+        let mut machine_count = 0;
+        let mut connected_count = 0;
+        let mut disconnected = BTreeSet::new();
+        let mut logged_in = BTreeSet::new();
         for (id, machine) in machines.iter().filter(|(id, _)| **id != shared.daemon()) {
-            known += usize::from(!machine.nodes.is_empty());
-            let other = others.iter().find(|other| other.id == *id && other.is_reachable);
-            let states = other.and_then(|other| {
-                let opened = self.sealer().open(PLACE, &other.nodes).ok()?;
-                read::<v2::NodeStates>(opened.format, &opened.plain).ok()
-            });
-            let Some(states) = states else {
+            machine_count += usize::from(!machine.nodes.is_empty());
+
+            // All nodes of a machine count as disconnected if its daemon is unreachable or its state is
+            // unreadable.
+            let Some(states) = self.published_node_states(daemons, *id) else {
                 disconnected.extend(machine.nodes.keys());
                 continue;
             };
-            let its_disconnected: BTreeSet<_> = states.disconnected.into_iter().map(NodeId).collect();
-            connected += usize::from(machine.nodes.keys().any(|node| !its_disconnected.contains(node)));
-            disconnected.extend(its_disconnected);
-            let users = states.logged_in.into_iter();
-            logged_in.extend(users.filter_map(|user| Some((user.role.into(), user.user.parse().ok()?))));
+
+            connected_count +=
+                usize::from(machine.nodes.keys().any(|node| !states.disconnected.contains(&node.0)));
+            disconnected.extend(states.disconnected.into_iter().map(NodeId));
+            for login in states.logged_in {
+                if let Ok(user) = login.user.parse() {
+                    logged_in.insert((login.role.into(), user));
+                }
+            }
         }
-        self.other_machines.known.store(known, Ordering::Release);
-        self.other_machines.connected.store(connected, Ordering::Release);
-        let mut state = self.other_machines.state.write();
-        (state.disconnected, state.logged_in, state.source) = (disconnected, logged_in, Some(source));
+
+        self.remote_nodes.machines.store(machine_count, Ordering::Release);
+        self.remote_nodes.connected_machines.store(connected_count, Ordering::Release);
+        let mut state = self.remote_nodes.state.write();
+        state.disconnected = disconnected;
+        state.logged_in = logged_in;
+        state.inputs = Some(inputs);
     }
 
-    fn own_states(&self) -> v2::NodeStates {
-        let (members, links) = {
-            let roster = self.roster.read();
-            (roster.members.clone(), roster.links.clone())
-        };
-        let own = self.registers.read().nodes_of(self.store().shared().map(|shared| shared.daemon()));
-        let connected = |node: &NodeId| links.iter().any(|link| link.id() == *node && link.is_connected());
-        // A node that is being added isn't a member yet for clients.
-        let is_member = |node: &NodeId| members.iter().any(|member| member.node == *node);
-        let disconnected = own.iter().filter(|node| is_member(node) && !connected(node)).map(|node| node.0);
+    /// Decrypts the node states that the daemon `id` has published, provided that the daemon is reachable.
+    fn published_node_states(&self, daemons: &[OtherDaemon], id: DaemonId) -> Option<v2::NodeStates> {
+        let daemon = daemons.iter().find(|daemon| daemon.id == id && daemon.is_reachable)?;
+        let opened = self.sealer().open(NODE_STATES_KEY, &daemon.nodes).ok()?;
+        read(opened.format, &opened.plain).ok()
+    }
+
+    fn local_node_states(&self) -> v2::NodeStates {
+        let roster = self.roster.read();
+        let members = roster.members.clone();
+        let links = roster.links.clone();
+        drop(roster);
+
+        // A node that is still being added isn't in the roster yet, and isn't reported as disconnected.
+        let own_nodes = self.registers.read().nodes_of(self.daemon_id());
+        let disconnected = own_nodes
+            .into_iter()
+            .filter(|node| members.iter().any(|member| member.node == *node))
+            .filter(|node| !links.iter().any(|link| link.id() == *node && link.is_connected()))
+            .map(|node| node.0);
+
         let users: BTreeSet<_> = links.iter().flat_map(|link| link.logged_in()).collect();
         let logged_in =
             users.into_iter().map(|(role, user)| v2::LoggedIn { role: role.into(), user: user.to_string() });

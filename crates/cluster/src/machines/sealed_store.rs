@@ -1,7 +1,8 @@
-//! Encrypts the records of another component for a store that others can read and change, such as one in etcd.
+//! Encrypts and authenticates another component's records, for a store that third parties can read and
+//! modify, such as one in etcd.
 //!
-//! Each commit also writes the fingerprint of all records, as a cluster's commits do. It reveals records that were replaced, removed
-//! or added without the key.
+//! Like a cluster's commits, each commit also writes a fingerprint of all records. The fingerprint reveals
+//! any record that was replaced, removed or added without the key.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -15,54 +16,62 @@ use strongroom_store::{
 };
 
 use crate::records::codec::Persistent;
-use crate::records::sealer::{Fingerprint, RecordSealer};
+use crate::records::sealer::{Fingerprint, Opened, RecordSealer};
 
-/// The key of the fingerprint. No component uses it.
-const STATE: &[u8] = &[0];
-/// Each store has its own key, so all have the same serial number.
+/// The key of the record that holds the fingerprint. No component uses this key for its own records.
+const FINGERPRINT_KEY: &[u8] = &[0];
+/// The serial number for the [`RecordSealer`]. It can be a constant, because each store has its own
+/// encryption key.
 const SERIAL: &str = "0000000000000000";
 
-/// A store that encrypts all records in another.
+/// A [`Store`] that wraps another store, and encrypts all records in it.
 pub struct SealedStore {
     store: Arc<dyn Store>,
     name: &'static str,
     sealer: RecordSealer,
-    known: Mutex<Known>,
+    index: Mutex<Index>,
 }
 
-/// The state that the next commit builds on.
+/// The versions and the fingerprint of the stored records, on which the next commit builds.
 #[derive(Default)]
-struct Known {
+struct Index {
     versions: HashMap<Vec<u8>, Revision>,
     fingerprint: Fingerprint,
 }
 
 impl SealedStore {
-    /// Encrypts what is in a store. Each name has its own key, which is derived from `root`.
+    /// Wraps `store`. The encryption key is derived from `root` and `name`, so each name has a different key.
     pub fn new(store: Arc<dyn Store>, name: &'static str, root: &SealingKey) -> Self {
         let key = root.derive(&format!("records of {name}"));
-        Self { store, name, sealer: RecordSealer::new(SERIAL, &key), known: Mutex::default() }
+        Self { store, name, sealer: RecordSealer::new(SERIAL, &key), index: Mutex::default() }
     }
 
-    /// Fills a store whose damaged records were discarded. The fingerprint comes last, so the store counts as
-    /// damaged until it's complete. Other daemons then load it again.
+    /// Writes `content` into a store whose corrupt records have been discarded.
+    ///
+    /// The fingerprint is written last, so the store counts as corrupt until it is complete. Other daemons
+    /// then reload the store.
     ///
     /// # Errors
     ///
-    /// Those of the store.
+    /// Any error of the wrapped store.
     pub fn refill(self, content: Snapshot) -> Result<(), StoreError> {
-        let (mut revision, mut fingerprint) = (self.store.load()?.revision, Fingerprint::default());
+        let mut revision = self.store.load()?.revision;
+        let mut fingerprint = Fingerprint::default();
+
         let version = revision + 1;
-        let sealed = content.records.into_iter().map(|(key, value)| {
-            fingerprint.add(self.sealer.mark(&key, version));
-            Write { value: Some(self.sealer.seal(&key, version, &value)), key }
-        });
-        for batch in self.store.batch_limit().split(sealed) {
+        for (key, _) in &content.records {
+            fingerprint.add(self.sealer.mac(key, version));
+        }
+
+        let writes =
+            content.records.into_iter().map(|(key, value)| self.sealer.seal_write(&key, version, &value));
+        for batch in self.store.batch_limit().split(writes) {
             revision = self.store.commit(revision, &[batch])?;
         }
-        let last = content.revision.max(revision + 1);
-        let state = self.sealer.seal(STATE, last, &fingerprint.encode());
-        self.store.copy(revision, vec![Write { key: STATE.to_owned(), value: Some(state) }], last)
+
+        let final_revision = content.revision.max(revision + 1);
+        let write = self.sealer.seal_write(FINGERPRINT_KEY, final_revision, &fingerprint.encode());
+        self.store.copy(revision, vec![write], final_revision)
     }
 
     fn damaged(&self) -> StoreError {
@@ -73,101 +82,117 @@ impl SealedStore {
         }
     }
 
-    /// Encrypts a commit, and passes it to `write`.
-    fn write<T>(
+    /// Encrypts `writes` as the commit of `revision`, and passes the result to `commit`. The index is updated
+    /// only if `commit` succeeds.
+    fn seal_and_commit<T>(
         &self,
         writes: &[Write],
         revision: Revision,
-        write: impl FnOnce(Vec<Write>) -> Result<T, StoreError>,
+        commit: impl FnOnce(Vec<Write>) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        let mut known = self.known.lock();
-        let last: BTreeMap<_, _> = writes.iter().map(|write| (&write.key, &write.value)).collect();
-        let mut fingerprint = known.fingerprint.clone();
-        let mut sealed = Vec::with_capacity(last.len() + 1);
-        for (key, value) in &last {
-            if let Some(old) = known.versions.get(*key) {
-                fingerprint.remove(self.sealer.mark(key, *old));
-            }
-            let value = value.as_ref().map(|value| {
-                fingerprint.add(self.sealer.mark(key, revision));
-                self.sealer.seal(key, revision, value)
+        let mut index = self.index.lock();
+        let final_values: BTreeMap<_, _> =
+            writes.iter().map(|write| (&write.key, write.value.as_ref())).collect();
+
+        let mut fingerprint = index.fingerprint.clone();
+        let mut sealed = Vec::with_capacity(final_values.len() + 1);
+        for (&key, value) in &final_values {
+            fingerprint.update(&self.sealer, key, index.versions.get(key).copied(), value.map(|_| revision));
+            sealed.push(Write {
+                key: key.clone(),
+                value: value.map(|value| self.sealer.seal(key, revision, value)),
             });
-            sealed.push(Write { key: (*key).clone(), value });
         }
-        let state = self.sealer.seal(STATE, revision, &fingerprint.encode());
-        sealed.push(Write { key: STATE.to_owned(), value: Some(state) });
-        let done = write(sealed)?;
-        known.fingerprint = fingerprint;
-        for (key, value) in last {
-            known.note(key.clone(), value.is_some().then_some(revision));
+        sealed.push(self.sealer.seal_write(FINGERPRINT_KEY, revision, &fingerprint.encode()));
+
+        let result = commit(sealed)?;
+
+        index.fingerprint = fingerprint;
+        for (key, value) in final_values {
+            index.set_version(key, value.map(|_| revision));
         }
-        Ok(done)
+        Ok(result)
     }
 
-    /// Decrypts a commit of another daemon. Returns `None` if it doesn't lead to the state that the other daemon had.
-    fn receive(&self, known: &mut Known, commit: Commit) -> Option<Commit> {
-        let (mut writes, mut state) = (Vec::with_capacity(commit.writes.len()), None);
+    /// Decrypts a commit of another daemon, and applies it to `index`. Returns `None` if the commit can't be
+    /// decrypted, or doesn't lead to the fingerprint that the other daemon wrote.
+    fn open_commit(&self, index: &mut Index, commit: Commit) -> Option<Commit> {
+        let mut writes = Vec::with_capacity(commit.writes.len());
+        let mut stored_fingerprint = None;
+
         for Write { key, value } in commit.writes {
             let opened = value.map(|value| self.sealer.open(&key, &value)).transpose().ok()?;
-            if key == STATE {
-                state = opened;
+            if key == FINGERPRINT_KEY {
+                stored_fingerprint = opened;
                 continue;
             }
-            if let Some(old) = known.versions.get(&key) {
-                known.fingerprint.remove(self.sealer.mark(&key, *old));
-            }
-            let version = opened.as_ref().map(|opened| opened.version);
-            if let Some(version) = version {
-                known.fingerprint.add(self.sealer.mark(&key, version));
-            }
-            known.note(key.clone(), version);
+
+            index.apply(&self.sealer, &key, opened.as_ref().map(|opened| opened.version));
             writes.push(Write { key, value: opened.map(|opened| opened.plain.to_vec()) });
         }
-        let state = state.filter(|state| state.version == commit.revision)?;
-        let is_same = Fingerprint::decode(state.format, &state.plain).ok()? == known.fingerprint;
-        is_same.then_some(Commit { revision: commit.revision, writes })
+
+        if !index.matches(&stored_fingerprint?, commit.revision) {
+            return None;
+        }
+        Some(Commit { revision: commit.revision, writes })
     }
 
+    /// Returns the shared interface of the wrapped store.
     fn inner(&self) -> &dyn SharedStore {
         self.store.shared().expect("only `shared` gives access to this")
     }
 }
 
-impl Known {
-    fn note(&mut self, key: Vec<u8>, version: Option<Revision>) {
+impl Index {
+    /// Records a record's new version, or its deletion, in both the versions and the fingerprint.
+    fn apply(&mut self, sealer: &RecordSealer, key: &[u8], version: Option<Revision>) {
+        self.fingerprint.update(sealer, key, self.versions.get(key).copied(), version);
+        self.set_version(key, version);
+    }
+
+    fn set_version(&mut self, key: &[u8], version: Option<Revision>) {
         match version {
-            Some(version) => self.versions.insert(key, version),
-            None => self.versions.remove(&key),
+            Some(version) => self.versions.insert(key.to_owned(), version),
+            None => self.versions.remove(key),
         };
+    }
+
+    /// Returns whether the `stored` fingerprint record was written at `revision`, and equals this
+    /// fingerprint.
+    fn matches(&self, stored: &Opened, revision: Revision) -> bool {
+        stored.version == revision
+            && Fingerprint::decode(stored.format, &stored.plain)
+                .is_ok_and(|stored| stored == self.fingerprint)
     }
 }
 
 impl Store for SealedStore {
     fn load(&self) -> Result<Snapshot, StoreError> {
         let snapshot = self.store.load()?;
-        let (mut known, mut state) = (Known::default(), None);
+        let mut index = Index::default();
+        let mut stored_fingerprint = None;
         let mut records = Vec::with_capacity(snapshot.records.len());
+
         for (key, value) in snapshot.records {
             let opened = self.sealer.open(&key, &value).map_err(|_| self.damaged())?;
-            if key == STATE {
-                state = Some(opened);
+            if key == FINGERPRINT_KEY {
+                stored_fingerprint = Some(opened);
                 continue;
             }
-            known.fingerprint.add(self.sealer.mark(&key, opened.version));
-            known.note(key.clone(), Some(opened.version));
+            index.apply(&self.sealer, &key, Some(opened.version));
             records.push((key, opened.plain.to_vec()));
         }
-        let is_complete = match state {
+
+        // Only a store that has never had a commit may be without a fingerprint.
+        let is_intact = match stored_fingerprint {
+            Some(stored) => index.matches(&stored, snapshot.revision),
             None => snapshot.revision == 0 && records.is_empty(),
-            Some(state) => {
-                state.version == snapshot.revision
-                    && Fingerprint::decode(state.format, &state.plain).ok() == Some(known.fingerprint.clone())
-            }
         };
-        if !is_complete {
+        if !is_intact {
             return Err(self.damaged());
         }
-        *self.known.lock() = known;
+
+        *self.index.lock() = index;
         Ok(Snapshot { revision: snapshot.revision, records })
     }
 
@@ -175,16 +200,19 @@ impl Store for SealedStore {
         if changes.is_empty() {
             return self.store.commit(base, changes);
         }
+
         let revision = base + changes.len() as u64;
-        self.write(&changes.concat(), revision, |sealed| {
-            let mut all = vec![Vec::new(); changes.len() - 1];
-            all.push(sealed);
-            self.store.commit(base, &all)
+        self.seal_and_commit(&changes.concat(), revision, |sealed| {
+            // All writes go into the last change. The empty changes before it make the revision advance as
+            // expected.
+            let mut padded = vec![Vec::new(); changes.len() - 1];
+            padded.push(sealed);
+            self.store.commit(base, &padded)
         })
     }
 
     fn copy(&self, base: Revision, writes: Vec<Write>, revision: Revision) -> Result<(), StoreError> {
-        self.write(&writes, revision, |sealed| self.store.copy(base, sealed, revision))
+        self.seal_and_commit(&writes, revision, |sealed| self.store.copy(base, sealed, revision))
     }
 
     fn shared(&self) -> Option<&dyn SharedStore> {
@@ -199,9 +227,11 @@ impl Store for SealedStore {
 impl SharedStore for SealedStore {
     fn take_events(&self) -> Result<Events, StoreError> {
         let Events::Commits(commits) = self.inner().take_events()? else { return Ok(Events::Reload) };
-        let mut known = self.known.lock();
-        let opened = commits.into_iter().map(|commit| self.receive(&mut known, commit));
-        Ok(opened.collect::<Option<_>>().map_or(Events::Reload, Events::Commits))
+
+        let mut index = self.index.lock();
+        let opened: Option<_> =
+            commits.into_iter().map(|commit| self.open_commit(&mut index, commit)).collect();
+        Ok(opened.map_or(Events::Reload, Events::Commits))
     }
 
     fn daemon(&self) -> DaemonId {
@@ -216,20 +246,20 @@ impl SharedStore for SealedStore {
         self.inner().has_events()
     }
 
-    fn wait(&self, limit: Duration) {
-        self.inner().wait(limit);
+    fn wait(&self, timeout: Duration) {
+        self.inner().wait(timeout);
     }
 
-    fn wait_for(&self, revision: Revision, limit: Duration) {
-        self.inner().wait_for(revision, limit);
+    fn wait_for(&self, revision: Revision, timeout: Duration) {
+        self.inner().wait_for(revision, timeout);
     }
 
     fn set_applied(&self, revision: Revision) {
         self.inner().set_applied(revision);
     }
 
-    fn heartbeat(&self, now: bool) {
-        self.inner().heartbeat(now);
+    fn heartbeat(&self, force: bool) {
+        self.inner().heartbeat(force);
     }
 
     fn compare_clocks(&self) -> Result<(), StoreError> {

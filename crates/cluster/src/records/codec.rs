@@ -1,28 +1,30 @@
-//! Converts the cluster's records to the structs of [`strongroom_formats`], and back.
+//! Encodes and decodes the cluster's records, by converting them to and from the structs of
+//! [`strongroom_formats`].
 
 use strongroom_formats::{Unreadable, read, v2, write};
 use strongroom_model::{Blob, NodeId};
 use strongroom_node::state::Record;
 
-use crate::records::members::Members;
-use crate::records::meta::Meta;
-use crate::records::registers::Machine;
-use crate::records::sealer::Fingerprint;
-use crate::records::stale::StaleRecord;
+use super::members::Members;
+use super::meta::Meta;
+use super::registers::Machine;
+use super::sealer::Fingerprint;
+use super::stale::StaleRecord;
 
-/// A value that can be stored.
+/// A value that can be stored as the content of a record.
 pub(crate) trait Persistent: Sized {
-    /// Encodes it in the newest format.
+    /// Encodes the value in the newest record format.
     fn encode(&self) -> Blob;
 
-    /// Decodes it from any known format.
+    /// Decodes a value that was stored in the record format `format`.
     ///
     /// # Errors
     ///
-    /// [`Unreadable`].
+    /// [`Unreadable`] if the format is unknown, or the bytes are invalid.
     fn decode(format: u8, bytes: &[u8]) -> Result<Self, Unreadable>;
 }
 
+/// Delegates to the inherent methods of [`Record`], which have the same names.
 impl Persistent for Record {
     fn encode(&self) -> Blob {
         self.encode()
@@ -33,7 +35,7 @@ impl Persistent for Record {
     }
 }
 
-/// The number of starts, or the next free handle.
+/// A register that holds one number, such as the number of starts or the next free handle.
 impl Persistent for u64 {
     fn encode(&self) -> Blob {
         write(&v2::Count(*self))
@@ -46,31 +48,34 @@ impl Persistent for u64 {
 
 impl Persistent for Meta {
     fn encode(&self) -> Blob {
-        let Self { name, serial, token_serial, profile, nodes, epoch, masking, former } = self;
+        let Self { name, serial, token_serial, profile, nodes, epoch, masking, previous } = self;
+        let previous = if *previous == v2::FormerKeys::default() { None } else { Some(previous.clone()) };
+
         write(&v2::Cluster {
             name: name.clone(),
             serial: serial.clone(),
             token_serial: token_serial.clone(),
             profile: (*profile).into(),
-            nodes: numbers(nodes),
+            nodes: to_numbers(nodes),
             epoch: *epoch,
             masking: masking.clone(),
-            previous: (*former != v2::FormerKeys::default()).then(|| former.clone()),
+            previous,
         })
     }
 
     fn decode(format: u8, bytes: &[u8]) -> Result<Self, Unreadable> {
-        let v2::Cluster { name, serial, profile, nodes, epoch, masking, previous: former, token_serial } =
+        let v2::Cluster { name, serial, profile, nodes, epoch, masking, previous, token_serial } =
             read(format, bytes)?;
+
         Ok(Self {
             name,
             serial,
             token_serial,
             profile: profile.into(),
-            nodes: ids(nodes),
+            nodes: to_node_ids(nodes),
             epoch,
             masking,
-            former: former.unwrap_or_default(),
+            previous: previous.unwrap_or_default(),
         })
     }
 }
@@ -79,22 +84,22 @@ impl Persistent for Members {
     fn encode(&self) -> Blob {
         let Self { nodes, next, epoch, is_hidden } = self;
         let slot = if *is_hidden { Some(v2::Slot::Hidden) } else { None };
-        write(&v2::Members { nodes: numbers(nodes), next: *next, epoch: *epoch, slot })
+        write(&v2::Members { nodes: to_numbers(nodes), next: *next, epoch: *epoch, slot })
     }
 
     fn decode(format: u8, bytes: &[u8]) -> Result<Self, Unreadable> {
         let v2::Members { nodes, next, epoch, slot } = read(format, bytes)?;
-        Ok(Self { nodes: ids(nodes), next, epoch, is_hidden: slot == Some(v2::Slot::Hidden) })
+        Ok(Self { nodes: to_node_ids(nodes), next, epoch, is_hidden: slot == Some(v2::Slot::Hidden) })
     }
 }
 
 impl Persistent for Machine {
     fn encode(&self) -> Blob {
-        let node = |(node, address): (&NodeId, &Option<String>)| v2::MachineNode {
-            node: node.0,
-            address: address.clone(),
-        };
-        write(&v2::Machine { name: self.name.clone(), nodes: self.nodes.iter().map(node).collect() })
+        let nodes = self
+            .nodes
+            .iter()
+            .map(|(node, address)| v2::MachineNode { node: node.0, address: address.clone() });
+        write(&v2::Machine { name: self.name.clone(), nodes: nodes.collect() })
     }
 
     fn decode(format: u8, bytes: &[u8]) -> Result<Self, Unreadable> {
@@ -118,21 +123,23 @@ impl Persistent for Fingerprint {
 
 impl Persistent for StaleRecord {
     fn encode(&self) -> Blob {
-        let version =
-            |(revision, record): &(u64, Record)| v2::Version { revision: *revision, record: record.into() };
-        write(&v2::Missed { version: self.as_ref().map(version) })
+        let version = self
+            .as_ref()
+            .map(|(revision, record)| v2::Version { revision: *revision, record: record.into() });
+        write(&v2::Missed { version })
     }
 
     fn decode(format: u8, bytes: &[u8]) -> Result<Self, Unreadable> {
-        let v2::Missed { version: has } = read(format, bytes)?;
-        has.map(|v2::Version { revision, record }| Ok((revision, record.try_into()?))).transpose()
+        let v2::Missed { version } = read(format, bytes)?;
+        let Some(v2::Version { revision, record }) = version else { return Ok(None) };
+        Ok(Some((revision, record.try_into()?)))
     }
 }
 
-fn numbers(nodes: &[NodeId]) -> Vec<u16> {
+fn to_numbers(nodes: &[NodeId]) -> Vec<u16> {
     nodes.iter().map(|node| node.0).collect()
 }
 
-fn ids(nodes: Vec<u16>) -> Vec<NodeId> {
+fn to_node_ids(nodes: Vec<u16>) -> Vec<NodeId> {
     nodes.into_iter().map(NodeId).collect()
 }

@@ -1,49 +1,62 @@
-//! The keys of records in the store: a letter for the kind, then the record's identity.
+//! The keys of a cluster's records in the store. Each key starts with a letter for the kind of record,
+//! followed by whatever identifies the record within its kind.
 
 use strongroom_model::{Handle, NodeId, Role, UserName};
 use strongroom_node::state::RecordKey;
 use strongroom_store::etcd::DaemonId;
 use strongroom_wire::InstanceId;
 
-/// The properties that the cluster was created with.
+/// The meta record, which holds the masking key and the properties that the cluster was created with.
 pub(crate) const META: &[u8] = b"m/meta";
-/// The number of starts.
+/// The register with the number of starts of the cluster and of its nodes.
 pub(crate) const BOOTS: &[u8] = b"m/boots";
-/// The next free handle for a token object.
+/// The register with the first handle for token objects that hasn't been reserved.
 pub(crate) const HANDLES: &[u8] = b"m/handles";
-/// The list of nodes.
+/// The register with the list of nodes.
 pub(crate) const MEMBERS: &[u8] = b"m/members";
-/// The time of the last scheduled backup. Only a cluster in etcd has it.
+/// The register with the time of the last scheduled backup. Only a cluster in etcd has it.
 pub(crate) const BACKUP: &[u8] = b"m/backup";
-/// The beginning of the keys of machines, which only a cluster in etcd has.
-const MACHINE: &[u8] = b"m/machine/";
-/// Exists during a restore. The cluster exists when this record is deleted.
+/// The prefix of the registers that list each machine's nodes. Only a cluster in etcd has them.
+const MACHINE_PREFIX: &[u8] = b"m/machine/";
+/// A marker that exists while a restore or a migration fills the store. Deleting it makes the cluster valid.
 pub(crate) const RESTORING: &[u8] = b"m/restoring";
-/// The fingerprint of all other records.
-pub(crate) const STATE: &[u8] = b"m/state";
+/// The record with the fingerprint of all other records.
+pub(crate) const FINGERPRINT: &[u8] = b"m/state";
 
-/// Returns whether a record also changes while a cluster is only read: at a start, or at a logout.
+/// Returns whether the record `key` changes even if applications only read from the cluster. Such records are
+/// written when the cluster starts, and at logouts.
 pub fn is_bookkeeping(key: &[u8]) -> bool {
-    matches!(key, BOOTS | HANDLES | STATE) || matches!(decode(key), Some(RecordKey::Revocation(_)))
+    matches!(key, BOOTS | HANDLES | FINGERPRINT) || matches!(decode(key), Some(RecordKey::Revocation(_)))
 }
 
-/// Encodes the key of a record that nodes have.
+/// Returns whether `key` belongs to an internal record, which isn't replicated to the nodes.
+pub(crate) fn is_internal(key: &[u8]) -> bool {
+    decode(key).is_none()
+}
+
+/// Returns whether a write of `key` can change the list of nodes that clients receive. The prefix covers
+/// [`MEMBERS`] and the machines' registers, and also [`META`].
+pub(crate) fn may_affect_members(key: &[u8]) -> bool {
+    key.starts_with(b"m/m")
+}
+
+/// Encodes the key of a replicated record.
 pub(crate) fn encode(key: &RecordKey) -> Vec<u8> {
     match key {
         RecordKey::Policy => b"p".to_vec(),
-        RecordKey::User(role, name) => [&[b'u', letter(*role)], name.as_str().as_bytes()].concat(),
+        RecordKey::User(role, name) => [&[b'u', role_letter(*role)], name.as_str().as_bytes()].concat(),
         RecordKey::Object(handle) => [b"o".as_slice(), &handle.0.to_be_bytes()].concat(),
         RecordKey::Revocation(instance) => [b"x".as_slice(), &instance.0].concat(),
         RecordKey::Token(id) => [b"q".as_slice(), id].concat(),
         RecordKey::Identity => b"i".to_vec(),
         RecordKey::ClientTrust => b"t".to_vec(),
         RecordKey::Failures(node, role, name) => {
-            [b"f".as_slice(), &node.0.to_be_bytes(), &[letter(*role)], name.as_str().as_bytes()].concat()
+            [b"f".as_slice(), &node.0.to_be_bytes(), &[role_letter(*role)], name.as_str().as_bytes()].concat()
         }
     }
 }
 
-const fn letter(role: Role) -> u8 {
+const fn role_letter(role: Role) -> u8 {
     match role {
         Role::Admin => b'a',
         Role::CryptoUser => b'c',
@@ -52,7 +65,8 @@ const fn letter(role: Role) -> u8 {
     }
 }
 
-fn user(letter: u8, name: &[u8]) -> Option<(Role, UserName)> {
+/// Decodes the role letter and the name in a user's key.
+fn decode_user(letter: u8, name: &[u8]) -> Option<(Role, UserName)> {
     let role = match letter {
         b'a' => Role::Admin,
         b'c' => Role::CryptoUser,
@@ -63,39 +77,40 @@ fn user(letter: u8, name: &[u8]) -> Option<(Role, UserName)> {
     Some((role, str::from_utf8(name).ok()?.parse().ok()?))
 }
 
-/// Decodes a result of [`encode`]. Returns `None` for other keys.
+/// Decodes a result of [`encode`]. Returns `None` for any other key.
 pub(crate) fn decode(bytes: &[u8]) -> Option<RecordKey> {
     match bytes {
         b"p" => Some(RecordKey::Policy),
         b"i" => Some(RecordKey::Identity),
         b"t" => Some(RecordKey::ClientTrust),
         [b'u', role, name @ ..] => {
-            let (role, name) = user(*role, name)?;
+            let (role, name) = decode_user(*role, name)?;
             Some(RecordKey::User(role, name))
         }
         [b'o', handle @ ..] => Some(RecordKey::Object(Handle(u64::from_be_bytes(handle.try_into().ok()?)))),
         [b'x', instance @ ..] => Some(RecordKey::Revocation(InstanceId(instance.try_into().ok()?))),
         [b'q', id @ ..] => Some(RecordKey::Token(id.try_into().ok()?)),
         [b'f', high, low, role, name @ ..] => {
-            let (role, name) = user(*role, name)?;
+            let (role, name) = decode_user(*role, name)?;
             Some(RecordKey::Failures(NodeId(u16::from_be_bytes([*high, *low])), role, name))
         }
         _ => None,
     }
 }
 
-/// Encodes the key of the record of a machine.
+/// Encodes the key of the register that lists the nodes of the machine on which `daemon` runs.
 pub(crate) fn encode_machine(daemon: DaemonId) -> Vec<u8> {
-    [MACHINE, &daemon.0].concat()
+    [MACHINE_PREFIX, &daemon.0].concat()
 }
 
-/// Decodes a result of [`encode_machine`]. Returns `None` for other keys.
+/// Decodes a result of [`encode_machine`]. Returns `None` for any other key.
 pub(crate) fn decode_machine(bytes: &[u8]) -> Option<DaemonId> {
-    bytes.strip_prefix(MACHINE)?.try_into().ok().map(DaemonId)
+    bytes.strip_prefix(MACHINE_PREFIX)?.try_into().ok().map(DaemonId)
 }
 
-/// Returns the kind of a record in words, for messages.
-pub(crate) fn kind(bytes: &[u8]) -> &'static str {
+/// Describes the kind of record that a key belongs to, for error messages. The description never includes a
+/// name.
+pub(crate) fn describe(bytes: &[u8]) -> &'static str {
     match bytes {
         META => "the cluster's own record",
         BOOTS => "the count of starts",
@@ -103,8 +118,8 @@ pub(crate) fn kind(bytes: &[u8]) -> &'static str {
         MEMBERS => "the list of nodes",
         BACKUP => "the time of the last backup",
         RESTORING => "the mark of a restore that hasn't ended",
-        STATE => "the record of the cluster's state",
-        _ if bytes.starts_with(MACHINE) => "the record of a machine",
+        FINGERPRINT => "the record of the cluster's state",
+        _ if bytes.starts_with(MACHINE_PREFIX) => "the record of a machine",
         [b'p', ..] => "the policy",
         [b'u', b'a', ..] => "a crypto officer's record",
         [b'u', ..] => "a crypto user's record",
@@ -119,12 +134,12 @@ pub(crate) fn kind(bytes: &[u8]) -> &'static str {
     }
 }
 
-/// Encodes the key of a node's stale record.
+/// Encodes the key under which a node's stale version of the record `key` is stored.
 pub(crate) fn encode_stale(node: NodeId, key: &RecordKey) -> Vec<u8> {
     [b"l".as_slice(), &node.0.to_be_bytes(), &encode(key)].concat()
 }
 
-/// Decodes a result of [`encode_stale`]. Returns `None` for other keys.
+/// Decodes a result of [`encode_stale`]. Returns `None` for any other key.
 pub(crate) fn decode_stale(bytes: &[u8]) -> Option<(NodeId, RecordKey)> {
     let [b'l', high, low, key @ ..] = bytes else { return None };
     Some((NodeId(u16::from_be_bytes([*high, *low])), decode(key)?))
@@ -151,20 +166,31 @@ mod tests {
         for key in keys {
             let bytes = encode(&key);
             assert_eq!((decode(&bytes), decode_stale(&bytes)), (Some(key.clone()), None));
-            assert!(!kind(&bytes).contains("isn't known"));
+            assert!(!describe(&bytes).contains("isn't known"));
             let stale_record = encode_stale(NodeId(513), &key);
             assert_eq!(
                 (decode_stale(&stale_record), decode(&stale_record)),
                 (Some((NodeId(513), key)), None)
             );
-            assert!(!kind(&stale_record).contains("isn't known"));
+            assert!(!describe(&stale_record).contains("isn't known"));
         }
         let machine = encode_machine(DaemonId([7; 16]));
         assert_eq!((decode_machine(&machine), decode(&machine)), (Some(DaemonId([7; 16])), None));
         assert_eq!(decode_machine(MEMBERS), None);
-        for bytes in
-            [META, BOOTS, HANDLES, MEMBERS, STATE, b"", b"pp", b"ua", b"uzapp", b"uaA B", b"o1234567", b"x"]
-        {
+        for bytes in [
+            META,
+            BOOTS,
+            HANDLES,
+            MEMBERS,
+            FINGERPRINT,
+            b"",
+            b"pp",
+            b"ua",
+            b"uzapp",
+            b"uaA B",
+            b"o1234567",
+            b"x",
+        ] {
             assert_eq!(decode(bytes), None, "{bytes:?}");
         }
     }

@@ -1,16 +1,17 @@
-//! The list of a cluster's nodes, as the store has it.
+//! The stored list of a cluster's nodes, and the rules for adding and removing nodes.
 
 use strongroom_model::{Handle, NodeId, limits};
 
+use super::meta::Meta;
 use crate::ClusterError;
-use crate::records::meta::Meta;
 
-/// The highest number of a node. Handles of session objects have no room for a higher one.
-const MAX_NUMBER: u16 = Handle::MAX_NODE_ID;
+/// The highest node number. The handle of a session object contains its node's number, and can't hold a
+/// higher one.
+const MAX_NODE_NUMBER: u16 = Handle::MAX_NODE_ID;
 
-/// Checks that new nodes can have the numbers from `first` on.
-pub(crate) fn check_numbers(cluster: &str, first: u16, nodes: u16) -> Result<(), ClusterError> {
-    if u32::from(first) + u32::from(nodes) <= u32::from(MAX_NUMBER) + 1 {
+/// Checks that `nodes` new nodes can get consecutive numbers starting at `first`.
+pub(crate) fn check_node_numbers(cluster: &str, first: u16, nodes: u16) -> Result<(), ClusterError> {
+    if u32::from(first) + u32::from(nodes) <= u32::from(MAX_NODE_NUMBER) + 1 {
         return Ok(());
     }
     Err(ClusterError::Options(format!(
@@ -18,64 +19,66 @@ pub(crate) fn check_numbers(cluster: &str, first: u16, nodes: u16) -> Result<(),
     )))
 }
 
-/// The nodes of a cluster.
+/// The list of a cluster's nodes, on all machines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Members {
-    /// In ascending order.
+    /// The node numbers, in ascending order.
     pub(crate) nodes: Vec<NodeId>,
-    /// The number of the next node. No number is used again, not even after a removal, because handles of session
-    /// objects contain the number of their node.
+    /// The number that the next new node gets. Numbers are never reused, even after a removal, because the
+    /// handles of session objects contain the number of their node.
     pub(crate) next: u16,
-    /// The epoch of the list.
+    /// The membership epoch, which increases whenever clients must fetch the list again.
     pub(crate) epoch: u64,
-    /// Whether the cluster gets no slot.
+    /// Whether the cluster is hidden from applications, so that it gets no PKCS#11 slot.
     pub(crate) is_hidden: bool,
 }
 
 impl Members {
-    /// Returns the nodes that a cluster was created with.
-    pub(crate) fn as_made(meta: &Meta) -> Self {
+    /// Returns the list of nodes that the cluster was created with.
+    pub(crate) fn initial(meta: &Meta) -> Self {
         let next = meta.nodes.iter().map(|node| node.0 + 1).max().unwrap_or(0);
         Self { nodes: meta.nodes.clone(), next, epoch: meta.epoch, is_hidden: false }
     }
 
-    /// Returns the number of the next node.
+    /// Returns the number that the next new node gets.
     pub(crate) const fn next(&self) -> NodeId {
         NodeId(self.next)
     }
 
-    /// Returns the list with a new node, and the number of that node.
-    pub(crate) fn with_another(&self, cluster: &str) -> Result<(Self, NodeId), ClusterError> {
+    /// Returns a copy of the list with one more node, and the number of that node.
+    pub(crate) fn with_new_node(&self, cluster: &str) -> Result<(Self, NodeId), ClusterError> {
         if self.nodes.len() >= limits::MAX_NODES {
-            return Err(ClusterError::Refused(format!(
+            return Err(ClusterError::Rejected(format!(
                 "cluster {cluster} has {} nodes, which is the maximum: nothing was changed",
                 limits::MAX_NODES
             )));
         }
-        if self.next > MAX_NUMBER {
-            return Err(ClusterError::Refused(format!(
+        if self.next > MAX_NODE_NUMBER {
+            return Err(ClusterError::Rejected(format!(
                 "cluster {cluster} has had {} nodes, and node numbers aren't reused: create a new cluster",
                 self.next
             )));
         }
-        let node = NodeId(self.next);
-        let mut more = Self { next: self.next + 1, epoch: self.epoch + 1, ..self.clone() };
-        more.nodes.push(node);
-        Ok((more, node))
+
+        let node = self.next();
+        let mut members = Self { next: self.next + 1, epoch: self.epoch + 1, ..self.clone() };
+        members.nodes.push(node);
+        Ok((members, node))
     }
 
-    /// Returns the list without a node.
-    pub(crate) fn without(&self, cluster: &str, node: NodeId) -> Result<Self, ClusterError> {
+    /// Returns a copy of the list without `node`. Fails if `node` is the only node.
+    pub(crate) fn without_node(&self, cluster: &str, node: NodeId) -> Result<Self, ClusterError> {
         if self.nodes == [node] {
-            return Err(ClusterError::Refused(format!(
+            return Err(ClusterError::Rejected(format!(
                 "node {} is the last of cluster {cluster}, and a cluster needs at least one: nothing was changed; \
                  `strongroom node add` adds another",
                 node.0
             )));
         }
-        let mut fewer = Self { epoch: self.epoch + 1, ..self.clone() };
-        fewer.nodes.retain(|other| *other != node);
-        Ok(fewer)
+
+        let mut members = Self { epoch: self.epoch + 1, ..self.clone() };
+        members.nodes.retain(|member| *member != node);
+        Ok(members)
     }
 }
 
@@ -86,19 +89,19 @@ mod tests {
     #[test]
     fn numbers_never_come_back_and_end() {
         let mut members = Members { nodes: vec![NodeId(0), NodeId(1)], next: 2, epoch: 1, is_hidden: false };
-        members = members.without("c", NodeId(1)).unwrap();
-        let last = members.without("c", NodeId(0)).unwrap_err().to_string();
+        members = members.without_node("c", NodeId(1)).unwrap();
+        let last = members.without_node("c", NodeId(0)).unwrap_err().to_string();
         assert!(last.contains("node 0 is the last of cluster c"), "{last}");
-        for number in 2..=MAX_NUMBER {
-            let (more, node) = members.with_another("c").unwrap();
+        for number in 2..=MAX_NODE_NUMBER {
+            let (more, node) = members.with_new_node("c").unwrap();
             assert_eq!((node, more.epoch), (NodeId(number), members.epoch + 1));
             members = more;
             if members.nodes.len() == limits::MAX_NODES {
-                let full = members.with_another("c").unwrap_err().to_string();
+                let full = members.with_new_node("c").unwrap_err().to_string();
                 assert!(full.contains("28 nodes"), "{full}");
-                members = members.without("c", node).unwrap();
+                members = members.without_node("c", node).unwrap();
             }
         }
-        assert!(members.with_another("c").unwrap_err().to_string().contains("1024"));
+        assert!(members.with_new_node("c").unwrap_err().to_string().contains("1024"));
     }
 }

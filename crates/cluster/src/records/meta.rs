@@ -1,5 +1,5 @@
-//! The first record of a cluster, encrypted with the home directory's root key. It has the key that decrypts all other
-//! records.
+//! A cluster's meta record. It is the only record that is encrypted with the home directory's root key, and
+//! it holds the masking key, which decrypts all other records.
 
 use strongroom_crypto::seal::SealingKey;
 use strongroom_formats::v2::FormerKeys;
@@ -7,50 +7,55 @@ use strongroom_formats::{NEWEST, Unreadable};
 use strongroom_model::{Blob, Error, NodeId, Profile};
 use strongroom_node::state::Revision;
 
+use super::codec::Persistent;
+use super::keys::META;
+use super::sealer::{RecordSealer, authenticated_format, encode_header, split_header};
 use crate::ClusterError;
-use crate::records::codec::Persistent;
-use crate::records::keys::META;
-use crate::records::sealer::{RecordSealer, bound, header, split};
 
-const ROOT_ID: usize = 16;
+/// The length of the ID that identifies a root key, in bytes.
+const ROOT_ID_LEN: usize = 16;
 
-/// The properties that a cluster was created with.
+/// The content of the meta record: the masking keys, and the properties that the cluster was created with.
 #[derive(Clone, Debug)]
 pub(crate) struct Meta {
     pub(crate) name: String,
-    /// 16 hexadecimal digits. Each restore generates new ones, so that no record fits into another store.
+    /// The store's serial number, as 16 hexadecimal digits. Every record is bound to it, and each restore
+    /// generates a new one, so that no record can be moved into another store.
     pub(crate) serial: String,
-    /// The token's serial number, if a restore in place has kept it.
+    /// The token's serial number, if a restore in place has kept the one from the backup.
     pub(crate) token_serial: Option<String>,
-    /// The profile at the creation; the policy has the present one.
+    /// The profile at the cluster's creation. The policy has the current profile.
     pub(crate) profile: Profile,
-    /// The nodes at the creation; [`Members`](crate::records::members::Members) has the present ones.
+    /// The nodes at the cluster's creation. [`Members`](crate::records::members::Members) has the current
+    /// nodes.
     pub(crate) nodes: Vec<NodeId>,
-    /// The epoch of the list of nodes at the creation.
+    /// The membership epoch at the cluster's creation.
     pub(crate) epoch: u64,
-    /// The masking key.
+    /// The current masking key.
     pub(crate) masking: Blob,
-    pub(crate) former: FormerKeys,
+    /// What is still needed of previous masking keys.
+    pub(crate) previous: FormerKeys,
 }
 
-/// What an open cluster knows of the record.
+/// The meta record of an open cluster, in both its decrypted and its stored form.
 pub(crate) struct OpenMeta {
     pub(crate) meta: Meta,
-    /// The version of `meta`. The store has a later one if this daemon lacks its root key.
+    /// The version of `meta`. `stored` has a later version if another daemon has resealed the record under a
+    /// root key that this daemon doesn't have.
     version: Revision,
-    /// The record as it is in the store.
+    /// The encrypted record, as it is in the store.
     pub(crate) stored: Vec<u8>,
-    /// The last root key that has sealed it, of those that this daemon has given the cluster.
+    /// The root key under which `meta` was sealed.
     pub(crate) root: SealingKey,
 }
 
 impl OpenMeta {
-    /// Decrypts the record with the root key that has sealed it.
-    pub(crate) fn open(roots: &[&SealingKey], value: &[u8]) -> Result<Self, ClusterError> {
+    /// Decrypts the stored record with whichever of the keys in `roots` has sealed it.
+    pub(crate) fn open(roots: &[&SealingKey], stored: &[u8]) -> Result<Self, ClusterError> {
         for root in roots {
-            match Meta::open(root, value) {
+            match Meta::open(root, stored) {
                 Ok((version, meta)) => {
-                    return Ok(Self { meta, version, stored: value.to_owned(), root: copy(root) });
+                    return Ok(Self { meta, version, stored: stored.to_owned(), root: clone_key(root) });
                 }
                 Err(ClusterError::OtherRoot) => {}
                 Err(error) => return Err(error),
@@ -59,81 +64,97 @@ impl OpenMeta {
         Err(ClusterError::OtherRoot)
     }
 
-    /// Encrypts a new version of the record.
+    /// Encrypts a new version of the record under `root`.
     pub(crate) fn seal(meta: Meta, root: &SealingKey, version: Revision) -> Self {
-        Self { stored: meta.seal(root, version), meta, version, root: copy(root) }
+        Self { stored: meta.seal(root, version), meta, version, root: clone_key(root) }
     }
 
-    /// Returns whether a root key has sealed the stored record, and keeps the key if so.
-    pub(crate) fn recognize(&mut self, root: &SealingKey) -> bool {
-        // Somebody who can write to etcd may have put an earlier record there, or another cluster's.
-        let is_successor = |new: &Self| new.meta.serial == self.meta.serial && new.version >= self.version;
-        Self::open(&[root], &self.stored).ok().filter(is_successor).map(|new| *self = new).is_some()
+    /// Tries to decrypt the stored record with `root`. On success, adopts the decrypted content and the key,
+    /// and returns `true`.
+    pub(crate) fn try_root_key(&mut self, root: &SealingKey) -> bool {
+        let Ok(opened) = Self::open(&[root], &self.stored) else { return false };
+
+        // An attacker with write access to etcd may have substituted an older record, or another cluster's
+        // record.
+        if opened.meta.serial != self.meta.serial || opened.version < self.version {
+            return false;
+        }
+
+        *self = opened;
+        true
     }
 
-    /// Returns whether `root` has sealed the stored record.
+    /// Returns whether `self.meta` is the version in the store, so that `self.root` is the current root key.
     pub(crate) fn is_current(&self) -> bool {
         Meta::open(&self.root, &self.stored).is_ok_and(|(version, _)| version == self.version)
     }
 
-    /// Notes the record that another daemon has written, possibly under a root key that this one lacks.
-    pub(crate) fn follow(&mut self, value: &[u8]) {
-        self.stored = value.to_owned();
-        self.recognize(&copy(&self.root));
+    /// Takes over a record that another daemon has written. If that daemon used a root key that this daemon
+    /// doesn't have, only the stored form is updated.
+    pub(crate) fn update_from_store(&mut self, stored: &[u8]) {
+        self.stored = stored.to_owned();
+        self.try_root_key(&clone_key(&self.root));
     }
 }
 
 impl Meta {
-    /// Returns the sealer of all other records.
+    /// Returns the sealer for all other records of the cluster.
     pub(crate) fn sealer(&self) -> Result<RecordSealer, Error> {
         let mut sealer = RecordSealer::new(&self.serial, &SealingKey::from_bytes(self.masking.clone())?);
-        for former in &self.former.masking {
-            sealer.accept(&SealingKey::from_bytes(former.key.clone())?);
+        for previous in &self.previous.masking {
+            sealer.add_previous_key(&SealingKey::from_bytes(previous.key.clone())?);
         }
         Ok(sealer)
     }
 
-    /// Encrypts the record: `format | version | id of the root key | sealed`.
+    /// Encrypts the record into its stored form: `format | version | ID of the root key | ciphertext`.
     pub(crate) fn seal(&self, root: &SealingKey, version: Revision) -> Vec<u8> {
-        let mut value = header(version);
-        value.extend_from_slice(&root_id(root));
-        value.extend_from_slice(&key(root).seal(&place(NEWEST, version), &self.encode()));
-        value
+        let mut stored = encode_header(version);
+        stored.extend_from_slice(&root_id(root));
+        stored.extend_from_slice(&meta_key(root).seal(&associated_data(NEWEST, version), &self.encode()));
+        stored
     }
 
-    /// Decrypts the record, and returns it with its version.
-    pub(crate) fn open(root: &SealingKey, value: &[u8]) -> Result<(Revision, Self), ClusterError> {
-        let unreadable = |error| match error {
-            Unreadable::Format(found) => ClusterError::Format { found, known: NEWEST },
-            Unreadable::Damaged => damaged(),
-        };
-        let (format, version, rest) = split(value).map_err(unreadable)?;
-        let (id, sealed) = rest.split_first_chunk::<ROOT_ID>().ok_or_else(damaged)?;
+    /// Decrypts the stored record, and returns it with its version.
+    pub(crate) fn open(root: &SealingKey, stored: &[u8]) -> Result<(Revision, Self), ClusterError> {
+        let (format, version, rest) = split_header(stored).map_err(unreadable_error)?;
+        let (id, ciphertext) = rest.split_first_chunk::<ROOT_ID_LEN>().ok_or_else(damaged)?;
         if *id != root_id(root) {
             return Err(ClusterError::OtherRoot);
         }
-        let plain = key(root).open(&place(format, version), sealed).map_err(|_| damaged())?;
-        Ok((version, Self::decode(format, &plain).map_err(unreadable)?))
+
+        let plain =
+            meta_key(root).open(&associated_data(format, version), ciphertext).map_err(|_| damaged())?;
+        Ok((version, Self::decode(format, &plain).map_err(unreadable_error)?))
     }
 }
 
-fn copy(key: &SealingKey) -> SealingKey {
+fn clone_key(key: &SealingKey) -> SealingKey {
     SealingKey::from_bytes(key.to_bytes()).expect("these are the bytes of a key")
 }
 
-fn key(root: &SealingKey) -> SealingKey {
+/// Derives the key that encrypts the meta record.
+fn meta_key(root: &SealingKey) -> SealingKey {
     root.derive("cluster meta")
 }
 
-/// Returns an id that distinguishes root keys without revealing them.
-fn root_id(root: &SealingKey) -> [u8; ROOT_ID] {
-    let mut id = [0; ROOT_ID];
-    id.copy_from_slice(&root.derive("root key id").to_bytes()[..ROOT_ID]);
+/// Derives an ID that identifies a root key without revealing it. The ID lets [`Meta::open`] distinguish a
+/// wrong root key from a corrupt record.
+fn root_id(root: &SealingKey) -> [u8; ROOT_ID_LEN] {
+    let mut id = [0; ROOT_ID_LEN];
+    id.copy_from_slice(&root.derive("root key id").to_bytes()[..ROOT_ID_LEN]);
     id
 }
 
-fn place(format: u8, version: Revision) -> Vec<u8> {
-    [bound(&format), META, &version.to_le_bytes()].concat()
+fn associated_data(format: u8, version: Revision) -> Vec<u8> {
+    [authenticated_format(&format), META, &version.to_le_bytes()].concat()
+}
+
+fn unreadable_error(error: Unreadable) -> ClusterError {
+    match error {
+        Unreadable::Format(found) => ClusterError::Format { found, known: NEWEST },
+        Unreadable::Damaged => damaged(),
+    }
 }
 
 fn damaged() -> ClusterError {
@@ -153,7 +174,7 @@ mod tests {
             nodes: vec![NodeId(0), NodeId(1)],
             epoch: 1,
             masking: Blob::from([9; 32]),
-            former: FormerKeys::default(),
+            previous: FormerKeys::default(),
         }
     }
 

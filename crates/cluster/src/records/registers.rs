@@ -1,6 +1,7 @@
-//! The values of the records that only the cluster uses, not its nodes.
+//! The cluster's *registers*: internal records with its counters, its list of nodes and its machines.
 //!
-//! Several daemons can change them, so a change is decided on their present values, and again if another one comes between:
+//! Several daemons can change the registers. So each change is computed from their current values, and
+//! computed again if another change comes first. See
 //! [`CommitCoordinator::change_registers`](crate::commit::coordinator::CommitCoordinator::change_registers).
 
 use std::collections::{BTreeMap, HashMap};
@@ -11,104 +12,126 @@ use strongroom_node::state::Revision;
 use strongroom_store::SharedStore;
 use strongroom_store::etcd::DaemonId;
 
-use crate::records::codec::Persistent;
-use crate::records::keys::{self, BACKUP, BOOTS, HANDLES, MEMBERS};
-use crate::records::members::Members;
+use super::codec::Persistent;
+use super::keys::{self, BACKUP, BOOTS, HANDLES, MEMBERS};
+use super::members::Members;
 
-/// The present values.
+/// The current values of all registers.
 #[derive(Clone, Debug)]
 pub(crate) struct Registers {
-    /// The versions of these records, and of the stale records.
+    /// The version of each internal record, by its key. This includes the meta record and the stale records.
     pub(crate) versions: HashMap<Vec<u8>, Revision>,
-    /// The number of starts so far, of the cluster and of single nodes.
+    /// The number of starts so far, of the whole cluster and of single nodes.
     pub(crate) boots: u64,
-    /// The next handle for a token object that nobody has reserved.
+    /// The first handle for token objects that no daemon has reserved.
     pub(crate) handles: u64,
     pub(crate) members: Members,
-    /// The time of the last scheduled backup, in seconds since 1970. Only a cluster in etcd has it.
-    pub(crate) backup: u64,
-    /// The machines that serve the cluster, if its store is in etcd. Otherwise there are none, and all nodes are here.
+    /// The time of the last scheduled backup, in seconds since 1970. Only a cluster in etcd records it.
+    pub(crate) last_backup: u64,
+    /// The machines that serve a cluster in etcd. The map is empty for a local store, whose nodes are all on
+    /// this machine.
     pub(crate) machines: BTreeMap<DaemonId, Machine>,
 }
 
 /// A machine that serves nodes of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Machine {
-    /// Its host name.
+    /// The machine's host name.
     pub(crate) name: String,
-    /// Its nodes with their TCP addresses.
+    /// The machine's nodes, with their TCP addresses.
     pub(crate) nodes: BTreeMap<NodeId, Option<String>>,
 }
 
+/// The decrypted write of an internal record: a register, the meta record or a stale record.
+pub(crate) struct InternalWrite {
+    pub(crate) key: Vec<u8>,
+    /// The record's new version, or `None` if the record is deleted.
+    pub(crate) version: Option<Revision>,
+    /// The format and the new content of a register. It is `None` for a deletion, and for records that aren't
+    /// registers.
+    pub(crate) content: Option<(u8, Blob)>,
+}
+
 impl Machine {
-    /// Returns this machine with new nodes.
-    pub(crate) fn with(shared: &dyn SharedStore, nodes: &[NodeId]) -> Self {
+    /// Describes the machine that this daemon runs on, with `nodes` that have no addresses yet.
+    pub(crate) fn local(shared: &dyn SharedStore, nodes: &[NodeId]) -> Self {
         let nodes = nodes.iter().map(|node| (*node, None)).collect();
         Self { name: shared.machine().to_owned(), nodes }
     }
 }
 
 impl Registers {
-    /// Records the new value of a record. Ignores records of nodes.
+    /// Returns the values before any register has been loaded.
+    pub(crate) fn new(members: Members) -> Self {
+        Self {
+            versions: HashMap::new(),
+            boots: 0,
+            handles: 0,
+            members,
+            last_backup: 0,
+            machines: BTreeMap::new(),
+        }
+    }
+
+    /// Records the new version of an internal record, and its new value if the record is a register.
     ///
     /// # Errors
     ///
-    /// [`Unreadable`].
-    pub(crate) fn set(
+    /// [`Unreadable`] if the value can't be decoded.
+    pub(crate) fn apply(
         &mut self,
-        key: &[u8],
-        version: Option<Revision>,
-        plain: Option<(u8, &Blob)>,
+        InternalWrite { key, version, content }: &InternalWrite,
     ) -> Result<(), Unreadable> {
         match version {
-            Some(version) => self.versions.insert(key.to_owned(), version),
+            Some(version) => self.versions.insert(key.clone(), *version),
             None => self.versions.remove(key),
         };
-        match (key, plain) {
-            (BOOTS, Some((format, plain))) => self.boots = u64::decode(format, plain)?,
-            (HANDLES, Some((format, plain))) => self.handles = u64::decode(format, plain)?,
-            (BACKUP, Some((format, plain))) => self.backup = u64::decode(format, plain)?,
-            (MEMBERS, Some((format, plain))) => self.members = Members::decode(format, plain)?,
-            _ => {
-                if let Some(id) = keys::decode_machine(key) {
-                    match plain {
-                        Some((format, plain)) => self.machines.insert(id, Machine::decode(format, plain)?),
-                        None => self.machines.remove(&id),
-                    };
-                }
-            }
+
+        if let Some(daemon) = keys::decode_machine(key) {
+            match content {
+                Some((format, plain)) => self.machines.insert(daemon, Machine::decode(*format, plain)?),
+                None => self.machines.remove(&daemon),
+            };
+            return Ok(());
+        }
+
+        let Some((format, plain)) = content else { return Ok(()) };
+        match key.as_slice() {
+            BOOTS => self.boots = u64::decode(*format, plain)?,
+            HANDLES => self.handles = u64::decode(*format, plain)?,
+            BACKUP => self.last_backup = u64::decode(*format, plain)?,
+            MEMBERS => self.members = Members::decode(*format, plain)?,
+            _ => {}
         }
         Ok(())
     }
 
-    /// Records a value as [`Self::set`] does, if it has been read before.
-    pub(crate) fn set_own(&mut self, key: &[u8], version: Option<Revision>, plain: Option<(u8, &Blob)>) {
-        let set = self.set(key, version, plain);
-        debug_assert!(set.is_ok(), "it was read before");
-    }
-
-    /// Encodes the value of a record; `None` if it isn't one of these.
+    /// Encodes the current value of the register `key`, or returns `None` if there is no such register.
     pub(crate) fn encode(&self, key: &[u8]) -> Option<Blob> {
         Some(match key {
             BOOTS => self.boots.encode(),
             HANDLES => self.handles.encode(),
-            BACKUP => self.backup.encode(),
+            BACKUP => self.last_backup.encode(),
             MEMBERS => self.members.encode(),
             _ => self.machines.get(&keys::decode_machine(key)?)?.encode(),
         })
     }
 
-    /// Returns the nodes of a daemon; all nodes for a store of one daemon.
-    pub(crate) fn nodes_of(&self, daemon: Option<DaemonId>) -> Vec<NodeId> {
-        let own = daemon.and_then(|daemon| self.machines.get(&daemon));
-        let is_own = |node: &&NodeId| match daemon {
-            Some(_) => own.is_some_and(|machine| machine.nodes.contains_key(node)),
-            None => true,
-        };
-        self.members.nodes.iter().filter(is_own).copied().collect()
+    /// Returns a copy of the machine on which `daemon` runs, or a machine without nodes if it isn't
+    /// registered yet.
+    pub(crate) fn machine(&self, daemon: DaemonId) -> Machine {
+        self.machines.get(&daemon).cloned().unwrap_or_default()
     }
 
-    /// Returns the machine that serves a node.
+    /// Returns the nodes that `daemon` serves. `None` stands for the daemon of a local store, which serves
+    /// all nodes.
+    pub(crate) fn nodes_of(&self, daemon: Option<DaemonId>) -> Vec<NodeId> {
+        let Some(daemon) = daemon else { return self.members.nodes.clone() };
+        let Some(machine) = self.machines.get(&daemon) else { return Vec::new() };
+        self.members.nodes.iter().filter(|node| machine.nodes.contains_key(node)).copied().collect()
+    }
+
+    /// Returns the machine that serves `node`, with the ID of its daemon.
     pub(crate) fn machine_of(&self, node: NodeId) -> Option<(DaemonId, &Machine)> {
         let (id, machine) = self.machines.iter().find(|(_, machine)| machine.nodes.contains_key(&node))?;
         Some((*id, machine))

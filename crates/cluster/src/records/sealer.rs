@@ -1,28 +1,36 @@
-//! Encrypts a cluster's records, and binds each to the cluster, its key and its version.
+//! Encrypts a cluster's records, and binds each record to its cluster, its key and its version.
 //!
-//! `format (1) | version (8, little-endian) | sealed`: the key for that is derived from the cluster's masking key. The
-//! associated data are the format (except in format 1), the cluster's serial number, the record's version and its key.
-//! So a record that was moved, changed or copied from another cluster can't be decrypted.
+//! ```text
+//! format (1) | version (8, little-endian) | ciphertext
+//! ```
 //!
-//! An older version of a record under its own key can be decrypted. So every commit also writes the [`Fingerprint`] of
-//! all records. It reveals records that were replaced, removed or added without the cluster's key.
+//! The encryption key is derived from the cluster's masking key. The associated data consists of the format
+//! (except in format 1), the cluster's serial number, the record's version and the record's key. So a record
+//! that was moved, modified or copied from another cluster fails to decrypt.
+//!
+//! An older version of a record, put back under its own key, would still decrypt. To detect that, every
+//! commit also writes a [`Fingerprint`] of all records, which reveals any record that was replaced, removed
+//! or added without the cluster's key.
 
 use strongroom_crypto::mac::hmac;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_formats::{NEWEST, Unreadable};
 use strongroom_model::{Blob, Hash};
 use strongroom_node::state::Revision;
+use strongroom_store::Write;
 
-const RECORDS: &str = "cluster records";
-const HEADER: usize = 1 + 8;
-/// The number of bytes that encryption adds to a record.
-pub(crate) const OVERHEAD: usize = HEADER + SealingKey::OVERHEAD;
+/// The label with which the encryption key for records is derived from a masking key.
+const RECORD_KEY_LABEL: &str = "cluster records";
+/// The length of a record's unencrypted header: its format and its version.
+const HEADER_LEN: usize = 1 + 8;
+/// The number of bytes that sealing adds to a record.
+pub(crate) const OVERHEAD: usize = HEADER_LEN + SealingKey::OVERHEAD;
 
-/// A decrypted record.
+/// A decrypted record that hasn't been decoded yet.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Opened {
     pub(crate) version: Revision,
-    /// The format of the content.
+    /// The record format in which `plain` is encoded.
     pub(crate) format: u8,
     pub(crate) plain: Blob,
 }
@@ -30,67 +38,76 @@ pub(crate) struct Opened {
 /// Encrypts and decrypts a cluster's records.
 pub(crate) struct RecordSealer {
     serial: String,
-    seals: SealingKey,
-    /// The keys of records that haven't been sealed again since the masking key was replaced.
-    former: Vec<SealingKey>,
-    marks: Blob,
+    encryption_key: SealingKey,
+    /// The keys for records that haven't been resealed since the masking key was rotated.
+    previous_keys: Vec<SealingKey>,
+    mac_key: Blob,
 }
 
 impl RecordSealer {
     pub(crate) fn new(serial: &str, masking: &SealingKey) -> Self {
         Self {
             serial: serial.to_owned(),
-            seals: masking.derive(RECORDS),
-            former: Vec::new(),
-            marks: masking.derive("cluster fingerprint").to_bytes(),
+            encryption_key: masking.derive(RECORD_KEY_LABEL),
+            previous_keys: Vec::new(),
+            mac_key: masking.derive("cluster fingerprint").to_bytes(),
         }
     }
 
-    /// Also opens the records of a former masking key.
-    pub(crate) fn accept(&mut self, masking: &SealingKey) {
-        self.former.push(masking.derive(RECORDS));
+    /// Lets [`Self::open`] also decrypt records that were sealed under a previous masking key.
+    pub(crate) fn add_previous_key(&mut self, masking: &SealingKey) {
+        self.previous_keys.push(masking.derive(RECORD_KEY_LABEL));
     }
 
-    /// Encrypts a record for the store.
+    /// Encrypts a record, and returns the value for the store.
     pub(crate) fn seal(&self, key: &[u8], version: Revision, plain: &[u8]) -> Vec<u8> {
-        let mut value = header(version);
-        value.extend_from_slice(&self.seals.seal(&self.place(NEWEST, key, version), plain));
+        let mut value = encode_header(version);
+        value
+            .extend_from_slice(&self.encryption_key.seal(&self.associated_data(NEWEST, key, version), plain));
         value
     }
 
-    /// Decrypts a record from the store.
+    /// Encrypts a record, and returns the write that stores it.
+    pub(crate) fn seal_write(&self, key: &[u8], version: Revision, plain: &[u8]) -> Write {
+        Write { key: key.to_owned(), value: Some(self.seal(key, version, plain)) }
+    }
+
+    /// Decrypts a value from the store, trying the current key first and then the previous keys.
     pub(crate) fn open(&self, key: &[u8], value: &[u8]) -> Result<Opened, Unreadable> {
-        let (format, version, sealed) = split(value)?;
-        let place = self.place(format, key, version);
-        let plain =
-            std::iter::once(&self.seals).chain(&self.former).find_map(|key| key.open(&place, sealed).ok());
-        Ok(Opened { version, format, plain: plain.ok_or(Unreadable::Damaged)? })
+        let (format, version, ciphertext) = split_header(value)?;
+        let associated_data = self.associated_data(format, key, version);
+
+        let plain = std::iter::once(&self.encryption_key)
+            .chain(&self.previous_keys)
+            .find_map(|candidate| candidate.open(&associated_data, ciphertext).ok())
+            .ok_or(Unreadable::Damaged)?;
+        Ok(Opened { version, format, plain })
     }
 
-    /// Returns a record's part of the fingerprint. Computing it needs the cluster's key.
-    pub(crate) fn mark(&self, key: &[u8], version: Revision) -> Mark {
-        let mark = hmac(Hash::Sha256, &self.marks, &[&version.to_le_bytes(), key]);
-        let mut out = [0; 32];
-        out.copy_from_slice(&mark);
-        Mark(out)
+    /// Returns a record's contribution to the [`Fingerprint`].
+    pub(crate) fn mac(&self, key: &[u8], version: Revision) -> RecordMac {
+        let mut mac = [0; 32];
+        mac.copy_from_slice(&hmac(Hash::Sha256, &self.mac_key, &[&version.to_le_bytes(), key]));
+        RecordMac(mac)
     }
 
-    /// Returns the associated data. They are unambiguous, because serial numbers and versions have fixed lengths.
-    fn place(&self, format: u8, key: &[u8], version: Revision) -> Vec<u8> {
-        [bound(&format), self.serial.as_bytes(), &version.to_le_bytes(), key].concat()
+    /// Concatenates the associated data. The result is unambiguous, because serial numbers and versions have
+    /// fixed lengths.
+    fn associated_data(&self, format: u8, key: &[u8], version: Revision) -> Vec<u8> {
+        [authenticated_format(&format), self.serial.as_bytes(), &version.to_le_bytes(), key].concat()
     }
 }
 
-/// Returns the unencrypted beginning of a record in the store.
-pub(crate) fn header(version: Revision) -> Vec<u8> {
+/// Returns the unencrypted header of a new record.
+pub(crate) fn encode_header(version: Revision) -> Vec<u8> {
     let mut header = vec![NEWEST];
     header.extend_from_slice(&version.to_le_bytes());
     header
 }
 
-/// Splits a record from the store into format, version and the rest.
-pub(crate) fn split(value: &[u8]) -> Result<(u8, Revision, &[u8]), Unreadable> {
-    match value.split_first_chunk::<HEADER>() {
+/// Splits a value from the store into its format, its version and the remaining bytes.
+pub(crate) fn split_header(value: &[u8]) -> Result<(u8, Revision, &[u8]), Unreadable> {
+    match value.split_first_chunk::<HEADER_LEN>() {
         Some(([format @ 1..=NEWEST, version @ ..], rest)) => {
             Ok((*format, Revision::from_le_bytes(*version), rest))
         }
@@ -99,37 +116,58 @@ pub(crate) fn split(value: &[u8]) -> Result<(u8, Revision, &[u8]), Unreadable> {
     }
 }
 
-/// Returns the format as part of the associated data, which don't have it in format 1.
-pub(crate) fn bound(format: &u8) -> &[u8] {
+/// Returns the bytes with which the format appears in the associated data. Format 1 didn't authenticate the
+/// format.
+pub(crate) fn authenticated_format(format: &u8) -> &[u8] {
     if *format == 1 { &[] } else { std::slice::from_ref(format) }
 }
 
-/// A record's part of the fingerprint.
+/// The HMAC of a record's key and version. Computing it requires the cluster's masking key.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Mark([u8; 32]);
+pub(crate) struct RecordMac([u8; 32]);
 
-/// A fingerprint of the keys and versions of all records. Updating it needs only the changed records.
+/// An incremental fingerprint of the keys and versions of all records: updating it needs only the changed
+/// records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Fingerprint {
+    /// The number of records.
     pub(crate) count: u64,
+    /// The XOR of all records' MACs. XOR is sufficient, because each record occurs at most once, and an
+    /// attacker without the key can't choose MACs that cancel out.
     pub(crate) sum: [u8; 32],
 }
 
 impl Fingerprint {
-    pub(crate) fn add(&mut self, mark: Mark) {
+    pub(crate) fn add(&mut self, mac: RecordMac) {
         self.count += 1;
-        self.toggle(mark);
+        self.xor(mac);
     }
 
-    pub(crate) fn remove(&mut self, mark: Mark) {
+    pub(crate) fn remove(&mut self, mac: RecordMac) {
         self.count -= 1;
-        self.toggle(mark);
+        self.xor(mac);
     }
 
-    // Exclusive or: each record is there once at most, and nobody can choose marks to cancel out.
-    fn toggle(&mut self, mark: Mark) {
-        for (byte, with) in self.sum.iter_mut().zip(mark.0) {
-            *byte ^= with;
+    /// Accounts for a change of the record `key` from the `old` to the `new` version. `None` means that the
+    /// record doesn't exist before or after the change.
+    pub(crate) fn update(
+        &mut self,
+        sealer: &RecordSealer,
+        key: &[u8],
+        old: Option<Revision>,
+        new: Option<Revision>,
+    ) {
+        if let Some(old) = old {
+            self.remove(sealer.mac(key, old));
+        }
+        if let Some(new) = new {
+            self.add(sealer.mac(key, new));
+        }
+    }
+
+    fn xor(&mut self, mac: RecordMac) {
+        for (sum_byte, mac_byte) in self.sum.iter_mut().zip(mac.0) {
+            *sum_byte ^= mac_byte;
         }
     }
 }
@@ -173,14 +211,16 @@ mod tests {
         let sealer = sealer("0123456789abcdef");
         let of = |records: &[(&[u8], u64)]| {
             let mut all = Fingerprint::default();
-            records.iter().for_each(|(key, version)| all.add(sealer.mark(key, *version)));
+            for (key, version) in records {
+                all.add(sealer.mac(key, *version));
+            }
             all
         };
         let mut all = of(&[(b"a", 1), (b"b", 2)]);
         assert_eq!(all, of(&[(b"b", 2), (b"a", 1)]));
         assert_ne!(all, of(&[(b"a", 2), (b"b", 1)]));
         assert_ne!(all, of(&[(b"a", 1)]));
-        all.remove(sealer.mark(b"a", 1));
+        all.remove(sealer.mac(b"a", 1));
         assert_eq!(all, of(&[(b"b", 2)]));
     }
 }

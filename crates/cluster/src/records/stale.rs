@@ -1,16 +1,17 @@
-//! The changes of users and policy that nodes missed, under the profile `cloudhsm`.
+//! Tracks the changes to users and policy that nodes have missed, which the `cloudhsm` profile emulates.
 //!
-//! There, a node that was disconnected doesn't get such a change later by itself. So the commit of the change also
-//! stores the version that the node still has: a *stale record*. The state of a node is the committed state with its
-//! stale records, also after restarts. A stale record ends when a later change of the record reaches the node, or with
-//! `strongroom user replicate`.
+//! With that profile, a node that was disconnected doesn't catch up on such a change by itself. So the commit
+//! of the change also stores the version that the node still has, as a *stale record*. A node's state is the
+//! committed state overlaid with its stale records, even after a restart. A stale record is deleted when a
+//! later change to the same record reaches the node, or by `strongroom user replicate`.
 
 use std::collections::BTreeMap;
 
 use strongroom_model::NodeId;
 use strongroom_node::state::{Record, RecordKey, Revision};
 
-/// The older version of a record that a node has; `None` if it doesn't have the record.
+/// A node's outdated version of a record, with its revision. `None` means that the node doesn't have the
+/// record.
 pub(crate) type StaleRecord = Option<(Revision, Record)>;
 
 /// The stale records of all nodes.
@@ -18,20 +19,17 @@ pub(crate) type StaleRecord = Option<(Revision, Record)>;
 pub(crate) struct StaleRecords(BTreeMap<NodeId, BTreeMap<RecordKey, StaleRecord>>);
 
 impl StaleRecords {
-    /// Sets a node's version of a record; `None` if it has the committed one.
+    /// Sets a node's stale version of the record `key`. `None` means that the node has the committed version.
     pub(crate) fn set(&mut self, node: NodeId, key: RecordKey, stale_record: Option<StaleRecord>) {
-        match stale_record {
-            Some(stale_record) => {
-                self.0.entry(node).or_default().insert(key, stale_record);
-            }
-            None => {
-                if let Some(stale_records) = self.0.get_mut(&node) {
-                    stale_records.remove(&key);
-                    if stale_records.is_empty() {
-                        self.0.remove(&node);
-                    }
-                }
-            }
+        if let Some(stale_record) = stale_record {
+            self.0.entry(node).or_default().insert(key, stale_record);
+            return;
+        }
+
+        let Some(records) = self.0.get_mut(&node) else { return };
+        records.remove(&key);
+        if records.is_empty() {
+            self.0.remove(&node);
         }
     }
 
@@ -40,13 +38,13 @@ impl StaleRecords {
         self.0.keys().copied()
     }
 
-    /// Returns a node's stale version of a record; `None` if it has the committed one.
+    /// Returns a node's stale version of the record `key`, or `None` if the node has the committed version.
     pub(crate) fn get(&self, node: NodeId, key: &RecordKey) -> Option<&StaleRecord> {
         self.0.get(&node)?.get(key)
     }
 
-    /// Returns a node's stale records.
-    pub(crate) fn of(&self, node: NodeId) -> impl Iterator<Item = (&RecordKey, &StaleRecord)> {
+    /// Returns all stale records of one node.
+    pub(crate) fn for_node(&self, node: NodeId) -> impl Iterator<Item = (&RecordKey, &StaleRecord)> {
         self.0.get(&node).into_iter().flatten()
     }
 
@@ -56,7 +54,8 @@ impl StaleRecords {
     }
 }
 
-/// Returns whether a record can become stale: only those of users, policy and accepted clients.
+/// Returns whether the record `key` can become stale. Only users, the policy and the rules for client
+/// certificates can.
 pub(crate) const fn may_be_stale(key: &RecordKey) -> bool {
     matches!(key, RecordKey::Policy | RecordKey::ClientTrust | RecordKey::User(..))
 }

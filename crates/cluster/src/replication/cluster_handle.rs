@@ -1,4 +1,4 @@
-//! A node's access to its cluster.
+//! The interface through which a node commits changes and queries its cluster.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,11 +9,11 @@ use strongroom_node::state::{
 };
 use strongroom_wire::Member;
 
+use super::link::ReplicationLink;
 use crate::commit::coordinator::CommitCoordinator;
 use crate::records::stale::may_be_stale;
-use crate::replication::link::ReplicationLink;
 
-/// Implements [`ClusterHandle`] for one node. Its link shows whether the node is connected.
+/// The [`ClusterHandle`] of one node. It rejects changes while the node's link is disconnected.
 pub(crate) struct NodeClusterHandle {
     coordinator: Arc<CommitCoordinator>,
     link: Arc<ReplicationLink>,
@@ -24,13 +24,14 @@ impl NodeClusterHandle {
         Arc::new(Self { coordinator, link })
     }
 
-    /// Returns the error for a node that is disconnected from its cluster. First tries to connect it once more, and
-    /// returns `None` if that succeeds.
-    fn disconnected_error(&self) -> Option<Error> {
+    /// Tries once to reconnect a disconnected node. If that fails, the error says why the node is
+    /// disconnected.
+    fn reconnect(&self) -> Result<(), Error> {
         if self.coordinator.reconnect(&self.link) {
-            return None;
+            return Ok(());
         }
-        let name = format!("node {} of cluster {}", self.link.id().0, self.coordinator.cluster());
+
+        let name = format!("node {} of cluster {}", self.link.id().0, self.coordinator.cluster_name());
         let message = if self.link.is_stopped() {
             format!("{name} was stopped: nothing was changed; use another node")
         } else if self.link.is_connected() {
@@ -38,57 +39,75 @@ impl NodeClusterHandle {
         } else {
             format!("{name} is disconnected from the others: nothing was changed; use another node")
         };
-        Some(Error::new(ReturnCode::DEVICE_ERROR, message))
+        Err(Error::new(ReturnCode::DEVICE_ERROR, message))
     }
 
-    fn must_be_connected(&self) -> Result<(), Error> {
-        if self.is_connected() { Ok(()) } else { self.disconnected_error().map_or(Ok(()), Err) }
+    fn ensure_connected(&self) -> Result<(), Error> {
+        if self.is_connected() { Ok(()) } else { self.reconnect() }
     }
 
-    /// Returns the error for a conflict that repeating can't resolve: one of these records is stale on the node.
-    fn stale_error(&self, keys: &[RecordKey]) -> Option<Error> {
-        let stale = self.coordinator.first_stale_record(self.link.id(), keys)?;
-        let what = match &stale {
+    /// Fails if the node has a stale version of any of the records in `keys`.
+    fn check_not_stale(&self, keys: &[RecordKey]) -> Result<(), Error> {
+        let Some(stale) = self.coordinator.first_stale_record(self.link.id(), keys) else { return Ok(()) };
+
+        let record = match &stale {
             RecordKey::User(role, name) => format!("the record of {role} {name}"),
             _ => "the policy".to_owned(),
         };
         let message = format!(
-            "node {} has an older version of {what} than the cluster, from when it couldn't be reached: nothing was \
+            "node {} has an older version of {record} than the cluster, from when it couldn't be reached: nothing was \
              changed; `strongroom user replicate` brings it up to date",
             self.link.id().0
         );
-        Some(Error::new(ReturnCode::FUNCTION_FAILED, message))
+        Err(Error::new(ReturnCode::FUNCTION_FAILED, message))
     }
+
+    /// Returns the error for a change that conflicted. If the change depends on a record that is stale on
+    /// this node, a retry would conflict again, so the change fails permanently.
+    fn conflict_error(&self, mut dependencies: Vec<(RecordKey, Expect)>) -> CommitError {
+        // A record that only had to exist, and does exist, can't have caused the conflict.
+        self.coordinator.read(|state| {
+            dependencies.retain(|(key, expect)| *expect != Expect::Present || state.version(key).is_none());
+        });
+
+        let keys: Vec<_> = dependencies.into_iter().map(|(key, _)| key).collect();
+        match self.check_not_stale(&keys) {
+            Ok(()) => CommitError::Conflict,
+            Err(error) => CommitError::Failed(error),
+        }
+    }
+}
+
+/// Returns the records that `change` writes or checks and that can be stale on a node, each with its
+/// expectation.
+fn possibly_stale_dependencies(change: &Change) -> Vec<(RecordKey, Expect)> {
+    let written = change.writes.iter().map(|write| (&write.key, write.expect));
+    let checked = change.checks.iter().map(|(key, expect)| (key, *expect));
+    written
+        .chain(checked)
+        .filter(|(key, _)| may_be_stale(key))
+        .map(|(key, expect)| (key.clone(), expect))
+        .collect()
 }
 
 impl ClusterHandle for NodeClusterHandle {
     fn commit(&self, change: Change) -> Result<Revision, CommitError> {
         if !self.is_connected() {
-            // If the node has caught up just now, it decided by stale records, and must decide again.
-            return Err(self.disconnected_error().map_or(CommitError::Conflict, CommitError::Failed));
+            // Even if reconnecting succeeds, the node built the change from an outdated replica, and must
+            // rebuild it.
+            self.reconnect().map_err(CommitError::Failed)?;
+            return Err(CommitError::Conflict);
         }
-        let written = change.writes.iter().map(|write| (&write.key, write.expect));
-        let checked = change.checks.iter().map(|(key, expect)| (key, *expect));
-        let mut keys: Vec<_> = written
-            .chain(checked)
-            .filter(|(key, _)| may_be_stale(key))
-            .map(|(key, expect)| (key.clone(), expect))
-            .collect();
+
+        let dependencies = possibly_stale_dependencies(&change);
         match self.coordinator.commit(change) {
-            Err(CommitError::Conflict) => {
-                // If a record only had to exist, a stale version is enough.
-                self.coordinator.read(|state| {
-                    keys.retain(|(key, expect)| *expect != Expect::Present || state.version(key).is_none());
-                });
-                let keys: Vec<_> = keys.into_iter().map(|(key, _)| key).collect();
-                Err(self.stale_error(&keys).map_or(CommitError::Conflict, CommitError::Failed))
-            }
-            outcome => outcome,
+            Err(CommitError::Conflict) => Err(self.conflict_error(dependencies)),
+            result => result,
         }
     }
 
     fn fresh_handle(&self) -> Result<Handle, Error> {
-        self.must_be_connected()?;
+        self.ensure_connected()?;
         self.coordinator.fresh_handle()
     }
 
@@ -113,37 +132,35 @@ impl ClusterHandle for NodeClusterHandle {
     }
 
     fn settled(&self) -> Revision {
-        self.coordinator.settled.load(Ordering::Acquire)
+        self.coordinator.synced.load(Ordering::Acquire)
     }
 
     fn settle(&self, revision: Revision) {
-        self.coordinator.settle(revision);
+        self.coordinator.sync(revision);
     }
 
     fn machine(&self) -> Option<[u8; 16]> {
-        self.coordinator.store().shared().map(|shared| shared.daemon().0)
+        self.coordinator.daemon_id().map(|daemon| daemon.0)
     }
 
     fn admit(&self, origin: &TicketOrigin, admission: &mut Admission) -> bool {
-        self.coordinator.admit(&self.link, origin, admission)
+        self.coordinator.register_ticket(&self.link, origin, admission)
     }
 
     fn settle_logout(&self, revision: Revision, origin: &TicketOrigin) {
-        self.coordinator.settle_logout(revision, origin);
+        self.coordinator.sync_logout(revision, origin);
     }
 
     fn must_not_be_stale(&self, keys: &[RecordKey]) -> Result<(), Error> {
-        self.stale_error(keys).map_or(Ok(()), Err)
+        self.check_not_stale(keys)
     }
 
     fn is_logged_in(&self, role: Role, user: &UserName) -> bool {
-        let links = self.coordinator.roster.read().links.clone();
-        links.iter().any(|link| link.is_logged_in(role, user))
-            || self.coordinator.is_logged_in_elsewhere(role, user)
+        self.coordinator.is_logged_in(role, user)
     }
 
     fn replicate_user(&self, role: Role, user: &UserName) -> Result<(), Error> {
-        self.must_be_connected()?;
+        self.ensure_connected()?;
         self.coordinator.replicate_user(role, user)
     }
 }

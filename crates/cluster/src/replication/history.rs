@@ -1,53 +1,58 @@
-//! The keys of recently written records, so that a node that comes back gets only what it missed.
+//! Remembers which records were written recently, so that a reconnecting node receives only what it has
+//! missed.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use strongroom_node::state::{RecordKey, Revision};
 
-/// The number of keys that are kept. A node that missed more gets the complete state.
+/// The maximum number of keys in the history. A node that has missed more receives the complete state.
 const MAX_KEYS: usize = 65_536;
 
-/// The keys that the last batches wrote.
+/// The keys of the records that the most recent batches wrote.
 #[derive(Debug)]
 pub(crate) struct History {
-    /// The revision before the first batch.
+    /// The revision before the oldest batch in the history.
     start: Revision,
-    /// The keys that each batch wrote, with the revision after it.
-    groups: VecDeque<(Revision, Vec<RecordKey>)>,
-    keys: usize,
-    most: usize,
+    /// For each batch, oldest first, the revision after the batch and the keys that it wrote.
+    batches: VecDeque<(Revision, Vec<RecordKey>)>,
+    /// The total number of keys in `batches`.
+    key_count: usize,
+    max_keys: usize,
 }
 
 impl History {
-    /// Creates a history that begins at this revision.
+    /// Creates an empty history that starts at the revision `start`.
     pub(crate) fn new(start: Revision) -> Self {
-        Self { start, groups: VecDeque::new(), keys: 0, most: MAX_KEYS }
+        Self { start, batches: VecDeque::new(), key_count: 0, max_keys: MAX_KEYS }
     }
 
-    /// Adds the keys that a batch wrote.
-    pub(crate) fn push(&mut self, to: Revision, keys: Vec<RecordKey>) {
-        self.keys += keys.len();
-        self.groups.push_back((to, keys));
-        while self.keys > self.most {
-            let (to, keys) = self.groups.pop_front().expect("each counted key is in a group");
-            self.keys -= keys.len();
-            self.start = to;
+    /// Appends the `keys` of a batch that ended at `revision`, and evicts the oldest batches if necessary.
+    pub(crate) fn push(&mut self, revision: Revision, keys: Vec<RecordKey>) {
+        self.key_count += keys.len();
+        self.batches.push_back((revision, keys));
+
+        while self.key_count > self.max_keys {
+            let (revision, keys) = self.batches.pop_front().expect("each counted key is in a group");
+            self.key_count -= keys.len();
+            self.start = revision;
         }
     }
 
-    /// Returns the keys that were written after a revision, each once. Returns `None` if the history begins later.
+    /// Returns the keys that were written after `revision`, or `None` if the history doesn't reach back that
+    /// far.
     pub(crate) fn since(&self, revision: Revision) -> Option<BTreeSet<&RecordKey>> {
         if revision < self.start {
             return None;
         }
-        let later = self.groups.iter().rev().take_while(|(to, _)| *to > revision);
+
+        let later = self.batches.iter().rev().take_while(|(batch_end, _)| *batch_end > revision);
         Some(later.flat_map(|(_, keys)| keys).collect())
     }
 
-    /// Reduces the number of keys that are kept.
+    /// Lowers the maximum number of keys, so that tests can trigger evictions.
     #[cfg(any(test, feature = "simulator"))]
-    pub(crate) fn shorten(&mut self, most: usize) {
-        self.most = most;
+    pub(crate) fn shorten(&mut self, max_keys: usize) {
+        self.max_keys = max_keys;
     }
 }
 

@@ -8,37 +8,38 @@ use strongroom_model::{NodeId, Profile, Role, UserName};
 use strongroom_node::Node;
 use strongroom_node::state::{Replica, Revision, Update};
 
-/// A link to a running node. Each start of the node creates a new link.
+/// The coordinator's connection to one running node. Each start of the node creates a new link.
 ///
-/// The node is connected unless one of three reasons holds: `cut`, `silent` or `stopped`.
+/// The node counts as connected unless it is cut, unresponsive or stopped.
 #[derive(Debug)]
 pub(crate) struct ReplicationLink {
     id: NodeId,
+    /// A weak reference, because the node holds this link through its cluster handle.
     node: OnceLock<Weak<Node>>,
-    /// The last revision that the node acknowledged.
+    /// The last revision that the node has acknowledged.
     acked: AtomicU64,
-    /// True while `strongroom fault node cut` disconnects the node.
+    /// Set while `strongroom fault node cut` disconnects the node.
     cut: AtomicBool,
-    /// True if the node didn't answer the last message.
-    silent: AtomicBool,
-    /// True if the node was stopped or removed.
+    /// Set if the node didn't acknowledge the last update.
+    unresponsive: AtomicBool,
+    /// Set once the node has been stopped or removed.
     stopped: AtomicBool,
 }
 
 impl ReplicationLink {
-    /// Creates the link to a node that starts from this revision.
+    /// Creates the link to a node whose initial replica has `revision`.
     pub(crate) fn new(id: NodeId, revision: Revision, cut: bool) -> Arc<Self> {
         Arc::new(Self {
             id,
             node: OnceLock::new(),
             acked: AtomicU64::new(revision),
             cut: AtomicBool::new(cut),
-            silent: AtomicBool::new(false),
+            unresponsive: AtomicBool::new(false),
             stopped: AtomicBool::new(false),
         })
     }
 
-    /// Sets the node, once.
+    /// Attaches the node, which is created after its link. Only the first call has an effect.
     pub(crate) fn set_node(&self, node: &Arc<Node>) {
         let _ = self.node.set(Arc::downgrade(node));
     }
@@ -47,14 +48,16 @@ impl ReplicationLink {
         self.id
     }
 
-    /// Returns whether messages reach the node.
-    pub(crate) fn gets_messages(&self) -> bool {
+    /// Returns whether updates are delivered to the node, which is the case unless the node is cut or
+    /// stopped.
+    pub(crate) fn is_reachable(&self) -> bool {
         !self.cut.load(Ordering::Acquire) && !self.stopped.load(Ordering::Acquire)
     }
 
-    /// Returns whether the node has all committed changes, or gets them before the present commit returns.
+    /// Returns whether the node has all committed changes, or will have them before the current commit
+    /// returns.
     pub(crate) fn is_connected(&self) -> bool {
-        self.gets_messages() && !self.silent.load(Ordering::Acquire)
+        self.is_reachable() && !self.unresponsive.load(Ordering::Acquire)
     }
 
     #[cfg(any(test, feature = "simulator"))]
@@ -70,44 +73,51 @@ impl ReplicationLink {
         self.cut.store(cut, Ordering::Release);
     }
 
-    pub(crate) fn set_silent(&self, silent: bool) {
-        self.silent.store(silent, Ordering::Release);
+    pub(crate) fn set_unresponsive(&self, unresponsive: bool) {
+        self.unresponsive.store(unresponsive, Ordering::Release);
     }
 
     pub(crate) fn set_stopped(&self) {
         self.stopped.store(true, Ordering::Release);
     }
 
+    /// Returns the last revision that the node has acknowledged.
     pub(crate) fn acked(&self) -> Revision {
         self.acked.load(Ordering::Acquire)
     }
 
-    /// Passes a message to the node. Returns the revision that the node has then, or `None` if the message doesn't
-    /// reach it.
+    /// Passes an update to the node. Returns the node's revision afterward, or `None` if the node is
+    /// unreachable.
     pub(crate) fn deliver(&self, update: &Update) -> Option<Revision> {
-        if !self.gets_messages() {
+        if !self.is_reachable() {
             return None;
         }
-        Some(self.node.get()?.upgrade()?.receive(update))
+        Some(self.node()?.receive(update))
     }
 
-    /// Returns whether a user is logged in on the node; false if the node can't be asked.
+    /// Returns whether a user is logged in on the node. Returns `false` if the node is unreachable.
     pub(crate) fn is_logged_in(&self, role: Role, user: &UserName) -> bool {
-        let node = self.node.get().filter(|_| self.gets_messages()).and_then(Weak::upgrade);
-        node.is_some_and(|node| node.is_logged_in(role, user))
+        self.is_reachable() && self.node().is_some_and(|node| node.is_logged_in(role, user))
     }
 
-    /// Returns the users who are logged in on the node, under `cloudhsm`. Other profiles don't need them.
+    /// Returns the users who are logged in on the node. Only the `cloudhsm` profile needs this list, so it is
+    /// empty for other profiles.
     pub(crate) fn logged_in(&self) -> BTreeSet<(Role, UserName)> {
-        let node = self.node.get().and_then(Weak::upgrade);
-        let node = node.filter(|node| node.read(Replica::profile) == Profile::CloudHsm);
-        node.map(|node| node.logged_in()).unwrap_or_default()
+        match self.node() {
+            Some(node) if node.read(Replica::profile) == Profile::CloudHsm => node.logged_in(),
+            _ => BTreeSet::new(),
+        }
     }
 
-    /// Records the revision in the node's answer.
-    pub(crate) fn answered(&self, revision: Revision) {
-        if self.gets_messages() {
+    /// Records that the node has acknowledged `revision`. An acknowledgment from an unreachable node is
+    /// ignored.
+    pub(crate) fn record_ack(&self, revision: Revision) {
+        if self.is_reachable() {
             self.acked.fetch_max(revision, Ordering::AcqRel);
         }
+    }
+
+    fn node(&self) -> Option<Arc<Node>> {
+        self.node.get()?.upgrade()
     }
 }

@@ -1,31 +1,32 @@
-//! The transport of messages from the commit coordinator to the nodes.
+//! Carries updates from the commit coordinator to the nodes. The daemon uses [`Direct`], and the simulator
+//! substitutes an unreliable network.
 
 use std::sync::Arc;
 
 use strongroom_node::state::Update;
 
-use crate::replication::link::ReplicationLink;
+use super::link::ReplicationLink;
 
-/// Delivers messages to nodes, and returns their answers.
+/// Delivers updates to nodes, and their acknowledgments to the coordinator.
 ///
-/// Messages can be lost, late, repeated or reordered. Nodes ignore messages that don't fit their revision, and the
-/// coordinator repeats messages without an answer.
+/// Messages may be lost, delayed, duplicated or reordered. A node ignores an update that doesn't follow its
+/// revision, and the coordinator retries an update that isn't acknowledged.
 pub(crate) trait Transport: Send + Sync {
-    /// Sends a message. Calls [`ReplicationLink::deliver`] when it arrives, and [`ReplicationLink::answered`] with the
-    /// answer.
+    /// Sends an update. The transport calls [`ReplicationLink::deliver`] when the update arrives, and
+    /// [`ReplicationLink::record_ack`] when the node's response arrives.
     fn send(&self, link: &Arc<ReplicationLink>, update: &Arc<Update>);
 
-    /// Waits for messages that are on their way. Returns false if it isn't worth waiting any longer.
+    /// Waits for messages that are in flight. Returns `false` if the coordinator should stop waiting.
     fn wait(&self) -> bool;
 }
 
-/// The transport within one process, where each message arrives at once.
+/// The in-process transport, which delivers each update synchronously.
 pub(crate) struct Direct;
 
 impl Transport for Direct {
     fn send(&self, link: &Arc<ReplicationLink>, update: &Arc<Update>) {
         if let Some(revision) = link.deliver(update) {
-            link.answered(revision);
+            link.record_ack(revision);
         }
     }
 

@@ -1,7 +1,7 @@
 //! Sends committed changes to the nodes, and connects and disconnects nodes.
 //!
-//! A running node is *connected* while it has all committed changes. The coordinator doesn't wait for a node that
-//! doesn't answer: it counts as disconnected until it has caught up.
+//! A running node is *connected* while it has all committed changes. A commit doesn't keep waiting for a node
+//! that doesn't respond. Instead, the node counts as disconnected until it has caught up.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,65 +9,64 @@ use std::sync::atomic::Ordering;
 use strongroom_model::{Error, NodeId, ReturnCode, Role, UserName};
 use strongroom_node::state::{Record, RecordKey, Replica, Revision, Update, Written};
 
-use crate::ClusterError;
+use super::link::ReplicationLink;
 use crate::commit::coordinator::{CommitCoordinator, LeaderState};
 use crate::commit::draft::Draft;
 use crate::records::stale::StaleRecords;
-use crate::replication::link::ReplicationLink;
 
 impl CommitCoordinator {
-    /// Returns how many nodes are connected. If the cluster has several machines, it counts those instead, because
-    /// all nodes of a machine can fail at once.
+    /// Returns the number of connected nodes. If the cluster has nodes on several machines, this counts the
+    /// machines with a connected node instead, because all nodes of one machine can fail together.
     pub(crate) fn connected_count(&self) -> usize {
-        let own = self.connected.load(Ordering::Acquire);
+        let local_nodes = self.connected.load(Ordering::Acquire);
         if !self.is_shared() {
-            return own;
+            return local_nodes;
         }
+
         match self.connected_machines() {
-            Some(others) => others + usize::from(own > 0 && !self.is_stale()),
-            None => own,
+            Some(other_machines) => other_machines + usize::from(local_nodes > 0 && !self.is_stale()),
+            None => local_nodes,
         }
     }
 
-    /// Connects a node that starts. `start` creates it from the present state.
+    /// Connects a starting node. `create_node` receives the node's link and its initial replica.
     pub(crate) fn attach<T>(
         &self,
         node: NodeId,
-        cut: bool,
-        start: impl FnOnce(&Arc<ReplicationLink>, Replica) -> T,
+        is_cut: bool,
+        create_node: impl FnOnce(&Arc<ReplicationLink>, Replica) -> T,
     ) -> T {
-        // Commits continue while the node is created. `catch_up` sends it those changes.
-        let replica = self.replica(node);
-        let link = ReplicationLink::new(node, replica.revision(), cut);
-        let started = start(&link, replica);
+        let replica = self.initial_replica(node);
+        let link = ReplicationLink::new(node, replica.revision(), is_cut);
+        let created = create_node(&link, replica);
+
+        // Commits weren't blocked while the node was created, so the node may already have to catch up.
         let leader_state = self.leader_state.lock();
         self.roster.write().links.push(Arc::clone(&link));
         self.catch_up(&leader_state, &link);
-        started
+        created
     }
 
-    /// Disconnects a node that is stopped or removed.
+    /// Disconnects a node that is being stopped or removed.
     pub(crate) fn detach(&self, node: NodeId) {
         let _leader_state = self.leader_state.lock();
-        self.roster.write().links.retain(|link| {
-            if link.id() == node {
-                link.set_stopped();
-            }
-            link.id() != node
-        });
-        self.count();
+        for link in self.roster.write().links.extract_if(.., |link| link.id() == node) {
+            link.set_stopped();
+        }
+        self.update_connected_count();
     }
 
-    /// Disconnects a running node for `strongroom fault node cut`, so that it gets no changes.
+    /// Disconnects a running node for `strongroom fault node cut`, so that it receives no changes.
     pub(crate) fn cut(&self, node: NodeId) {
         let _leader_state = self.leader_state.lock();
         if let Some(link) = self.link(node) {
             link.set_cut(true);
         }
-        self.count();
+        self.update_connected_count();
     }
 
-    /// Reconnects a node, and sends it the changes that it missed. Returns whether it has all of them.
+    /// Undoes [`Self::cut`], and sends the node the changes that it has missed. Returns whether the node has
+    /// caught up.
     pub(crate) fn heal(&self, node: NodeId) -> bool {
         let leader_state = self.leader_state.lock();
         let Some(link) = self.link(node) else { return true };
@@ -75,181 +74,204 @@ impl CommitCoordinator {
         self.catch_up(&leader_state, &link)
     }
 
-    /// Tries to connect a node again that didn't answer. Returns whether it's connected.
+    /// Tries to reconnect a node that didn't respond, or whose daemon has lost its read lease. Returns
+    /// whether the node is connected afterward.
     pub(crate) fn reconnect(&self, link: &Arc<ReplicationLink>) -> bool {
-        if !link.gets_messages() {
+        if !link.is_reachable() {
             return false;
         }
         if self.is_stale() {
             self.follow(true);
         }
+
         let leader_state = self.leader_state.lock();
         self.catch_up(&leader_state, link) && !self.is_stale()
     }
 
-    /// Returns the link to a node, if it runs.
+    /// Returns the link to `node`, if the node is running in this daemon.
     pub(crate) fn link(&self, node: NodeId) -> Option<Arc<ReplicationLink>> {
         self.roster.read().links.iter().find(|link| link.id() == node).cloned()
     }
 
-    /// Returns the nodes that get no changes, on all machines. Stopped nodes are among them.
+    /// Returns the nodes on all machines that receive no changes, including stopped nodes.
     ///
-    /// The caller must not hold the lock of the registers.
+    /// The caller must not hold the lock on `registers`.
     pub(crate) fn disconnected_nodes(&self) -> Vec<NodeId> {
         let mut nodes: Vec<NodeId> = {
             let roster = self.roster.read();
-            let is_connected_here =
-                |node| roster.links.iter().any(|link| link.id() == node && link.is_connected());
-            roster.members.iter().map(|member| member.node).filter(|node| !is_connected_here(*node)).collect()
+            roster
+                .members
+                .iter()
+                .map(|member| member.node)
+                .filter(|node| !roster.links.iter().any(|link| link.id() == *node && link.is_connected()))
+                .collect()
         };
 
-        nodes.retain(|node| !self.is_elsewhere(*node) || self.is_disconnected_elsewhere(*node));
+        // Nodes on other machines have no link here, so their own daemons' reports decide.
+        nodes.retain(|node| !self.is_remote(*node) || self.is_disconnected_remotely(*node));
         nodes
     }
 
-    /// Sends committed changes to all nodes, and waits for their answers. `news` has the changes for nodes that had
-    /// everything before; `None` if these nodes need different ones.
-    pub(crate) fn spread(&self, leader_state: &LeaderState, to: Revision, news: Option<&Arc<Update>>) {
+    /// Brings all reachable nodes up to `revision`, and waits for their acknowledgments.
+    ///
+    /// `common_update` contains the latest changes, for nodes that have all earlier ones. If it is `None`, an
+    /// update is built for each node separately.
+    pub(crate) fn replicate(
+        &self,
+        leader_state: &LeaderState,
+        revision: Revision,
+        common_update: Option<&Arc<Update>>,
+    ) {
         let links: Vec<_> =
-            self.roster.read().links.iter().filter(|link| link.gets_messages()).cloned().collect();
+            self.roster.read().links.iter().filter(|link| link.is_reachable()).cloned().collect();
         for link in &links {
-            match news.filter(|_| link.is_connected()) {
-                Some(update) => self.transport.send(link, update),
-                None => self.transport.send(link, &Arc::new(self.update_for(leader_state, link))),
+            match common_update {
+                Some(update) if link.is_connected() => self.transport.send(link, update),
+                _ => self.send_missing_changes(leader_state, link),
             }
         }
-        let is_awaited = |link: &&Arc<ReplicationLink>| link.is_connected() && link.acked() < to;
-        while links.iter().any(|link| is_awaited(&link)) && self.transport.wait() {
-            for link in links.iter().filter(is_awaited) {
-                self.transport.send(link, &Arc::new(self.update_for(leader_state, link)));
+
+        // Messages can be lost, so retry until each connected node has acknowledged, or the transport gives
+        // up.
+        let is_pending = |link: &ReplicationLink| link.is_connected() && link.acked() < revision;
+        while links.iter().any(|link| is_pending(link)) && self.transport.wait() {
+            for link in links.iter().filter(|link| is_pending(link)) {
+                self.send_missing_changes(leader_state, link);
             }
         }
-        links.iter().for_each(|link| link.set_silent(link.acked() < to));
-        self.count();
+
+        for link in &links {
+            link.set_unresponsive(link.acked() < revision);
+        }
+        self.update_connected_count();
     }
 
-    /// Sends a node the changes that it missed. Returns whether it has all of them.
+    /// Sends a node the changes that it has missed, and waits for its acknowledgment. Returns whether the
+    /// node is connected afterward.
     fn catch_up(&self, leader_state: &LeaderState, link: &Arc<ReplicationLink>) -> bool {
-        let to = self.read(Replica::revision);
-        while link.gets_messages() && link.acked() < to {
-            self.transport.send(link, &Arc::new(self.update_for(leader_state, link)));
-            if link.acked() < to && !self.transport.wait() {
+        let revision = self.read(Replica::revision);
+        while link.is_reachable() && link.acked() < revision {
+            self.send_missing_changes(leader_state, link);
+            if link.acked() < revision && !self.transport.wait() {
                 break;
             }
         }
-        link.set_silent(link.acked() < to);
-        self.count();
+
+        link.set_unresponsive(link.acked() < revision);
+        self.update_connected_count();
         link.is_connected()
     }
 
-    /// Returns the changes since the last revision that a node acknowledged.
-    fn update_for(&self, leader_state: &LeaderState, link: &ReplicationLink) -> Update {
-        let (master, stale_records) = (self.master.read(), self.stale_records.read());
-        let (node, from, to) = (link.id(), link.acked(), master.revision());
-        match leader_state.history.since(from) {
-            Some(keys) => {
-                let present = |key: &RecordKey| match stale_records.get(node, key) {
-                    Some(stale_record) => written_as(key.clone(), stale_record.clone(), to),
-                    None => written(key.clone(), &master),
-                };
-                Update { base: Some(from), to, writes: keys.into_iter().map(present).collect() }
-            }
-            None => {
-                let writes = present(&master, &stale_records, node);
-                let writes =
-                    writes.map(|(key, version, record)| Written { key, version, record: Some(record) });
-                Update { base: None, to, writes: writes.collect() }
-            }
-        }
+    fn send_missing_changes(&self, leader_state: &LeaderState, link: &Arc<ReplicationLink>) {
+        self.transport.send(link, &Arc::new(self.build_update(leader_state, link)));
     }
 
-    /// Returns the state for a node that starts: the committed state, with the node's stale records.
-    fn replica(&self, node: NodeId) -> Replica {
-        let (revision, records): (_, Vec<_>) = {
-            let (master, stale_records) = (self.master.read(), self.stale_records.read());
-            // Copying the indexes is many times faster than building them.
-            if stale_records.of(node).next().is_none() {
-                return master.clone();
+    /// Returns an update with the changes since the last revision that the node behind `link` has
+    /// acknowledged. If the history doesn't reach back that far, the update contains the complete state.
+    fn build_update(&self, leader_state: &LeaderState, link: &ReplicationLink) -> Update {
+        let committed = self.committed.read();
+        let stale_records = self.stale_records.read();
+        let node = link.id();
+        let base = link.acked();
+        let revision = committed.revision();
+
+        let Some(changed_keys) = leader_state.history.since(base) else {
+            let writes = records_for_node(&committed, &stale_records, node)
+                .map(|(key, version, record)| Written { key, version, record: Some(record) })
+                .collect();
+            return Update { base: None, to: revision, writes };
+        };
+
+        let writes = changed_keys.into_iter().map(|key| {
+            let node_version = match stale_records.get(node, key) {
+                Some(stale_record) => stale_record.clone(),
+                None => committed.get(key),
+            };
+            match node_version {
+                Some((version, record)) => Written { key: key.clone(), version, record: Some(record) },
+                None => Written { key: key.clone(), version: revision, record: None },
             }
-            (master.revision(), present(&master, &stale_records, node).collect())
+        });
+        Update { base: Some(base), to: revision, writes: writes.collect() }
+    }
+
+    /// Returns the replica for a starting node: the committed state, overlaid with the node's stale records.
+    fn initial_replica(&self, node: NodeId) -> Replica {
+        let (revision, records): (_, Vec<_>) = {
+            let committed = self.committed.read();
+            let stale_records = self.stale_records.read();
+
+            // Cloning a replica with its indexes is many times faster than rebuilding the indexes.
+            if stale_records.for_node(node).next().is_none() {
+                return committed.clone();
+            }
+            (committed.revision(), records_for_node(&committed, &stale_records, node).collect())
         };
         Replica::load(revision, records)
     }
 
-    /// Returns the first of these records that is stale on a node.
+    /// Returns the first of the records in `keys` that is stale on `node`.
     pub(crate) fn first_stale_record(&self, node: NodeId, keys: &[RecordKey]) -> Option<RecordKey> {
         let stale_records = self.stale_records.read();
         keys.iter().find(|key| stale_records.get(node, key).is_some()).cloned()
     }
 
-    /// Returns how many records are stale on a node.
+    /// Returns how many records are stale on `node`.
     pub(crate) fn stale_record_count(&self, node: NodeId) -> usize {
-        self.stale_records.read().of(node).count()
+        self.stale_records.read().for_node(node).count()
     }
 
-    /// Sends a user's record, the policy and the accepted clients to the nodes on which they are stale.
+    /// Implements `strongroom user replicate`: sends the committed versions of a user's record, the policy
+    /// and the rules for client certificates to each node on which they are stale. All nodes must be
+    /// connected.
     pub(crate) fn replicate_user(&self, role: Role, user: &UserName) -> Result<(), Error> {
         if let Some(node) = self.disconnected_nodes().first() {
             let message = format!(
                 "node {} of cluster {} can't be reached: nothing was changed; bring it back, or remove it, and try again",
                 node.0,
-                self.cluster()
+                self.cluster_name()
             );
             return Err(Error::new(ReturnCode::DEVICE_ERROR, message));
         }
-        let key = RecordKey::User(role, user.clone());
-        let stale_records: Vec<_> = {
-            let stale_records = self.stale_records.read();
-            let wanted = |(_, stale): &(NodeId, &RecordKey)| {
-                **stale == key || matches!(stale, RecordKey::Policy | RecordKey::ClientTrust)
-            };
-            stale_records.iter().filter(wanted).map(|(node, key)| (node, key.clone())).collect()
-        };
-        let known = stale_records.iter().any(|(_, stale)| *stale == key);
-        if !known && self.read(|state| state.version(&key)).is_none() {
+
+        let user_key = RecordKey::User(role, user.clone());
+        let stale_records: Vec<_> = self
+            .stale_records
+            .read()
+            .iter()
+            .filter(|(_, key)| **key == user_key || matches!(key, RecordKey::Policy | RecordKey::ClientTrust))
+            .map(|(node, key)| (node, key.clone()))
+            .collect();
+
+        // A deleted user can still be replicated while some node has a stale record of the user.
+        let is_user_stale = stale_records.iter().any(|(_, key)| *key == user_key);
+        if !is_user_stale && self.read(|state| state.version(&user_key)).is_none() {
             return Err(Error::new(ReturnCode::ARGUMENTS_BAD, format!("there is no {role} {user}")));
         }
+
         if stale_records.is_empty() {
             return Ok(());
         }
-        self.write(Draft::default().and_end(stale_records))
+        self.commit_draft(Draft::default().refreshing(stale_records))
     }
 
-    /// Updates the number of connected nodes.
-    fn count(&self) {
+    fn update_connected_count(&self) {
         let connected = self.roster.read().links.iter().filter(|link| link.is_connected()).count();
         self.connected.store(connected, Ordering::Release);
     }
 }
 
-/// Returns the records of a node that has all changes: the committed ones, and its stale records in place of theirs.
-fn present(
-    master: &Replica,
+/// Returns all records that `node` should have: the committed records, with the node's stale versions
+/// substituted.
+fn records_for_node(
+    committed: &Replica,
     stale_records: &StaleRecords,
     node: NodeId,
 ) -> impl Iterator<Item = (RecordKey, Revision, Record)> {
-    let stale = stale_records.of(node).filter_map(|(key, stale_record)| {
+    let current = committed.records().filter(move |(key, ..)| stale_records.get(node, key).is_none());
+    let stale = stale_records.for_node(node).filter_map(|(key, stale_record)| {
         let (version, record) = stale_record.clone()?;
         Some((key.clone(), version, record))
     });
-    master.records().filter(move |(key, ..)| stale_records.get(node, key).is_none()).chain(stale)
-}
-
-/// Returns the write that gives a node the committed version of a record.
-fn written(key: RecordKey, state: &Replica) -> Written {
-    let found = state.get(&key);
-    written_as(key, found, state.revision())
-}
-
-/// Returns the write that gives a node this version of a record; `None` deletes it.
-fn written_as(key: RecordKey, found: Option<(Revision, Record)>, now: Revision) -> Written {
-    match found {
-        Some((version, record)) => Written { key, version, record: Some(record) },
-        None => Written { key, version: now, record: None },
-    }
-}
-
-/// Returns the error for a node that doesn't exist.
-pub(crate) fn no_such_node(cluster: &str, node: NodeId) -> ClusterError {
-    ClusterError::Refused(format!("cluster {cluster} has no node {}", node.0))
+    current.chain(stale)
 }

@@ -1,95 +1,110 @@
-//! Replaces a cluster's masking key while its nodes serve.
+//! Rotates a cluster's masking key while its nodes keep serving requests.
 //!
-//! One commit puts the new key into the first record, beside the former one. From then on all commits use the
-//! new key. Further commits write all records again, and the last drops the former key. So the cluster opens
-//! after each of them, and its first record says whether work is left.
+//! The first commit puts the new key into the meta record, next to the previous key. From then on, all
+//! commits use the new key. Further commits re-encrypt all records, and the last commit drops the previous
+//! key. The cluster can be opened after any of these commits, and its meta record shows whether the rotation
+//! is complete.
 //!
-//! Whoever has the former key can forge tickets. So its tickets stay valid only for the logins that nodes
-//! have at the first commit or the last.
+//! An attacker who has the previous key can forge tickets. So tickets under that key stay valid only for the
+//! logins that the nodes had at the first or the last commit.
 
 use std::collections::BTreeSet;
 use std::mem::{replace, take};
 
 use strongroom_crypto::seal::SealingKey;
 use strongroom_formats::v2::FormerKey;
+use strongroom_model::Blob;
 use strongroom_model::limits::TICKET_SECONDS;
 use strongroom_node::state::{LoginId, MaskingKeySet, Revision};
 
+use super::reseal::Resealed;
 use crate::records::meta::{Meta, OpenMeta};
-use crate::rotation::reseal::Resealed;
 use crate::{Cluster, ClusterError};
 
-/// The most logins that survive a replacement. Their ids must fit into the first record.
+/// The maximum number of logins that survive a rotation. Their IDs must fit into the meta record.
 const MAX_LOGINS: usize = 16_384;
 
 impl Cluster {
-    /// Replaces the masking key, and seals all records and key material under the new one. The cluster stays
-    /// under the root key that seals it: `root`, or the one that it was last opened or resealed with.
-    /// `in_use` is called after the first commit, from which on a crash doesn't undo the replacement.
+    /// Replaces the masking key, and re-encrypts all records and key material under the new key.
+    ///
+    /// The cluster stays under the root key that currently seals it, which must be either `root` or the key
+    /// with which the cluster was last opened or resealed. `on_key_in_use` is called after the first commit,
+    /// from which point a crash no longer undoes the rotation.
     ///
     /// # Errors
     ///
-    /// [`ClusterError::Refused`] while other machines serve the cluster; [`ClusterError::MaskingIncomplete`];
-    /// errors of the store.
-    pub fn replace_masking_key(&self, root: &SealingKey, in_use: impl FnOnce()) -> Result<(), ClusterError> {
+    /// [`ClusterError::Rejected`] while other machines serve the cluster, [`ClusterError::MaskingIncomplete`]
+    /// if a commit after the first one fails, or the store's error if the first commit fails.
+    pub fn replace_masking_key(
+        &self,
+        root: &SealingKey,
+        on_key_in_use: impl FnOnce(),
+    ) -> Result<(), ClusterError> {
         let _control = self.nodes.lock();
         if self.has_other_machines() {
-            return Err(ClusterError::Refused(format!(
+            return Err(ClusterError::Rejected(format!(
                 "other machines serve cluster {}, and their logins would end: run `strongroom down` there, \
                  rerun this command, and start them again",
                 self.name()
             )));
         }
+
         let now = self.nodes.clock.now();
         self.coordinator.reseal(|open_meta, version| {
-            open_meta.recognize(root);
-            let mut meta = open_meta.meta.clone();
-            if meta.former.masking.is_empty() {
-                meta.former.logins.clear();
-            }
-            let key = replace(&mut meta.masking, SealingKey::generate().to_bytes());
-            meta.former.masking.push(FormerKey { key, replaced: now });
-            meta.former.tickets.retain(|former| now.saturating_sub(former.replaced) <= TICKET_SECONDS);
-            self.with_logins(meta, open_meta, version)
+            open_meta.try_root_key(root);
+            let meta = with_new_masking_key(open_meta.meta.clone(), now);
+            self.seal_with_current_logins(meta, open_meta, version)
         })?;
-        in_use();
-        self.complete_masking_replacement()
+
+        on_key_in_use();
+        self.complete_masking_key_rotation()
     }
 
-    /// Completes a replacement that was interrupted. The cluster also works if that fails.
-    pub(crate) fn resume_masking_replacement(&self) {
-        // Another machine may be at work.
-        if self.meta().former.masking.is_empty() || self.has_other_machines() {
+    /// Completes a rotation that was interrupted. A failure is only logged, because the cluster works either
+    /// way.
+    pub(crate) fn resume_masking_key_rotation(&self) {
+        // If another machine is running, it may be in the middle of the rotation.
+        if self.meta().previous.masking.is_empty() || self.has_other_machines() {
             return;
         }
-        match self.complete_masking_replacement() {
+
+        match self.complete_masking_key_rotation() {
             Ok(()) => tracing::info!("cluster {}: completed the replacement of its masking key", self.name()),
             Err(error) => tracing::warn!("{error}"),
         }
     }
 
-    fn complete_masking_replacement(&self) -> Result<(), ClusterError> {
-        let current = self.meta().masking;
-        let drop_former = |open_meta: &mut OpenMeta, version| {
-            let mut meta = open_meta.meta.clone();
-            if meta.masking != current {
-                return Err(ClusterError::Refused("another machine has replaced it meanwhile".to_owned()));
-            }
-            for FormerKey { key, replaced } in take(&mut meta.former.masking) {
-                let key = MaskingKeySet::ticket_key(&SealingKey::from_bytes(key)?).to_bytes();
-                meta.former.tickets.push(FormerKey { key, replaced });
-            }
-            self.with_logins(meta, open_meta, version)
-        };
-        let completed = self.coordinator.reseal_records().and_then(|()| self.coordinator.reseal(drop_former));
-        completed.map_err(|error| ClusterError::MaskingIncomplete {
+    /// Re-encrypts all records under the current masking key, and then drops the previous keys.
+    fn complete_masking_key_rotation(&self) -> Result<(), ClusterError> {
+        let current_key = self.meta().masking;
+
+        let result = self.coordinator.reseal_records().and_then(|()| self.drop_previous_keys(&current_key));
+        result.map_err(|error| ClusterError::MaskingIncomplete {
             cluster: self.name().to_owned(),
             error: Box::new(error),
         })
     }
 
-    /// Adds the nodes' present logins to a new first record, and seals it as the `old` one is.
-    fn with_logins(
+    /// Replaces each previous masking key in the meta record with the ticket key that is derived from it.
+    /// Fails unless the masking key is still `current_key`, under which all records have been resealed.
+    fn drop_previous_keys(&self, current_key: &Blob) -> Result<(), ClusterError> {
+        self.coordinator.reseal(|open_meta, version| {
+            let mut meta = open_meta.meta.clone();
+            if meta.masking != *current_key {
+                return Err(ClusterError::Rejected("another machine has replaced it meanwhile".to_owned()));
+            }
+
+            for FormerKey { key, replaced } in take(&mut meta.previous.masking) {
+                let key = MaskingKeySet::ticket_key(&SealingKey::from_bytes(key)?).to_bytes();
+                meta.previous.tickets.push(FormerKey { key, replaced });
+            }
+            self.seal_with_current_logins(meta, open_meta, version)
+        })
+    }
+
+    /// Adds the nodes' current logins to `meta`, and seals it under the same root key as the `old` meta
+    /// record.
+    fn seal_with_current_logins(
         &self,
         mut meta: Meta,
         old: &OpenMeta,
@@ -98,13 +113,31 @@ impl Cluster {
         if !old.is_current() {
             return Err(ClusterError::OtherRoot);
         }
-        let mut logins: BTreeSet<LoginId> = meta.former.logins.as_chunks().0.iter().copied().collect();
+
+        let mut logins: BTreeSet<LoginId> = meta.previous.logins.as_chunks().0.iter().copied().collect();
         logins.extend(self.nodes().iter().flat_map(|node| node.login_ids()));
-        meta.former.logins = logins.into_iter().take(MAX_LOGINS).flatten().collect();
+        meta.previous.logins = logins.into_iter().take(MAX_LOGINS).flatten().collect();
+
         Ok(Resealed::Meta(Box::new(OpenMeta::seal(meta, &old.root, version))))
     }
 
     fn meta(&self) -> Meta {
         self.coordinator.leader_state.lock().open_meta.meta.clone()
     }
+}
+
+/// Generates a new masking key in `meta`, and keeps the old key as a previous one. `now` is in seconds since
+/// 1970.
+fn with_new_masking_key(mut meta: Meta, now: u64) -> Meta {
+    // The list of surviving logins starts over, unless an earlier rotation is still incomplete.
+    if meta.previous.masking.is_empty() {
+        meta.previous.logins.clear();
+    }
+
+    let key = replace(&mut meta.masking, SealingKey::generate().to_bytes());
+    meta.previous.masking.push(FormerKey { key, replaced: now });
+
+    // A ticket key is no longer needed once all tickets under it have expired.
+    meta.previous.tickets.retain(|previous| now.saturating_sub(previous.replaced) <= TICKET_SECONDS);
+    meta
 }

@@ -1,4 +1,5 @@
-//! Commits that seal records under another key. They change nothing that nodes have.
+//! Commits that re-encrypt records under another key. They don't change the content that nodes have, so they
+//! bypass the commit queue.
 
 use parking_lot::MutexGuard;
 use strongroom_crypto::seal::SealingKey;
@@ -6,37 +7,40 @@ use strongroom_model::Blob;
 use strongroom_node::state::{Replica, Revision};
 use strongroom_store::{StoreError, Write};
 
-use crate::commit::batch::{Note, Sealed};
-use crate::commit::coordinator::{COMMIT_ATTEMPTS, CommitCoordinator, LeaderState, busy};
+use crate::commit::batch::SealedBatch;
+use crate::commit::coordinator::{CommitCoordinator, LeaderState, MAX_COMMIT_ATTEMPTS, contention_error};
 use crate::records::codec::Persistent;
-use crate::records::keys::{self, META, STATE};
+use crate::records::keys::{self, FINGERPRINT, META};
 use crate::records::meta::OpenMeta;
+use crate::records::registers::InternalWrite;
 use crate::records::sealer::{Fingerprint, RecordSealer};
 use crate::{Cluster, ClusterError};
 
-/// The size at which a commit takes no more records, in bytes. Other changes wait for one commit at a time.
-const PORTION: usize = 512 * 1024;
+/// The maximum size of one commit of resealed records, in bytes. It bounds how long other changes have to
+/// wait.
+const MAX_BATCH_SIZE: usize = 512 * 1024;
 
-/// What a commit writes.
+/// What one resealing commit writes.
 pub(crate) enum Resealed {
     /// There is nothing to commit.
     Nothing,
-    /// A new version of the first record.
+    /// A new version of the meta record.
     Meta(Box<OpenMeta>),
-    /// Other records. They keep their versions, so that no change conflicts with them.
+    /// Other records. They keep their versions, so that no concurrent change conflicts because of the
+    /// resealing.
     Records(Vec<Write>),
 }
 
 impl Cluster {
-    /// Seals the cluster's first record under a root key with one commit, unless that key seals it already.
-    /// Daemons on other machines go on without the key until they open the cluster again.
+    /// Re-encrypts the cluster's meta record under `root` with one commit, unless `root` already seals it.
+    /// Daemons on other machines keep running without the new key until they next open the cluster.
     ///
     /// # Errors
     ///
-    /// Those of the store. Then the record is sealed under the former key or the new one.
+    /// Fails if the commit fails. The record is then sealed under either the previous key or the new one.
     pub fn reseal(&self, root: &SealingKey) -> Result<(), ClusterError> {
         self.coordinator.reseal(|open_meta, version| {
-            if open_meta.recognize(root) {
+            if open_meta.try_root_key(root) {
                 return Ok(Resealed::Nothing);
             }
             Ok(Resealed::Meta(Box::new(OpenMeta::seal(open_meta.meta.clone(), root, version))))
@@ -45,75 +49,86 @@ impl Cluster {
 }
 
 impl CommitCoordinator {
-    /// Commits what `prepare` returns for the next revision. It's called again if another daemon commits
-    /// first.
+    /// Commits what `prepare` returns, given the meta record and the revision of the new commit. If another
+    /// daemon commits first, `prepare` is called again.
     pub(crate) fn reseal(
         &self,
         mut prepare: impl FnMut(&mut OpenMeta, Revision) -> Result<Resealed, ClusterError>,
     ) -> Result<(), ClusterError> {
         let mut leader_state = self.leader_state.lock();
         let store = self.store();
-        for _ in 0..COMMIT_ATTEMPTS {
+
+        for _ in 0..MAX_COMMIT_ATTEMPTS {
             let base = self.read(Replica::revision);
-            let mut sealed = Sealed::empty(base, base + 1, leader_state.fingerprint.clone());
-            let (mut writes, new) = match prepare(&mut leader_state.open_meta, sealed.to)? {
+            let mut batch = SealedBatch::empty(base, base + 1, leader_state.fingerprint.clone());
+            let (mut writes, new_meta) = match prepare(&mut leader_state.open_meta, batch.revision)? {
                 Resealed::Nothing => return Ok(()),
-                Resealed::Meta(new) => (vec![self.write_meta(&leader_state, &new, &mut sealed)?], Some(*new)),
+                Resealed::Meta(meta) => {
+                    (vec![self.write_meta(&leader_state, &meta, &mut batch)?], Some(*meta))
+                }
                 Resealed::Records(writes) => (writes, None),
             };
-            let sealer = new.as_ref().unwrap_or(&leader_state.open_meta).meta.sealer()?;
-            let state = sealer.seal(STATE, sealed.to, &sealed.fingerprint.encode());
-            writes.push(Write { key: STATE.to_owned(), value: Some(state) });
-            match (store.commit(base, &[writes]), store.shared()) {
-                (Ok(revision), _) => {
-                    if let Some(new) = new {
-                        self.adopt(&new.meta)?;
-                        leader_state.open_meta = new;
-                    }
-                    self.apply(&mut leader_state, sealed);
-                    // Changes that wait come before the next portion.
-                    MutexGuard::unlock_fair(leader_state);
-                    self.settle(revision);
-                    return Ok(());
-                }
-                (Err(StoreError::Conflict { revision, .. }), Some(shared)) => {
+            let sealer = new_meta.as_ref().unwrap_or(&leader_state.open_meta).meta.sealer()?;
+            writes.push(sealer.seal_write(FINGERPRINT, batch.revision, &batch.fingerprint.encode()));
+
+            let revision = match store.commit(base, &[writes]) {
+                Ok(revision) => revision,
+                Err(StoreError::Conflict { revision, .. }) if let Some(shared) = store.shared() => {
                     self.catch_up_with_others(&mut leader_state, shared, revision)?;
+                    continue;
                 }
-                (Err(error), _) => return Err(error.into()),
+                Err(error) => return Err(error.into()),
+            };
+
+            if let Some(new_meta) = new_meta {
+                self.adopt_masking_keys(&new_meta.meta)?;
+                leader_state.open_meta = new_meta;
             }
+            self.apply(&mut leader_state, batch);
+
+            // A fair unlock lets waiting changes commit before the caller reseals the next batch.
+            MutexGuard::unlock_fair(leader_state);
+            self.sync(revision);
+            return Ok(());
         }
-        Err(busy().into())
+        Err(contention_error().into())
     }
 
-    /// Writes all records but the first again, under the current masking key.
+    /// Rewrites all records except the meta record under the current masking key, in several commits.
     pub(crate) fn reseal_records(&self) -> Result<(), ClusterError> {
-        let mut all: Vec<_> = self.versions().into_iter().map(|(key, _)| key).collect();
-        // Neighbors share the store's pages.
-        all.sort_unstable();
-        let mut rest = all.as_slice();
-        while !rest.is_empty() {
-            let mut done = 0;
+        // Sorting makes each commit touch few of the store's pages, because adjacent keys share a page.
+        let mut keys: Vec<_> = self.all_versions().into_iter().map(|(key, _)| key).collect();
+        keys.sort_unstable();
+
+        let mut remaining = keys.as_slice();
+        while !remaining.is_empty() {
+            let mut consumed = 0;
             self.reseal(|_, _| {
-                let writes;
-                (writes, done) = self.portion(rest);
+                let (writes, count) = self.reseal_batch(remaining);
+                consumed = count;
                 Ok(Resealed::Records(writes))
             })?;
-            rest = &rest[done..];
+            remaining = &remaining[consumed..];
         }
         Ok(())
     }
 
-    /// Seals as many of these records as fit into a commit. Also returns how many keys it has dealt with.
-    fn portion(&self, keys: &[Vec<u8>]) -> (Vec<Write>, usize) {
+    /// Re-encrypts as many records from the start of `keys` as fit into one commit. Returns their writes, and
+    /// the number of keys that were consumed.
+    fn reseal_batch(&self, keys: &[Vec<u8>]) -> (Vec<Write>, usize) {
         let sealer = self.sealer();
         let limit = self.store().batch_limit();
         let mut writes = Vec::new();
         let mut size = 0;
+
         for (index, key) in keys.iter().enumerate() {
-            let Some((version, plain)) = self.plain(key) else { continue };
+            let Some((version, plain)) = self.encode_record(key) else { continue };
             let value = sealer.seal(key, version, &plain);
             size += key.len() + value.len();
-            if !writes.is_empty() && (size > limit.bytes.min(PORTION) || writes.len() + 1 >= limit.records) {
+
+            // One record of the commit is reserved for the fingerprint.
+            let is_full = size > limit.bytes.min(MAX_BATCH_SIZE) || writes.len() + 1 >= limit.records;
+            if is_full && !writes.is_empty() {
                 return (writes, index);
             }
             writes.push(Write { key: key.clone(), value: Some(value) });
@@ -121,50 +136,55 @@ impl CommitCoordinator {
         (writes, keys.len())
     }
 
-    /// Returns a record's version and content; `None` for the first record and for deleted ones.
-    fn plain(&self, key: &[u8]) -> Option<(Revision, Blob)> {
-        if let Some(key) = keys::decode(key) {
+    /// Returns a record's version and its encoded content, with any key material under the current masking
+    /// key. Returns `None` for the meta record, and for a record that has been deleted.
+    fn encode_record(&self, store_key: &[u8]) -> Option<(Revision, Blob)> {
+        if let Some(key) = keys::decode(store_key) {
             let (version, mut record) = self.read(|state| state.get(&key))?;
             self.masking.ring().remask(&mut record);
             return Some((version, record.encode()));
         }
-        let plain = match keys::decode_stale(key) {
-            Some((node, stale)) => self.stale_records.read().get(node, &stale)?.encode(),
-            None => self.registers.read().encode(key)?,
+
+        let plain = match keys::decode_stale(store_key) {
+            Some((node, key)) => self.stale_records.read().get(node, &key)?.encode(),
+            None => self.registers.read().encode(store_key)?,
         };
-        Some((*self.registers.read().versions.get(key)?, plain))
+        Some((*self.registers.read().versions.get(store_key)?, plain))
     }
 
-    /// Adds a new first record to a batch, and returns its write.
+    /// Adds a new meta record to `batch`, and returns the write that stores it.
     fn write_meta(
         &self,
         leader_state: &LeaderState,
-        new: &OpenMeta,
-        sealed: &mut Sealed,
+        new_meta: &OpenMeta,
+        batch: &mut SealedBatch,
     ) -> Result<Write, ClusterError> {
-        let sealer = new.meta.sealer()?;
-        if new.meta.masking != leader_state.open_meta.meta.masking {
-            sealed.fingerprint = self.fingerprint(&sealer);
+        // The fingerprint is keyed by the masking key, so a new key requires computing it from scratch.
+        let sealer = new_meta.meta.sealer()?;
+        if new_meta.meta.masking != leader_state.open_meta.meta.masking {
+            batch.fingerprint = self.compute_fingerprint(&sealer);
         }
-        sealed.fingerprint.remove(sealer.mark(META, self.registers.read().versions[META]));
-        sealed.fingerprint.add(sealer.mark(META, sealed.to));
-        sealed.notes.push(Note { key: META.to_owned(), version: Some(sealed.to), content: None });
-        Ok(Write { key: META.to_owned(), value: Some(new.stored.clone()) })
+
+        let old_version = self.registers.read().versions[META];
+        let version = Some(batch.revision);
+        batch.fingerprint.update(&sealer, META, Some(old_version), version);
+        batch.internal_writes.push(InternalWrite { key: META.to_owned(), version, content: None });
+        Ok(Write { key: META.to_owned(), value: Some(new_meta.stored.clone()) })
     }
 
-    fn fingerprint(&self, sealer: &RecordSealer) -> Fingerprint {
+    fn compute_fingerprint(&self, sealer: &RecordSealer) -> Fingerprint {
         let mut fingerprint = Fingerprint::default();
-        for (key, version) in self.versions() {
-            fingerprint.add(sealer.mark(&key, version));
+        for (key, version) in self.all_versions() {
+            fingerprint.add(sealer.mac(&key, version));
         }
         fingerprint
     }
 
     /// Returns the key and the version of each record that the fingerprint covers.
-    fn versions(&self) -> Vec<(Vec<u8>, Revision)> {
-        let mut all: Vec<_> = self
+    fn all_versions(&self) -> Vec<(Vec<u8>, Revision)> {
+        let mut versions: Vec<_> = self
             .read(|state| state.records().map(|(key, version, _)| (keys::encode(&key), version)).collect());
-        all.extend(self.registers.read().versions.clone());
-        all
+        versions.extend(self.registers.read().versions.clone());
+        versions
     }
 }

@@ -112,21 +112,24 @@ impl World {
                 _ => self.restore_snapshot(),
             };
         }
-        let act = self.rng.weighted(&WEIGHTS);
-        match act {
-            Act::Cut => return self.cut(),
-            Act::Heal => return self.heal(),
-            Act::Stop => return self.stop(),
-            Act::Start => return self.start(),
-            Act::Add => return self.add(),
-            Act::Remove => return self.remove(),
-            Act::NetworkFaults => return Ok(self.network_faults()),
-            Act::Tick => return Ok(self.tick()),
-            Act::Pass => return Ok(self.let_time_pass()),
-            Act::Store => return Ok(self.trouble_store()),
-            Act::Crash => return self.crash(),
-            _ => {}
+        match self.rng.weighted(&WEIGHTS) {
+            Act::Cut => self.cut(),
+            Act::Heal => self.heal(),
+            Act::Stop => self.stop(),
+            Act::Start => self.start(),
+            Act::Add => self.add(),
+            Act::Remove => self.remove(),
+            Act::NetworkFaults => Ok(self.network_faults()),
+            Act::Tick => Ok(self.tick()),
+            Act::Pass => Ok(self.let_time_pass()),
+            Act::Store => Ok(self.trouble_store()),
+            Act::Crash => self.crash(),
+            act => self.act_as_client(act),
         }
+    }
+
+    /// Chooses a client and a node, and performs a step in which that client sends requests.
+    fn act_as_client(&mut self, act: Act) -> Result<Action, String> {
         let officers = matches!(act, Act::DeleteUser | Act::Replicate | Act::MakeUser | Act::ChangePassword);
         let any = self.rng.chance(150);
         let client = match self.rng.below(self.clients.len()) {
@@ -138,6 +141,7 @@ impl World {
         let Some(node) = self.some_node(client) else {
             return Ok(Action::new("nobody", "no node runs"));
         };
+
         let wants_login = matches!(
             act,
             Act::MakeKey
@@ -153,6 +157,7 @@ impl World {
         } else {
             act
         };
+
         let (number, at) = (client + 1, node.id().0);
         self.doing = format!("client {number} at node {at}");
         match act {

@@ -42,7 +42,7 @@ impl World {
     fn reach(&self, node: NodeId) -> Reach {
         match self.cluster_of(node).and_then(|cluster| cluster.coordinator.link(node)) {
             Some(link) if link.is_connected() => Reach::Connected,
-            Some(link) if link.gets_messages() => Reach::Silent,
+            Some(link) if link.is_reachable() => Reach::Silent,
             _ => Reach::Disconnected,
         }
     }
@@ -81,7 +81,7 @@ impl World {
         };
         explain(&self.before.content, &after.content, action, &mut self.deleted, expired)?;
         self.check_lags(action, &after)?;
-        let settled = |cluster: &Cluster| cluster.coordinator.settled.load(Ordering::Relaxed);
+        let settled = |cluster: &Cluster| cluster.coordinator.synced.load(Ordering::Relaxed);
         let settled = self.daemons().map(|(cluster, _)| settled(cluster)).max();
         self.acknowledged = self.acknowledged.max(settled.unwrap_or(0));
         self.check_nodes()?;

@@ -1,6 +1,7 @@
 //! The clients of a simulation, and the guarantees that they have.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use strongroom_model::{NodeId, Role, UserName};
@@ -115,6 +116,15 @@ impl Client {
     pub(super) fn instance(&self) -> InstanceId {
         self.hello.instance
     }
+
+    /// Opens a connection to `node`, unless the client already has one.
+    fn ensure_connected(&mut self, node: &Arc<Node>) -> Result<(), String> {
+        if let Entry::Vacant(entry) = self.connections.entry(node.id()) {
+            let connection = node.connect(&self.hello).map_err(|error| format!("no connection: {error}"))?.0;
+            entry.insert(Conn { connection, attached_login: None });
+        }
+        Ok(())
+    }
 }
 
 impl World {
@@ -137,15 +147,8 @@ impl World {
         let session = self.session;
         let client = &mut self.clients[client];
         let instance = client.instance();
-        let conn = match client.connections.remove(&node.id()) {
-            Some(conn) => conn,
-            None => {
-                let connection =
-                    node.connect(&client.hello).map_err(|error| format!("no connection: {error}"))?.0;
-                Conn { connection, attached_login: None }
-            }
-        };
-        let conn = client.connections.entry(node.id()).or_insert(conn);
+        client.ensure_connected(node)?;
+        let conn = client.connections.get_mut(&node.id()).expect("the client has just connected");
         let number = |login: &Option<Login>| login.as_ref().map(|login| login.number);
         // Without an attached login, the connection's last login applies.
         let attach = match &client.login {

@@ -32,13 +32,13 @@ impl World {
                 None => (Expect::Absent, Effect::UserMade(Role::CryptoUser, name)),
             };
             let change = Change::of(key, expect, Some(record));
-            drafts.push(Draft::of(change).map_err(|error| error.to_string())?);
+            drafts.push(Draft::from_change(change).map_err(|error| error.to_string())?);
             effects.push(effect);
         }
         self.cluster = Some(cluster);
         let was_stale = self.is_stale();
         let Some(cluster) = &self.cluster else { return Ok(action) };
-        let outcomes = cluster.coordinator.carry_out(drafts);
+        let outcomes = cluster.coordinator.commit_batch(drafts);
         let mut failed = false;
         for (at, (outcome, effect)) in outcomes.iter().zip(&effects).enumerate() {
             let again = effects[..at].contains(effect);
@@ -65,7 +65,7 @@ impl World {
     ) -> Result<Action, String> {
         let cluster = self.cluster.as_ref().ok_or("there is no cluster")?;
         let link = cluster.coordinator.link(node.id()).ok_or("a node that runs has no link")?;
-        let (gets_messages, healthy) = (link.gets_messages(), self.is_healthy(node.id()));
+        let (gets_messages, healthy) = (link.is_reachable(), self.is_healthy(node.id()));
         let cluster_handle = NodeClusterHandle::new(Arc::clone(&cluster.coordinator), link);
         let outcome: Result<Revision, CommitError> = cluster_handle.commit(change);
         let word = match &outcome {

@@ -108,7 +108,7 @@ impl SimNet {
                     self.travel(Packet::Ack(link, revision));
                 }
             }
-            Packet::Ack(link, revision) => link.answered(revision),
+            Packet::Ack(link, revision) => link.record_ack(revision),
         }
     }
 }

@@ -41,7 +41,7 @@ impl World {
                 if stale_records.is_empty() {
                     return None;
                 }
-                coordinator.write(Draft::default().and_end(stale_records)).ok()?;
+                coordinator.commit_draft(Draft::default().refreshing(stale_records)).ok()?;
             }
             Planted::FalseConnection => {
                 let head = coordinator.read(Replica::revision);

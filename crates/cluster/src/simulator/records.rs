@@ -96,7 +96,7 @@ impl Library {
         if let Some((_, page)) = self.opened.get(&at) {
             return Ok(page.clone());
         }
-        let kind = keys::kind(key);
+        let kind = keys::describe(key);
         let page = if key.starts_with(b"m/") {
             Page::Note
         } else {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use strongroom_model::{Blob, Profile, ReturnCode, Role, Service, UserName};
 use strongroom_node::Node;
 use strongroom_node::state::{Change, Expect, Policy, Record, RecordKey, User};
-use strongroom_wire::{EarlierLogin, Extras, Login as Credentials, Readiness, Request, Response};
+use strongroom_wire::{EarlierLogin, Extras, Login as Credentials, Readiness, Request, Response, Ticket};
 
 use super::action::Action;
 use super::client::{Login, ObservedReply};
@@ -93,7 +93,6 @@ impl World {
         let locked = answer.reply.result.as_ref().is_err_and(|error| error.code == ReturnCode::PIN_LOCKED);
         let counted = Effect::Counted(place, role, user.clone());
         let action = action.ended(word, self.outcome(true));
-        let view = View::of(node);
         let Some(Response::Ticket(ticket)) = answer.response() else {
             // A node that can't write the counter keeps it in memory, and writes it later.
             return Ok(match known {
@@ -105,10 +104,26 @@ impl World {
                 _ => action.may([counted]),
             });
         };
-        let epoch = view.user(role, &user).map(|user| user.epoch).ok_or("who logged in isn't there")?;
+        self.record_login(client, node, role, &user, ticket)?;
+        let reset = Effect::Reset(place, role, user);
+        Ok(if ok && counts && healthy { action.must([reset]) } else { action.may([reset]) })
+    }
+
+    /// Stores the ticket of a successful login in the client, and attaches the login to its connection.
+    fn record_login(
+        &mut self,
+        client: usize,
+        node: &Arc<Node>,
+        role: Role,
+        user: &UserName,
+        ticket: Ticket,
+    ) -> Result<(), String> {
+        let view = View::of(node);
+        let epoch = view.user(role, user).map(|user| user.epoch).ok_or("who logged in isn't there")?;
         if view.revision < self.clients[client].logged_out && self.profile != Profile::CloudHsm {
             return Err("the last logout voids the new ticket".to_owned());
         }
+
         self.next_login += 1;
         let login = Login {
             number: self.next_login,
@@ -123,8 +138,7 @@ impl World {
             conn.attached_login = Some(login.clone());
         }
         (speaker.login, speaker.earlier_login) = (Some(login), EarlierLogin::MayHold);
-        let reset = Effect::Reset(place, role, user);
-        Ok(if ok && counts && healthy { action.must([reset]) } else { action.may([reset]) })
+        Ok(())
     }
 
     pub(super) fn log_out(&mut self, client: usize, node: &Arc<Node>) -> Result<Action, String> {

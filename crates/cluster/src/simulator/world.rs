@@ -28,8 +28,9 @@ use super::sessions::SessionKey;
 use super::sim_store::SimStore;
 use super::{Planted, Tally};
 use crate::records::load::load;
+use crate::records::sealer::RecordSealer;
 use crate::replication::transport::Transport;
-use crate::{Cluster, CreateOptions, Issue};
+use crate::{Cluster, ClusterError, CreateOptions, Issue};
 
 /// The state of a simulation.
 pub(super) struct World {
@@ -80,6 +81,32 @@ pub(super) struct World {
     pub(super) tally: Tally,
 }
 
+/// Creates a cluster without users in `store`, and returns the sealer of its records.
+fn create_cluster(
+    store: Arc<dyn Store>,
+    nodes: u16,
+    profile: Profile,
+    root: &SealingKey,
+    now: u64,
+) -> Result<RecordSealer, ClusterError> {
+    let options = CreateOptions {
+        name: "sim".to_owned(),
+        label: None,
+        nodes,
+        first_node: 0,
+        profile,
+        cloudhsm_options: Default::default(),
+        officer_password: None,
+        officers: Default::default(),
+        crypto_users: Vec::new(),
+        uninitialized: true,
+        password_reset: None,
+        certificates: Issue::Nothing,
+    };
+    crate::create::create(&*store, &options, root, now, HashCost::Fast)?;
+    Ok(load(&store.load()?, &[root])?.sealer)
+}
+
 impl World {
     pub(super) fn new(seed: u64, planted: Option<Planted>) -> Result<Self, String> {
         let mut rng = SeededRng::new(seed);
@@ -96,27 +123,9 @@ impl World {
             .as_ref()
             .map_or_else(|| Arc::new(SimDisk::new(planted)) as Arc<dyn SimStore>, Several::store);
         let root = SealingKey::from_bytes(Blob::from([7; 32])).map_err(|error| error.to_string())?;
-        let options = CreateOptions {
-            name: "sim".to_owned(),
-            label: None,
-            nodes,
-            first_node: 0,
-            profile,
-            cloudhsm_options: Default::default(),
-            officer_password: None,
-            officers: Default::default(),
-            crypto_users: Vec::new(),
-            uninitialized: true,
-            password_reset: None,
-            certificates: Issue::Nothing,
-        };
         let store = Arc::clone(&disk).open().map_err(|error| error.to_string())?;
-        crate::create::create(&*store, &options, &root, clock.now(), HashCost::Fast)
-            .map_err(|error| error.to_string())?;
-        let sealer = load(&store.load().map_err(|error| error.to_string())?, &[&root])
-            .map_err(|error| error.to_string())?
-            .sealer;
-        drop(store);
+        let sealer =
+            create_cluster(store, nodes, profile, &root, clock.now()).map_err(|error| error.to_string())?;
         let clients = (1..=3).map(|number| {
             let choices = [Availability::OneNode, Availability::ByProfile, Availability::TwoNodes];
             Client::new(number, choices[rng.weighted(&[(6, 0), (2, 1), (1, 2)])])
@@ -165,7 +174,7 @@ impl World {
     pub(super) fn open(&mut self) -> Result<(), String> {
         let (net, clock) = (Arc::clone(&self.net), Arc::clone(&self.clock));
         let (net, store): (Arc<dyn Transport>, _) = (net, self.store()?);
-        let cluster = Cluster::open_over(net, store, &[&self.root], clock, HashCost::Fast)
+        let cluster = Cluster::open_with_transport(net, store, &[&self.root], clock, HashCost::Fast)
             .map_err(|error| error.to_string())?;
         Arc::clone(&self.disk).follow(&cluster.coordinator);
         let most = self.rng.weighted(&[(1, 0), (1, 4), (1, 65_536)]);

@@ -15,7 +15,7 @@ fn now() -> u64 {
 
 fn roots() -> Arc<HardwareRoots> {
     static ROOTS: OnceLock<Arc<HardwareRoots>> = OnceLock::new();
-    Arc::clone(ROOTS.get_or_init(|| Arc::new(HardwareRoots::make(now()).unwrap())))
+    Arc::clone(ROOTS.get_or_init(|| Arc::new(HardwareRoots::generate(now()).unwrap())))
 }
 
 fn awaiting(fixture: &Fixture) -> Cluster {
@@ -152,6 +152,41 @@ fn both_chains_lead_to_their_roots_and_the_keys_are_equal() {
     assert!(customer.must("x509 -in aws-root.crt -noout -subject").contains("EMULATOR"));
 }
 
+/// Returns certificates that unsuitable CAs have signed, each with its CA and a part of the expected error.
+fn unsuitable_anchors(customer: &Customer) -> Vec<(String, String, &'static str)> {
+    let mut cases = Vec::new();
+    let mut with_anchor = |name: &str, how: &str, why| {
+        customer.authority(name, how);
+        customer.sign("by.crt", &format!("-days 10 -sha256 -CA {name}.crt -CAkey {name}.key"));
+        cases.push((customer.read("by.crt"), customer.read(&format!("{name}.crt")), why));
+    };
+    with_anchor("small", "-newkey rsa:1024 -sha256 -days 10", "RSA key of 1024 bits");
+    with_anchor("odd", "-newkey rsa:2304 -sha256 -days 10", "RSA key of 2304 bits");
+    with_anchor(
+        "curve",
+        "-newkey ec -pkeyopt ec_paramgen_curve:secp256k1 -sha256 -days 10",
+        "unsupported curve",
+    );
+    with_anchor(
+        "weak",
+        "-newkey rsa:2048 -sha1 -days 10",
+        "the trust anchor is signed with sha1WithRSAEncryption",
+    );
+    customer.put(
+        "no-ca.cnf",
+        "[req]\ndistinguished_name=dn\nx509_extensions=ext\n[dn]\n[ext]\nbasicConstraints=CA:FALSE\n",
+    );
+    with_anchor("no-ca", "-newkey rsa:2048 -sha256 -days 10 -config no-ca.cnf", "CA:TRUE");
+    customer.put(
+        "bare.cnf",
+        "[req]\ndistinguished_name=dn\nx509_extensions=ext\n[dn]\n[ext]\nsubjectKeyIdentifier=hash\n",
+    );
+    with_anchor("bare", "-newkey rsa:2048 -sha256 -days 10 -config bare.cnf", "CA:TRUE");
+    customer.put("usage.cnf", "[req]\ndistinguished_name=dn\nx509_extensions=ext\n[dn]\n[ext]\nbasicConstraints=CA:TRUE\nkeyUsage=digitalSignature\n");
+    with_anchor("usage", "-newkey rsa:2048 -sha256 -days 10 -config usage.cnf", "keyCertSign");
+    cases
+}
+
 #[test]
 #[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn certificates_that_dont_fit_are_refused_and_say_what_to_mend() {
@@ -189,35 +224,7 @@ fn certificates_that_dont_fit_are_refused_and_say_what_to_mend() {
     with_signed(good.replacen("MII", "AAA", 1), "isn't a valid X.509 certificate");
     with_signed("A".repeat(20_001), "the maximum is 20000");
 
-    let mut with_anchor = |name: &str, how: &str, why| {
-        customer.authority(name, how);
-        customer.sign("by.crt", &format!("-days 10 -sha256 -CA {name}.crt -CAkey {name}.key"));
-        cases.push((customer.read("by.crt"), customer.read(&format!("{name}.crt")), why));
-    };
-    with_anchor("small", "-newkey rsa:1024 -sha256 -days 10", "RSA key of 1024 bits");
-    with_anchor("odd", "-newkey rsa:2304 -sha256 -days 10", "RSA key of 2304 bits");
-    with_anchor(
-        "curve",
-        "-newkey ec -pkeyopt ec_paramgen_curve:secp256k1 -sha256 -days 10",
-        "unsupported curve",
-    );
-    with_anchor(
-        "weak",
-        "-newkey rsa:2048 -sha1 -days 10",
-        "the trust anchor is signed with sha1WithRSAEncryption",
-    );
-    customer.put(
-        "no-ca.cnf",
-        "[req]\ndistinguished_name=dn\nx509_extensions=ext\n[dn]\n[ext]\nbasicConstraints=CA:FALSE\n",
-    );
-    with_anchor("no-ca", "-newkey rsa:2048 -sha256 -days 10 -config no-ca.cnf", "CA:TRUE");
-    customer.put(
-        "bare.cnf",
-        "[req]\ndistinguished_name=dn\nx509_extensions=ext\n[dn]\n[ext]\nsubjectKeyIdentifier=hash\n",
-    );
-    with_anchor("bare", "-newkey rsa:2048 -sha256 -days 10 -config bare.cnf", "CA:TRUE");
-    customer.put("usage.cnf", "[req]\ndistinguished_name=dn\nx509_extensions=ext\n[dn]\n[ext]\nbasicConstraints=CA:TRUE\nkeyUsage=digitalSignature\n");
-    with_anchor("usage", "-newkey rsa:2048 -sha256 -days 10 -config usage.cnf", "keyCertSign");
+    cases.extend(unsuitable_anchors(&customer));
     customer.authority("else", "-newkey rsa:2048 -sha256 -days 10");
     cases.push((good.clone(), customer.read("else.crt"), "give the certificate that signed it"));
     // An authority below another isn't an anchor.

@@ -167,7 +167,7 @@ fn handles_never_come_back() {
             let threads: Vec<_> = (0..4)
                 .map(|_| {
                     scope.spawn(|| {
-                        let count = crate::commit::handle_allocator::HANDLE_BLOCK / 2 + round;
+                        let count = crate::commit::handle_allocator::HANDLE_BLOCK_SIZE / 2 + round;
                         (0..count).map(|_| cluster.coordinator.fresh_handle().unwrap()).collect::<Vec<_>>()
                     })
                 })

@@ -18,7 +18,7 @@ fn meta(fixture: &Fixture) -> Meta {
 fn check_replaced(fixture: &Fixture, old: &Meta) {
     let new = meta(fixture);
     let sealer = old.sealer().unwrap();
-    assert!(new.masking != old.masking && new.former.masking.is_empty());
+    assert!(new.masking != old.masking && new.previous.masking.is_empty());
     assert!(
         fixture.store.load().unwrap().records.iter().all(|(key, value)| sealer.open(key, value).is_err())
     );

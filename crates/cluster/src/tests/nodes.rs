@@ -10,7 +10,7 @@ use crate::{Cluster, ClusterError, CreateOptions};
 
 fn refusal<T>(outcome: Result<T, ClusterError>) -> String {
     match outcome {
-        Err(ClusterError::Refused(sentence)) => sentence,
+        Err(ClusterError::Rejected(sentence)) => sentence,
         Err(other) => panic!("{other}"),
         Ok(_) => panic!("it wasn't refused"),
     }
@@ -139,7 +139,7 @@ fn node_is_not_added_if_commit_fails() {
 fn a_cluster_without_a_list_of_nodes_has_those_it_was_made_with() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
-    let unlisted = crate::records::members::Members::as_made(&crate::records::meta::Meta {
+    let unlisted = crate::records::members::Members::initial(&crate::records::meta::Meta {
         token_serial: None,
         name: String::new(),
         serial: String::new(),
@@ -147,10 +147,10 @@ fn a_cluster_without_a_list_of_nodes_has_those_it_was_made_with() {
         nodes: vec![ZERO, ONE],
         epoch: 1,
         masking: Default::default(),
-        former: Default::default(),
+        previous: Default::default(),
     });
     assert_eq!((unlisted.nodes.clone(), unlisted.epoch), (cluster.members(), 1));
-    assert_eq!(unlisted.with_another("c").unwrap().1, NodeId(2));
+    assert_eq!(unlisted.with_new_node("c").unwrap().1, NodeId(2));
 }
 
 #[test]

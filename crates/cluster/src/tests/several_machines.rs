@@ -93,7 +93,9 @@ fn concurrent_machines_lose_no_write_and_reuse_no_number() {
     let machines = Machines::default();
     let first = machines.create(&empty());
     let others = [machines.open(2), machines.open(3)];
-    others.iter().for_each(|cluster| drop(cluster.add_node().unwrap()));
+    for cluster in &others {
+        cluster.add_node().unwrap();
+    }
     let handles = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
         for (machine, cluster) in [&first, &others[0], &others[1]].into_iter().enumerate() {
@@ -163,7 +165,7 @@ fn clients_learn_the_nodes_of_all_machines() {
     assert_eq!((two.forget_removed(), two.nodes().len()), (vec![NodeId(2)], 0));
     two.remove_node(ONE).unwrap();
     assert_eq!(one.forget_removed(), [ONE]);
-    assert!(matches!(two.remove_node(ZERO), Err(ClusterError::Refused(_))));
+    assert!(matches!(two.remove_node(ZERO), Err(ClusterError::Rejected(_))));
 }
 
 #[test]
@@ -326,7 +328,8 @@ fn silent_machine_catches_up_with_a_new_masking_key() {
     // Without a follower it never answers, so the next commit gives it up.
     let clock = Arc::clone(&machines.clock);
     let two =
-        Cluster::open_over(Arc::new(Direct), machines.store(2), &[&root], clock, HashCost::Fast).unwrap();
+        Cluster::open_with_transport(Arc::new(Direct), machines.store(2), &[&root], clock, HashCost::Fast)
+            .unwrap();
     write(&one, "a", 1);
     wait_until("the second machine is given up", TIMEOUT, || !one.has_other_machines());
     one.replace_masking_key(&root, || ()).unwrap();

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use strongroom_model::{Algorithm, AttributeType, Attributes, Blob, Error, KeyType, Result, ReturnCode};
 
+use crate::curves::ec::to_sign;
 use crate::dh::{Group, value_of};
-use crate::ec::to_sign;
-use crate::family::{AlgorithmFamily, Job, Order, no_params};
 use crate::ffi::bignum::Number;
 use crate::ffi::dsa as ffi;
-use crate::stream::StreamKind;
+use crate::operations::family::{AlgorithmFamily, Job, Order, no_params};
+use crate::operations::stream::StreamKind;
 use crate::{Input, Key, KeyPair};
 
 /// A private key of DSA.

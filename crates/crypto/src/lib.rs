@@ -6,70 +6,51 @@
 
 #![deny(unsafe_code)]
 
-pub mod aes;
-mod approver;
-mod chacha;
-mod des;
+mod curves;
 mod dh;
 pub mod digest;
 mod dsa;
-mod ec;
-mod edwards;
-mod encoded;
-mod family;
+mod encoding;
 #[allow(unsafe_code, reason = "the only module of this crate that calls C")]
 mod ffi;
-mod framing;
-mod generate;
-mod hashbased;
-mod hybrid;
 pub mod kdf;
 mod key;
-mod large_stack;
 pub mod mac;
-mod mldsa;
-mod mlkem;
-mod montgomery;
-mod octets;
-mod operation;
+mod operations;
 pub mod password;
-mod pkcs8;
+mod post_quantum;
 pub mod random;
 mod rsa;
 pub mod seal;
 pub mod sealed_box;
-mod secret;
-mod seeded;
-mod sets;
-mod slhdsa;
-mod spki;
-mod stream;
+mod symmetric;
 pub mod x509;
 
-pub use approver::ApproverKey;
+pub use curves::byte_curve::{ByteCurve, bare_point};
+pub use curves::ec::{Curve, EcPrivate, EcPublic};
+pub use curves::edwards::{EdwardsPrivate, EdwardsPublic};
+pub use curves::montgomery::{MontgomeryPrivate, MontgomeryPublic};
 pub use dh::{DhPrivate, DhPublic};
 pub use dsa::{DsaPrivate, DsaPublic};
-pub use ec::{Curve, EcPrivate, EcPublic};
-pub use edwards::{EdwardsPrivate, EdwardsPublic};
-pub use encoded::Encoded;
-pub use family::{Derived, Encapsulated, Parameters, Wanted};
+pub use encoding::encoded::Encoded;
+pub use encoding::pkcs8::{from_pkcs8, parse_pkcs8, seed_to_pkcs8, to_pkcs8};
+pub use encoding::spki::from_public_key_info;
 pub use ffi::key_files::{DecryptError, decrypt_pkcs8, decrypt_pkcs12};
 pub use ffi::prime::prime_search_cancellation;
-pub use generate::{KeyPair, generate_key, generate_pair, generate_parameters, generate_secret};
-pub use hashbased::HashBasedPublic;
+pub use key::approver::ApproverKey;
 pub use key::{Key, complete_import, curve_bits, named_curve, real_key_type};
-pub use mldsa::{MlDsaPrivate, MlDsaPublic};
-pub use mlkem::{MlKemPrivate, MlKemPublic};
-pub use montgomery::{MontgomeryPrivate, MontgomeryPublic};
-pub use octets::{ByteCurve, bare_point};
-pub use operation::{
+pub use operations::family::{Derived, Encapsulated, Parameters, Wanted};
+pub use operations::generate::{KeyPair, generate_key, generate_pair, generate_parameters, generate_secret};
+pub use operations::one_shot::{
     Input, decapsulate, decrypt, decrypt_owned, derive, derive_all, encapsulate, encrypt, encrypt_owned,
     sign, sign_recover, unwrap, unwrap_secret, verify, verify_recover, wrap,
 };
-pub use pkcs8::{from_pkcs8, parse_pkcs8, seed_to_pkcs8, to_pkcs8};
+pub use operations::stream::{Stream, StreamKind};
+pub use post_quantum::hashbased::HashBasedPublic;
+pub use post_quantum::mldsa::{MlDsaPrivate, MlDsaPublic};
+pub use post_quantum::mlkem::{MlKemPrivate, MlKemPublic};
+pub use post_quantum::slhdsa::{SlhDsaPrivate, SlhDsaPublic};
 pub use rsa::prepared::{enable_prepared_keys, prepare_keys_like, stop_prime_searches};
 pub use rsa::{RsaPrivate, RsaPublic};
-pub use secret::SecretKey;
-pub use slhdsa::{SlhDsaPrivate, SlhDsaPublic};
-pub use spki::from_public_key_info;
-pub use stream::{Stream, StreamKind};
+pub use symmetric::aes;
+pub use symmetric::secret::SecretKey;

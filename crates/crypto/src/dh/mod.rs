@@ -16,8 +16,8 @@ use strongroom_model::{
 
 pub(crate) use group::Group;
 
-use crate::family::{AlgorithmFamily, Job, Order, Parameters, no_params};
 use crate::ffi::bignum::Number;
+use crate::operations::family::{AlgorithmFamily, Job, Order, Parameters, no_params};
 use crate::{Key, KeyPair, kdf};
 
 /// A private key of Diffie-Hellman.

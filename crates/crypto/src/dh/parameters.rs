@@ -6,9 +6,9 @@ use strongroom_model::{
 
 use super::group::{ffdhe, power_of_two};
 use crate::digest::digest;
-use crate::family::{Order, Parameters, no_params};
 use crate::ffi::bignum::Number;
 use crate::ffi::dh as ffi;
+use crate::operations::family::{Order, Parameters, no_params};
 
 /// The largest generated prime in bits. Larger ones take many seconds.
 const MAX_NEW_PRIME: u64 = 3072;

@@ -3,8 +3,8 @@
 use strongroom_model::{Blob, Hash, Hkdf, Result, Salt};
 
 use super::{check_len, no_len, other};
-use crate::family::Wanted;
 use crate::mac::hmac_into;
+use crate::operations::family::Wanted;
 
 /// Extracts, expands, or both. Without expansion the result has the hash's length.
 pub(super) fn derive(base: &[u8], params: &Hkdf, wanted: &Wanted<'_>, longest: usize) -> Result<Blob> {

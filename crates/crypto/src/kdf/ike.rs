@@ -4,8 +4,8 @@ use strongroom_model::{Algorithm, Blob, Error, Ike, MechanismSpec, Prf, Result, 
 
 use super::simple::guard;
 use super::{check_len, leading, no_len, other, prf, wrong_params};
-use crate::family::Wanted;
-use crate::secret::SecretKey;
+use crate::operations::family::Wanted;
+use crate::symmetric::secret::SecretKey;
 
 pub(super) fn derive(
     spec: &MechanismSpec,

@@ -3,8 +3,8 @@
 use strongroom_model::{Algorithm, Blob, Error, Kbkdf, KbkdfField, NumberFormat, Result, ReturnCode, limits};
 
 use super::{check_len, no_len, other, prf};
-use crate::family::{Derived, Wanted};
-use crate::secret::SecretKey;
+use crate::operations::family::{Derived, Wanted};
+use crate::symmetric::secret::SecretKey;
 
 /// Derives the keys. Each has its own blocks.
 pub(super) fn derive(

@@ -14,10 +14,10 @@ use strongroom_model::{Algorithm, Blob, Error, Params, Result, ReturnCode, limit
 pub(crate) use agreement::agreed;
 pub use agreement::x963;
 
-use crate::family::{AlgorithmFamily, Derived, Job, Order, Wanted, no_params};
-use crate::operation::Input;
-use crate::secret::SecretKey;
-use crate::stream::{self, Running, StreamKind};
+use crate::operations::family::{AlgorithmFamily, Derived, Job, Order, Wanted, no_params};
+use crate::operations::one_shot::Input;
+use crate::operations::stream::{self, Running, StreamKind};
+use crate::symmetric::secret::SecretKey;
 use crate::{Key, random};
 
 /// Derivation of secret keys from secret keys, and generation from passwords.

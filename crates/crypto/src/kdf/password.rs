@@ -4,8 +4,8 @@ use strongroom_model::algorithm_sizes::DES_BLOCK;
 use strongroom_model::{Blob, Error, Hash, KeyType, PasswordBased, Result, ReturnCode, limits};
 
 use crate::digest::digest_into;
-use crate::family::{Derived, Order};
 use crate::ffi::derive as ffi;
+use crate::operations::family::{Derived, Order};
 
 /// The purposes of PKCS #12's function (RFC 7292 appendix B.3).
 #[derive(Clone, Copy, Debug)]

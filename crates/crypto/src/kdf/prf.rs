@@ -4,7 +4,7 @@ use strongroom_model::{Error, KeyType, Prf, Result, ReturnCode};
 
 use crate::ffi::mac::Cmac;
 use crate::mac;
-use crate::secret::SecretKey;
+use crate::symmetric::secret::SecretKey;
 
 /// Checks that a PRF accepts a key.
 pub(super) fn check_key(prf: Prf, key: &SecretKey) -> Result<()> {

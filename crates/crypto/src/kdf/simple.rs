@@ -6,8 +6,8 @@ use strongroom_model::{
 
 use super::{check_len, leading, no_len, other, wrong_params};
 use crate::digest::digest_into;
-use crate::family::{Job, Wanted};
 use crate::ffi::derive as ffi;
+use crate::operations::family::{Job, Wanted};
 
 pub(super) fn base_and_key(base: &[u8], wanted: &Wanted<'_>) -> Result<Blob> {
     let other = other(wanted, 0)?;

@@ -9,8 +9,8 @@ use strongroom_model::{
 
 use super::{check_len, no_len, wrong_params};
 use crate::digest::digest_into;
-use crate::family::{Derived, Order, Wanted};
 use crate::ffi::derive as ffi;
+use crate::operations::family::{Derived, Order, Wanted};
 use crate::random;
 
 /// Length of premaster secrets for RSA, and of all master secrets.

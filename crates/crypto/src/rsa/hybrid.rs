@@ -4,13 +4,14 @@
 use strongroom_model::{Blob, Error, MechanismSpec, MechanismType, Params, Result, ReturnCode};
 
 use super::{RsaPrivate, RsaPublic, decrypt, encrypt};
-use crate::{hybrid, random};
+use crate::random;
+use crate::symmetric::hybrid_wrap;
 
 pub(super) fn wrap(key: &RsaPublic, params: &Params, plain: &[u8]) -> Result<Blob> {
     let (key_len, oaep) = parts(params)?;
     let temporary = random::blob(key_len);
     let mut wrapped = encrypt(key, oaep_spec()?, &oaep, &temporary)?;
-    wrapped.extend(&hybrid::wrap(&temporary, plain)?);
+    wrapped.extend(&hybrid_wrap::wrap(&temporary, plain)?);
     Ok(wrapped)
 }
 
@@ -18,16 +19,16 @@ pub(super) fn unwrap(key: &RsaPrivate, params: &Params, wrapped: &[u8]) -> Resul
     let (key_len, oaep) = parts(params)?;
     let (encrypted, rest) = wrapped
         .split_at_checked(key.public().len())
-        .filter(|(_, rest)| hybrid::has_fitting_len(rest))
-        .ok_or_else(|| hybrid::wrong_len(wrapped.len()))?;
+        .filter(|(_, rest)| hybrid_wrap::has_fitting_len(rest))
+        .ok_or_else(|| hybrid_wrap::wrong_len(wrapped.len()))?;
     let temporary = decrypt(key, oaep_spec()?, &oaep, encrypted, &[]).map_err(|error| match error.code {
-        ReturnCode::ENCRYPTED_DATA_INVALID => hybrid::invalid(),
+        ReturnCode::ENCRYPTED_DATA_INVALID => hybrid_wrap::invalid(),
         _ => error,
     })?;
     if temporary.len() != key_len {
-        return Err(hybrid::invalid());
+        return Err(hybrid_wrap::invalid());
     }
-    hybrid::unwrap(&temporary, rest)
+    hybrid_wrap::unwrap(&temporary, rest)
 }
 
 /// Returns the length of the AES key in bytes, and the parameters of OAEP.

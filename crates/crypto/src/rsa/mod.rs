@@ -21,11 +21,11 @@ use encrypt::{check_encryption, decrypt, encrypt};
 use recover::recover;
 use sign::{check_signing, sign, verify};
 
-use crate::family::{AlgorithmFamily, Job, Order, no_params};
 use crate::ffi::bignum::Number;
 use crate::ffi::rsa::{PrivateNumbers, RsaKey};
-use crate::operation::{Input, recoded};
-use crate::stream::StreamKind;
+use crate::operations::family::{AlgorithmFamily, Job, Order, no_params};
+use crate::operations::one_shot::{Input, recoded};
+use crate::operations::stream::StreamKind;
 use crate::{Key, KeyPair, digest};
 
 /// The smallest modulus of a public key in bits. Old signatures can be verified with it.

@@ -3,7 +3,7 @@
 use strongroom_model::{Algorithm, Blob, Error, MechanismSpec, Params, Result, ReturnCode};
 
 use super::{RsaPublic, pkcs1};
-use crate::family::no_params;
+use crate::operations::family::no_params;
 
 /// Returns the signed data. For raw RSA that's a number as long as the modulus.
 ///

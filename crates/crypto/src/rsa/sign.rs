@@ -7,8 +7,8 @@ use strongroom_model::{Algorithm, Blob, Error, Hash, MechanismSpec, Params, Resu
 
 use super::{RsaPrivate, RsaPublic, pkcs1, x931};
 use crate::digest;
-use crate::family::no_params;
-use crate::operation::Input;
+use crate::operations::family::no_params;
+use crate::operations::one_shot::Input;
 
 pub(crate) fn sign(
     key: &RsaPrivate,

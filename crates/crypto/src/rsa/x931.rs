@@ -5,9 +5,9 @@ use strongroom_model::{Blob, Error, Hash, MechanismSpec, Params, Result, ReturnC
 
 use super::sign::hashed;
 use super::{RsaPrivate, RsaPublic};
-use crate::family::no_params;
 use crate::ffi::bignum::Number;
-use crate::operation::Input;
+use crate::operations::family::no_params;
+use crate::operations::one_shot::Input;
 
 /// The last byte of the signed block. Its low half distinguishes the block from the other root.
 const LAST: u8 = 0xcc;

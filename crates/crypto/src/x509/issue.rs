@@ -27,7 +27,7 @@ use x509_cert::spki::{
 use x509_cert::time::{Time, Validity};
 
 use super::{Certificate, PermittedNames, signature};
-use crate::operation::{Input, sign};
+use crate::operations::one_shot::{Input, sign};
 use crate::{Key, random};
 
 /// id-kp-serverAuth and id-kp-clientAuth (RFC 5280 section 4.2.1.12).

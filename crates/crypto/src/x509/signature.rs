@@ -6,7 +6,7 @@ use x509_cert::der::{Decode, Encode, Reader, SliceReader, Tag};
 use x509_cert::spki::{AlgorithmIdentifierOwned, SubjectPublicKeyInfoOwned};
 
 use super::{SignatureAlgorithm, SignatureScheme};
-use crate::operation::{Input, verify};
+use crate::operations::one_shot::{Input, verify};
 use crate::{Key, from_public_key_info};
 
 /// The hashes that TLS accepts, each with the last arc of its object identifier.

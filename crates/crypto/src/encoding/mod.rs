@@ -1,0 +1,6 @@
+//! The DER encodings of keys: PKCS#8 for private keys, and SubjectPublicKeyInfo for public keys.
+
+pub(crate) mod encoded;
+pub(crate) mod pkcs8;
+pub(crate) mod seeded;
+pub(crate) mod spki;

@@ -1,14 +1,15 @@
-//! The algorithms that sign a digest of a certificate or a request. Each caller accepts a subset.
+//! The table of RSA and ECDSA signature algorithms for certificates and certificate requests. Each caller
+//! decides which of these algorithms it accepts.
 
 use strongroom_model::{Hash, MechanismType};
 use x509_cert::der::asn1::ObjectIdentifier;
 
-/// A family of signature algorithms that sign a digest.
+/// A signature scheme, which forms a [`SignatureAlgorithm`] together with a hash function.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SignatureScheme {
     /// RSASSA-PKCS1-v1_5.
     Pkcs1,
-    /// RSASSA-PSS. All its algorithms have one object identifier, and name the hash in their parameters.
+    /// RSASSA-PSS. One object identifier covers all hashes, and the algorithm's parameters name the hash.
     Pss,
     /// ECDSA.
     Ecdsa,
@@ -17,19 +18,20 @@ pub enum SignatureScheme {
 /// A signature algorithm of RFC 3279, RFC 4055 or RFC 5758.
 #[derive(Debug)]
 pub struct SignatureAlgorithm {
-    /// The object identifier.
+    /// The object identifier in the algorithm's AlgorithmIdentifier.
     pub oid: ObjectIdentifier,
-    /// OpenSSL's name.
+    /// The name that OpenSSL prints for the algorithm.
     pub name: &'static str,
-    /// The scheme.
+    /// The scheme that signs the digest.
     pub scheme: SignatureScheme,
-    /// The hash.
+    /// The hash function that computes the digest.
     pub hash: Hash,
-    /// The mechanism that signs and verifies.
+    /// The PKCS#11 mechanism that creates and verifies the algorithm's signatures.
     pub mechanism: MechanismType,
 }
 
-/// DSA is missing, because the check of one key would take a tenth of a second.
+/// All supported algorithms. DSA is deliberately missing, because validating one DSA key would take a tenth
+/// of a second.
 #[rustfmt::skip]
 static ALGORITHMS: [SignatureAlgorithm; 15] = {
     use Hash::{Sha1, Sha224, Sha256, Sha384, Sha512};
@@ -56,12 +58,15 @@ static ALGORITHMS: [SignatureAlgorithm; 15] = {
 };
 
 impl SignatureAlgorithm {
-    /// Returns the algorithm of a scheme with a hash.
+    /// Returns the algorithm that combines a scheme with a hash, or `None` if that combination isn't
+    /// supported.
     pub fn of(scheme: SignatureScheme, hash: Hash) -> Option<&'static Self> {
-        ALGORITHMS.iter().find(|algorithm| (algorithm.scheme, algorithm.hash) == (scheme, hash))
+        ALGORITHMS.iter().find(|algorithm| algorithm.scheme == scheme && algorithm.hash == hash)
     }
 
-    /// Returns the first algorithm whose object identifier has this content.
+    /// Looks up an algorithm by the content bytes of its object identifier, without tag and length. For
+    /// RSASSA-PSS, the result is the entry for SHA-1, and the caller must take the actual hash from the
+    /// parameters.
     pub fn with_oid(oid: &[u8]) -> Option<&'static Self> {
         ALGORITHMS.iter().find(|algorithm| algorithm.oid.as_bytes() == oid)
     }

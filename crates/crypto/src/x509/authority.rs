@@ -1,4 +1,5 @@
-//! The rule for the CAs of TLS: those that certify a cluster, and the trust anchors of its clients.
+//! The requirements for a CA certificate in TLS. They apply both to the CAs that certify a cluster and to the
+//! trust anchors for its clients.
 
 use std::fmt;
 
@@ -7,49 +8,41 @@ use strongroom_model::{Error, KeyType};
 use super::Certificate;
 use crate::Key;
 
-/// The sizes of a CA's RSA key, in bits (AWS CloudHSM User Guide, "Register a trust anchor with CloudHSM
-/// CLI":
+/// The allowed sizes of a CA's RSA key in bits (AWS CloudHSM User Guide, "Register a trust anchor with
+/// CloudHSM CLI":
 /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-cluster-mtls-register-trust-anchor.html>).
 const RSA_BITS: [u32; 3] = [2048, 3072, 4096];
-/// The curves of a CA's EC key.
+/// The allowed curves of a CA's EC key.
 const CURVES: [&str; 3] = ["P-256", "P-384", "P-521"];
 
-/// Why a certificate can't be a CA. The message continues a sentence that begins with the certificate's name.
+/// The reason why a certificate can't be a CA. The message has no subject ("has an RSA key of 1024 bits"), so
+/// that the caller can put the certificate's name before it.
 #[derive(Debug)]
 pub enum AuthorityError {
-    /// The key can't be parsed.
+    /// The certificate's public key can't be parsed.
     InvalidKey(Error),
-    /// The RSA key has this number of bits, which isn't supported.
+    /// The certificate has an RSA key with an unsupported number of bits.
     RsaSize(u32),
-    /// The EC key is on this curve, which isn't supported.
+    /// The certificate has an EC key on an unsupported curve.
     Curve(&'static str),
-    /// The key is neither RSA nor EC.
+    /// The certificate's key is neither RSA nor EC.
     KeyType(KeyType),
-    /// The certificate has extensions, and they don't mark it as a CA.
+    /// The certificate has extensions, but no BasicConstraints that mark it as a CA.
     NotAuthority,
-    /// Its KeyUsage doesn't allow signing certificates.
+    /// The certificate's KeyUsage doesn't allow signing certificates.
     NoCertificateSigning,
-    /// Its issuer's key hasn't signed it, or has used a weak algorithm.
+    /// The issuer's signature is invalid, or uses a weak algorithm.
     Signature(Error),
 }
 
-/// Checks that a certificate can issue others. The signature is checked if there is an `issuer`, which for a
-/// root is the certificate itself. The caller checks the validity period.
+/// Checks that a certificate is acceptable as a CA. If there is an `issuer`, also verifies its signature. For
+/// a root CA, the issuer is the certificate itself. The caller must check the validity period.
 ///
 /// # Errors
 ///
-/// [`AuthorityError`].
+/// The [`AuthorityError`] of the first requirement that the certificate doesn't meet.
 pub fn check_authority(authority: &Certificate, issuer: Option<&Certificate>) -> Result<(), AuthorityError> {
-    match authority.public_key().map_err(AuthorityError::InvalidKey)? {
-        (KeyType::Rsa, key) if !RSA_BITS.contains(&key.size()) => {
-            return Err(AuthorityError::RsaSize(key.size()));
-        }
-        (_, Key::EcPublic(key)) if !CURVES.contains(&key.curve().name) => {
-            return Err(AuthorityError::Curve(key.curve().name));
-        }
-        (KeyType::Rsa | KeyType::Ec, _) => {}
-        (other, _) => return Err(AuthorityError::KeyType(other)),
-    }
+    check_key(authority)?;
 
     if authority.has_extensions() && authority.is_authority() != Some(true) {
         return Err(AuthorityError::NotAuthority);
@@ -58,13 +51,29 @@ pub fn check_authority(authority: &Certificate, issuer: Option<&Certificate>) ->
         return Err(AuthorityError::NoCertificateSigning);
     }
 
-    issuer.map_or(Ok(()), |issuer| authority.check_signature(issuer).map_err(AuthorityError::Signature))
+    if let Some(issuer) = issuer {
+        authority.check_signature(issuer).map_err(AuthorityError::Signature)?;
+    }
+    Ok(())
+}
+
+fn check_key(authority: &Certificate) -> Result<(), AuthorityError> {
+    let (key_type, key) = authority.public_key().map_err(AuthorityError::InvalidKey)?;
+    match key {
+        Key::RsaPublic(key) if !RSA_BITS.contains(&key.bits()) => Err(AuthorityError::RsaSize(key.bits())),
+        Key::EcPublic(key) if !CURVES.contains(&key.curve().name) => {
+            Err(AuthorityError::Curve(key.curve().name))
+        }
+        Key::RsaPublic(_) | Key::EcPublic(_) => Ok(()),
+        _ => Err(AuthorityError::KeyType(key_type)),
+    }
 }
 
 impl fmt::Display for AuthorityError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const USE_OTHER_KEY: &str =
             "create it again with RSA of 2048, 3072 or 4096 bits, or with EC on P-256, P-384 or P-521";
+
         match self {
             Self::InvalidKey(error) => write!(f, "has a key that can't be used: {}", error.message),
             Self::RsaSize(bits) => write!(f, "has an RSA key of {bits} bits: {USE_OTHER_KEY}"),

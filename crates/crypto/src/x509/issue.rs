@@ -7,10 +7,10 @@ use std::time::Duration;
 use ::rsa::signature::Keypair;
 use strongroom_model::{Error, Result, ReturnCode};
 use x509_cert::builder::profile::BuilderProfile;
-use x509_cert::builder::{Builder, CertificateBuilder};
+use x509_cert::builder::{self, Builder, CertificateBuilder};
 use x509_cert::certificate::TbsCertificate;
 use x509_cert::der::asn1::{BitString, GeneralizedTime, Ia5StringRef};
-use x509_cert::der::{Decode, Document, Encode};
+use x509_cert::der::{self, Decode, Document, Encode};
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{
     AuthorityKeyIdentifier, BasicConstraints, ExtendedKeyUsage, KeyUsage, KeyUsages, SubjectAltName,
@@ -30,103 +30,145 @@ use super::{Certificate, PermittedNames, signature};
 use crate::operations::one_shot::{Input, sign};
 use crate::{Key, random};
 
-/// id-kp-serverAuth and id-kp-clientAuth (RFC 5280 section 4.2.1.12).
+/// The extended key usage `id-kp-serverAuth` (RFC 5280 section 4.2.1.12).
 const SERVER_AUTH: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.3.1");
+/// The extended key usage `id-kp-clientAuth` (RFC 5280 section 4.2.1.12).
 const CLIENT_AUTH: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.3.2");
 
-/// The purpose of a certificate's key.
+/// The purpose of a new certificate, which determines its extensions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Usage {
-    /// Signing certificates. The number limits the CAs between this one and an end certificate; `None` for no limit.
+    /// A CA. The number limits how many intermediate CAs may follow it in a chain, and `None` means no limit.
     Authority(Option<u8>),
-    /// Signing certificates of TLS servers, but only for these names.
+    /// A CA that may issue certificates only for TLS servers with the permitted names.
     ServerAuthority(PermittedNames),
     /// A TLS server with these DNS names and IP addresses.
     Server(Vec<String>),
     /// A TLS client.
     Client,
-    /// Any purpose: no extension restricts the key.
+    /// Any purpose. The certificate has no extension that restricts its key.
     Any,
 }
 
 /// The content of a new certificate.
 #[derive(Clone, Debug)]
 pub struct CertificateOrder<'a> {
-    /// The subject in the format of RFC 4514, which begins with the last part.
+    /// The subject's distinguished name in the string format of RFC 4514, which lists the last component
+    /// first.
     pub subject: &'a str,
-    /// Returns the DER SubjectPublicKeyInfo of its key.
+    /// The subject's public key as a DER SubjectPublicKeyInfo.
     pub public_key_info: &'a [u8],
-    /// The purpose of its key.
+    /// The purpose of the certificate.
     pub usage: Usage,
-    /// The first second of its validity, in seconds since 1970.
+    /// The first second of the validity period, as Unix time.
     pub not_before: u64,
-    /// The last second of its validity.
+    /// The last second of the validity period, as Unix time.
     pub not_after: u64,
 }
 
-/// An issuer of certificates.
+/// The key and the certificate with which new certificates are signed.
 #[derive(Clone, Copy, Debug)]
 pub struct Issuer<'a> {
-    /// The private key, RSA or EC.
+    /// The issuer's RSA or EC private key.
     pub key: &'a Key,
-    /// The issuer's certificate; `None` for a self-signed one.
+    /// The issuer's certificate, or `None` to create a self-signed certificate.
     pub certificate: Option<&'a Certificate>,
 }
 
 impl Issuer<'_> {
-    /// Creates a certificate, signed with SHA-256.
+    /// Creates a certificate with a random serial number, and signs it with SHA-256.
     ///
     /// # Errors
-    /// `ARGUMENTS_BAD` for an invalid subject, and those of signing.
-    pub fn issue(&self, order: &CertificateOrder<'_>) -> Result<Certificate> {
-        let subject = name(order.subject)?;
-        let issuer = self
-            .certificate
-            .map_or_else(|| subject.clone(), |by| by.parsed().tbs_certificate().subject().clone());
-        let profile = Profile { subject, issuer, usage: &order.usage };
-        let validity = Validity::new(time(order.not_before)?, time(order.not_after)?);
-        let serial: [u8; 16] = random::bytes();
-        let make = || -> x509_cert::builder::Result<_> {
-            let key = SubjectPublicKeyInfoOwned::from_der(order.public_key_info)?;
-            // The serial number is positive and always has the same length.
-            let serial = SerialNumber::new(&[&[0x40 | serial[0] >> 2], &serial[1..]].concat())?;
-            let mut builder = CertificateBuilder::new(profile, serial, validity, key)?;
-            let signer = Signer::new(self.key)?;
-            let signed = builder.finalize(&signer)?;
-            builder.assemble(signer.sign(&signed)?, &signer)
+    /// `ARGUMENTS_BAD` if the subject is invalid, and `FUNCTION_FAILED` if encoding or signing fails.
+    pub fn issue(&self, template: &CertificateOrder<'_>) -> Result<Certificate> {
+        let subject = parse_name(template.subject)?;
+        let issuer = match self.certificate {
+            Some(certificate) => certificate.parsed().tbs_certificate().subject().clone(),
+            None => subject.clone(),
         };
-        let made = make().map_err(failed)?;
-        Certificate::from_der(&made.to_der().map_err(failed)?)
+        let profile = Profile { subject, issuer, usage: &template.usage };
+        let validity = Validity::new(to_time(template.not_before)?, to_time(template.not_after)?);
+
+        let certificate = self.build(profile, validity, template.public_key_info).map_err(creation_failed)?;
+        Certificate::from_der(&certificate.to_der().map_err(creation_failed)?)
+    }
+
+    fn build(
+        &self,
+        profile: Profile<'_>,
+        validity: Validity,
+        public_key_info: &[u8],
+    ) -> builder::Result<x509_cert::Certificate> {
+        let public_key = SubjectPublicKeyInfoOwned::from_der(public_key_info)?;
+        let mut builder = CertificateBuilder::new(profile, random_serial_number()?, validity, public_key)?;
+
+        let signer = Signer::new(self.key)?;
+        let to_be_signed = builder.finalize(&signer)?;
+        builder.assemble(signer.sign(&to_be_signed)?, &signer)
     }
 }
 
-/// Creates a certificate request in DER, with a subject and a key, which signs it with SHA-256.
+/// Creates a DER-encoded certificate request for `subject` and the public half of `key`, and signs the
+/// request with `key` and SHA-256.
 ///
 /// # Errors
-/// As [`Issuer::issue`].
+/// The errors of [`Issuer::issue`].
 pub fn request(key: &Key, subject: &str) -> Result<Vec<u8>> {
-    let subject = name(subject)?;
-    let make = || -> x509_cert::builder::Result<_> {
-        let signer = Signer::new(key)?;
-        let public_key = SubjectPublicKeyInfoOwned::from_der(&signer.public.0)?;
-        let info =
-            CertReqInfo { version: Default::default(), subject, public_key, attributes: Default::default() };
-        let signature = signer.sign(&info.to_der()?)?;
-        Ok(CertReq { info, algorithm: signer.algorithm.clone(), signature }.to_der()?)
-    };
-    make().map_err(failed)
+    build_request(key, parse_name(subject)?).map_err(creation_failed)
 }
 
-/// Returns a name in the format of RFC 4514 as [`Certificate::subject`] would, or `None` if it's invalid.
+fn build_request(key: &Key, subject: Name) -> builder::Result<Vec<u8>> {
+    let signer = Signer::new(key)?;
+    let public_key = SubjectPublicKeyInfoOwned::from_der(&signer.public.0)?;
+    let info =
+        CertReqInfo { version: Default::default(), subject, public_key, attributes: Default::default() };
+
+    let signature = signer.sign(&info.to_der()?)?;
+    Ok(CertReq { info, algorithm: signer.algorithm.clone(), signature }.to_der()?)
+}
+
+/// Rewrites a distinguished name of RFC 4514 in the form that [`Certificate::subject`] returns, so that the
+/// two can be compared. Returns `None` if the name is invalid.
 pub fn normalized_name(text: &str) -> Option<String> {
-    name(text).ok().map(|name| name.to_string())
+    parse_name(text).ok().map(|name| name.to_string())
 }
 
-/// The extensions of a certificate (RFC 5280 section 4.2.1).
+/// Supplies the names and the extensions (RFC 5280 section 4.2.1) of a new certificate to the certificate
+/// builder.
 struct Profile<'a> {
     subject: Name,
     issuer: Name,
     usage: &'a Usage,
+}
+
+impl Profile<'_> {
+    /// Returns the extensions that restrict a certificate to TLS, and to certain names.
+    fn tls_extensions(&self) -> der::Result<Vec<Extension>> {
+        let mut extensions = Vec::new();
+        match self.usage {
+            Usage::Authority(_) | Usage::Any => {}
+            Usage::ServerAuthority(names) => {
+                extensions.push(names.extension()?);
+                // Some verifiers reject a root certificate that has an extended key usage.
+                if self.subject != self.issuer {
+                    extensions.push(self.extended_key_usage(SERVER_AUTH)?);
+                }
+            }
+            Usage::Server(names) => {
+                extensions.push(self.extended_key_usage(SERVER_AUTH)?);
+                if !names.is_empty() {
+                    let names = names.iter().map(|name| general_name(name)).collect::<der::Result<_>>()?;
+                    extensions.push(SubjectAltName(names).to_extension(&self.subject, &[])?);
+                }
+            }
+            Usage::Client => extensions.push(self.extended_key_usage(CLIENT_AUTH)?),
+        }
+        Ok(extensions)
+    }
+
+    fn extended_key_usage(&self, purpose: ObjectIdentifier) -> der::Result<Extension> {
+        ExtendedKeyUsage(vec![purpose]).to_extension(&self.subject, &[])
+    }
 }
 
 impl BuilderProfile for Profile<'_> {
@@ -140,60 +182,35 @@ impl BuilderProfile for Profile<'_> {
 
     fn build_extensions(
         &self,
-        own: SubjectPublicKeyInfoRef<'_>,
-        issuers: SubjectPublicKeyInfoRef<'_>,
+        subject_key: SubjectPublicKeyInfoRef<'_>,
+        issuer_key: SubjectPublicKeyInfoRef<'_>,
         _tbs: &TbsCertificate,
-    ) -> x509_cert::builder::Result<Vec<Extension>> {
-        let mut all = Vec::new();
+    ) -> builder::Result<Vec<Extension>> {
+        let subject_key_id = SubjectKeyIdentifier::try_from(subject_key)?.to_extension(&self.subject, &[])?;
         let (ca, path_len_constraint) = match self.usage {
-            Usage::Authority(path) => (true, *path),
+            Usage::Authority(max_path_len) => (true, *max_path_len),
             Usage::ServerAuthority(_) => (true, None),
             Usage::Server(_) | Usage::Client => (false, None),
-            Usage::Any => {
-                return Ok(vec![SubjectKeyIdentifier::try_from(own)?.to_extension(&self.subject, &[])?]);
-            }
+            Usage::Any => return Ok(vec![subject_key_id]),
         };
-        let usages = match ca {
-            true => KeyUsages::KeyCertSign | KeyUsages::CRLSign,
-            false => KeyUsages::DigitalSignature | KeyUsages::KeyEncipherment,
+        let key_usages = if ca {
+            KeyUsages::KeyCertSign | KeyUsages::CRLSign
+        } else {
+            KeyUsages::DigitalSignature | KeyUsages::KeyEncipherment
         };
 
-        let mut add = |extension: Extension| all.push(extension);
-        add(BasicConstraints { ca, path_len_constraint }.to_extension(&self.subject, &[])?);
-        add(KeyUsage(usages).to_extension(&self.subject, &[])?);
-        add(SubjectKeyIdentifier::try_from(own)?.to_extension(&self.subject, &[])?);
-        add(AuthorityKeyIdentifier::try_from(issuers)?.to_extension(&self.subject, &[])?);
-
-        let purpose = match self.usage {
-            Usage::Authority(_) | Usage::Any => return Ok(all),
-            Usage::ServerAuthority(names) => {
-                add(names.extension()?);
-                // Some verifiers refuse a root that has a purpose.
-                if self.subject == self.issuer {
-                    return Ok(all);
-                }
-                SERVER_AUTH
-            }
-            Usage::Server(_) => SERVER_AUTH,
-            Usage::Client => CLIENT_AUTH,
-        };
-        add(ExtendedKeyUsage(vec![purpose]).to_extension(&self.subject, &[])?);
-
-        if let Usage::Server(names) = self.usage
-            && !names.is_empty()
-        {
-            let names = names.iter().map(|name| match name.parse::<IpAddr>() {
-                Ok(address) => Ok(GeneralName::from(address)),
-                Err(_) => Ok(GeneralName::DnsName(Ia5StringRef::new(name)?.into())),
-            });
-            let names = names.collect::<x509_cert::der::Result<Vec<_>>>()?;
-            add(SubjectAltName(names).to_extension(&self.subject, &[])?);
-        }
-        Ok(all)
+        let mut extensions = vec![
+            BasicConstraints { ca, path_len_constraint }.to_extension(&self.subject, &[])?,
+            KeyUsage(key_usages).to_extension(&self.subject, &[])?,
+            subject_key_id,
+            AuthorityKeyIdentifier::try_from(issuer_key)?.to_extension(&self.subject, &[])?,
+        ];
+        extensions.extend(self.tls_extensions()?);
+        Ok(extensions)
     }
 }
 
-/// An AWS-LC key that signs for the certificate builder.
+/// Adapts a [`Key`] to the traits that the certificate builder requires of a signer.
 struct Signer<'a> {
     key: &'a Key,
     public: PublicKeyInfo,
@@ -201,12 +218,13 @@ struct Signer<'a> {
     mechanism: strongroom_model::Mechanism,
 }
 
+/// A DER SubjectPublicKeyInfo, which the certificate builder treats as the signer's verifying key.
 #[derive(Clone)]
 struct PublicKeyInfo(Vec<u8>);
 
 impl<'a> Signer<'a> {
-    fn new(key: &'a Key) -> x509_cert::builder::Result<Self> {
-        let (algorithm, mechanism) = signature::algorithm_of(key).map_err(signing_failed)?;
+    fn new(key: &'a Key) -> builder::Result<Self> {
+        let (algorithm, mechanism) = signature::signing_algorithm(key).map_err(signing_failed)?;
         Ok(Self {
             key,
             public: PublicKeyInfo(key.public_key_info().map_err(signing_failed)?),
@@ -215,10 +233,10 @@ impl<'a> Signer<'a> {
         })
     }
 
-    fn sign(&self, message: &[u8]) -> x509_cert::builder::Result<BitString> {
+    fn sign(&self, message: &[u8]) -> builder::Result<BitString> {
         let signature = sign(self.key, &self.mechanism, Input::Message(message)).map_err(signing_failed)?;
         let signature = match self.key {
-            Key::EcPrivate(_) => signature::to_der(&signature)?,
+            Key::EcPrivate(_) => signature::encode_ecdsa(&signature)?,
             _ => signature.to_vec(),
         };
         Ok(BitString::from_bytes(&signature)?)
@@ -245,22 +263,39 @@ impl DynSignatureAlgorithmIdentifier for Signer<'_> {
     }
 }
 
-fn name(text: &str) -> Result<Name> {
-    let unreadable = |error| Error::new(ReturnCode::ARGUMENTS_BAD, format!("invalid name {text:?}: {error}"));
-    Name::from_str(text).map_err(unreadable)
+fn parse_name(text: &str) -> Result<Name> {
+    Name::from_str(text)
+        .map_err(|error| Error::new(ReturnCode::ARGUMENTS_BAD, format!("invalid name {text:?}: {error}")))
 }
 
-fn time(seconds: u64) -> Result<Time> {
-    let time = GeneralizedTime::from_unix_duration(Duration::from_secs(seconds)).map_err(failed)?;
-    // The builder encodes years before 2050 as RFC 5280 requires.
+/// Converts a server's name to an IP address if it parses as one, and otherwise to a DNS name.
+fn general_name(name: &str) -> der::Result<GeneralName> {
+    match name.parse::<IpAddr>() {
+        Ok(address) => Ok(GeneralName::from(address)),
+        Err(_) => Ok(GeneralName::DnsName(Ia5StringRef::new(name)?.into())),
+    }
+}
+
+fn random_serial_number() -> der::Result<SerialNumber> {
+    let mut bytes: [u8; 16] = random::bytes();
+    // With 01 as its two highest bits, the number is positive, and its encoding always has the same length.
+    bytes[0] = 0x40 | bytes[0] >> 2;
+    SerialNumber::new(&bytes)
+}
+
+fn to_time(unix_seconds: u64) -> Result<Time> {
+    let time =
+        GeneralizedTime::from_unix_duration(Duration::from_secs(unix_seconds)).map_err(creation_failed)?;
+    // The builder converts a time before 2050 to UTCTime, as RFC 5280 requires.
     Ok(Time::GeneralTime(time))
 }
 
-/// Converts an error of AWS-LC. The builder's error type has no variant for its message, so that is only in the log.
-fn signing_failed(error: Error) -> x509_cert::builder::Error {
-    x509_cert::builder::Error::Signature(::rsa::signature::Error::from_source(error.message))
+/// Converts an error of the signing key. The builder's error type has no variant for a message, so the
+/// message becomes the source of a signature error.
+fn signing_failed(error: Error) -> builder::Error {
+    builder::Error::Signature(::rsa::signature::Error::from_source(error.message))
 }
 
-fn failed(error: impl std::fmt::Display) -> Error {
+fn creation_failed(error: impl std::fmt::Display) -> Error {
     Error::new(ReturnCode::FUNCTION_FAILED, format!("the certificate can't be created: {error}"))
 }

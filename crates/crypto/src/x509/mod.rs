@@ -1,7 +1,7 @@
 //! X.509 certificates (RFC 5280) and certificate requests (PKCS #10, RFC 2986).
 //!
-//! This module reads and creates certificates, and has the rule for CAs. AWS-LC creates and verifies the
-//! signatures.
+//! This module parses and creates certificates, and checks whether a certificate is acceptable as a CA. The
+//! `x509-cert` crate handles the encoding, and AWS-LC creates and verifies the signatures.
 
 mod algorithms;
 mod authority;

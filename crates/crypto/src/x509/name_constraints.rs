@@ -1,4 +1,5 @@
-//! The names for which a CA may issue certificates (RFC 5280 section 4.2.1.10).
+//! The NameConstraints extension, which limits the names for which a CA may issue certificates (RFC 5280
+//! section 4.2.1.10).
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -13,43 +14,53 @@ use x509_cert::ext::pkix::name::GeneralName;
 
 use super::Certificate;
 
-/// The permitted subtrees of a CA. Without a name or without a network, all of that kind are permitted.
+/// The permitted subtrees of a CA. An empty set doesn't restrict its kind of name: without any domain, for
+/// example, all DNS names are permitted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PermittedNames {
-    /// DNS names. Each includes its subdomains.
+    /// The permitted DNS names, each including its subdomains.
     pub domains: BTreeSet<String>,
-    /// Networks, each with the length of its prefix in bits.
+    /// The permitted IP networks, each as an address and a prefix length in bits.
     pub networks: BTreeSet<(IpAddr, u8)>,
 }
 
 impl PermittedNames {
-    /// Returns whether a certificate has exactly these constraints.
+    /// Returns whether a certificate's NameConstraints extension permits exactly these names.
     pub fn are_those_of(&self, certificate: &Certificate) -> bool {
-        let extensions = certificate.parsed().tbs_certificate().extensions();
-        self.extension().is_ok_and(|own| extensions.is_some_and(|all| all.contains(&own)))
+        let Some(extensions) = certificate.parsed().tbs_certificate().extensions() else { return false };
+        self.extension().is_ok_and(|expected| extensions.contains(&expected))
     }
 
+    /// Encodes the names as a critical NameConstraints extension.
     pub(super) fn extension(&self) -> der::Result<Extension> {
-        let domains =
-            self.domains.iter().map(|name| Ok(GeneralName::DnsName(Ia5StringRef::new(name)?.into())));
-        let networks = self
-            .networks
-            .iter()
-            .map(|(address, bits)| OctetString::new(with_mask(*address, *bits)).map(GeneralName::IpAddress));
-        let subtree = |base: der::Result<_>| Ok(GeneralSubtree { base: base?, minimum: 0, maximum: None });
-        let permitted = domains.chain(networks).map(subtree).collect::<der::Result<_>>()?;
+        let mut permitted = Vec::new();
+        for domain in &self.domains {
+            permitted.push(subtree(GeneralName::DnsName(Ia5StringRef::new(domain)?.into())));
+        }
+        for (address, prefix_len) in &self.networks {
+            let network = OctetString::new(encode_network(*address, *prefix_len))?;
+            permitted.push(subtree(GeneralName::IpAddress(network)));
+        }
+
         let constraints = NameConstraints { permitted_subtrees: Some(permitted), excluded_subtrees: None };
         let extn_value = OctetString::new(constraints.to_der()?)?;
         Ok(Extension { extn_id: NameConstraints::OID, critical: true, extn_value })
     }
 }
 
-fn with_mask(address: IpAddr, bits: u8) -> Vec<u8> {
+/// Returns the subtree of all names under `base`. RFC 5280 allows no other values for the two distances.
+const fn subtree(base: GeneralName) -> GeneralSubtree {
+    GeneralSubtree { base, minimum: 0, maximum: None }
+}
+
+/// Encodes an IP network as its address, followed by a netmask of the same length.
+fn encode_network(address: IpAddr, prefix_len: u8) -> Vec<u8> {
     let mut bytes = match address {
         IpAddr::V4(address) => address.octets().to_vec(),
         IpAddr::V6(address) => address.octets().to_vec(),
     };
-    let mask = !u128::MAX.checked_shr(bits.into()).unwrap_or(0);
+
+    let mask = !u128::MAX.checked_shr(prefix_len.into()).unwrap_or(0);
     bytes.extend_from_slice(&mask.to_be_bytes()[..bytes.len()]);
     bytes
 }

@@ -1,15 +1,19 @@
-//! PEM (RFC 7468), as administrators save it.
+//! Reads and writes certificates and certificate requests in PEM (RFC 7468). Reading tolerates the changes
+//! that editors and mail programs make to such files.
 
 use pem_rfc7468::{LineEnding, encode_string};
 use strongroom_model::{Error, Result, ReturnCode};
 use strongroom_text::blocks;
 
+/// The maximum number of characters of an unexpected label that an error message quotes.
+const MAX_QUOTED_LABEL_LEN: usize = 40;
+
 /// The kind of content in a PEM block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PemKind {
-    /// `CERTIFICATE`.
+    /// An X.509 certificate, with the label `CERTIFICATE`.
     Certificate,
-    /// `CERTIFICATE REQUEST`.
+    /// A PKCS #10 certificate request, with the label `CERTIFICATE REQUEST`.
     Request,
 }
 
@@ -21,8 +25,8 @@ impl PemKind {
         }
     }
 
-    /// Returns the label that older programs write, such as Java's keytool.
-    const fn old_label(self) -> &'static str {
+    /// Returns the legacy label that some programs write, such as Java's keytool.
+    const fn legacy_label(self) -> &'static str {
         match self {
             Self::Certificate => "X509 CERTIFICATE",
             Self::Request => "NEW CERTIFICATE REQUEST",
@@ -30,52 +34,61 @@ impl PemKind {
     }
 }
 
-/// Returns the PEM block of a DER encoding, with a line end at its end.
+/// Encodes DER data as a PEM block that ends with a newline.
 pub fn to_pem(kind: PemKind, der: &[u8]) -> String {
     encode_string(kind.label(), LineEnding::LF, der).expect("both labels are valid")
 }
 
-/// Returns the DER encoding in a text with one PEM block of this kind.
+/// Decodes the only PEM block of the given kind in `text`.
 ///
-/// As for OpenSSL, the text can have anything else around that block. Several blocks of the kind are an error, because the caller
-/// needs one of them and can't know which.
+/// Like OpenSSL, this function ignores any other text around the block. Several blocks of the kind are an
+/// error, because the caller needs exactly one and can't know which was meant.
 ///
 /// # Errors
-/// `ARGUMENTS_BAD`. The message continues a sentence that begins with the name of the file or parameter: "is empty".
+/// `ARGUMENTS_BAD`. The message has no subject ("is empty"), so that the caller can put the name of the file
+/// or the parameter before it.
 pub fn from_pem(kind: PemKind, text: &str) -> Result<Vec<u8>> {
-    let mut all = all_from_pem(kind, text)?;
-    if all.len() > 1 {
-        let why = format!("has {} PEM blocks: give the one {} alone", all.len(), kind.label());
-        return Err(Error::new(ReturnCode::ARGUMENTS_BAD, why));
+    let mut encodings = all_from_pem(kind, text)?;
+    if encodings.len() > 1 {
+        return Err(invalid(format!(
+            "has {} PEM blocks: give the one {} alone",
+            encodings.len(),
+            kind.label()
+        )));
     }
-    Ok(all.remove(0))
+    Ok(encodings.remove(0))
 }
 
-/// Returns the DER encodings of all blocks of this kind, which are at least one.
+/// Decodes all PEM blocks of the given kind in `text`. The result is never empty.
 ///
 /// # Errors
-/// As [`from_pem`].
+/// `ARGUMENTS_BAD` if there is no such block, or if a block is malformed. The message has the form that
+/// [`from_pem`] describes.
 pub fn all_from_pem(kind: PemKind, text: &str) -> Result<Vec<Vec<u8>>> {
-    let refused = |why: String| Error::new(ReturnCode::ARGUMENTS_BAD, why);
     let label = kind.label();
-    let (wanted, others): (Vec<_>, Vec<_>) =
-        blocks(text).into_iter().partition(|block| [label, kind.old_label()].contains(&block.label()));
-    let why = match (&wanted[..], others.first()) {
-        ([], Some(other)) => {
-            let found: String = other.label().chars().take(40).collect();
-            format!("is a PEM block of {found:?}, not of {label:?}")
-        }
-        ([], None) if text.trim_matches(is_blank).is_empty() => "is empty".to_owned(),
-        ([], None) => format!("isn't PEM: it has no -----BEGIN {label}-----"),
-        (all, _) => {
-            return all.iter().map(|one| one.der().map(|der| der.to_vec()).map_err(refused)).collect();
-        }
+    let (matching, others): (Vec<_>, Vec<_>) =
+        blocks(text).into_iter().partition(|block| [label, kind.legacy_label()].contains(&block.label()));
+    if !matching.is_empty() {
+        return matching.iter().map(|block| block.der().map(|der| der.to_vec()).map_err(invalid)).collect();
+    }
+
+    let problem = if let Some(block) = others.first() {
+        let found: String = block.label().chars().take(MAX_QUOTED_LABEL_LEN).collect();
+        format!("is a PEM block of {found:?}, not of {label:?}")
+    } else if text.trim_matches(is_blank).is_empty() {
+        "is empty".to_owned()
+    } else {
+        format!("isn't PEM: it has no -----BEGIN {label}-----")
     };
-    Err(refused(why))
+    Err(invalid(problem))
 }
 
-/// Returns whether a character may stand around a PEM block. Files that are joined can each have a byte order
-/// mark.
+fn invalid(problem: impl ToString) -> Error {
+    Error::new(ReturnCode::ARGUMENTS_BAD, problem.to_string())
+}
+
+/// Returns whether a character counts as blank space around a PEM block. Byte-order marks count too, because
+/// each of several concatenated files can start with one.
 pub fn is_blank(character: char) -> bool {
     character.is_whitespace() || character == '\u{feff}'
 }

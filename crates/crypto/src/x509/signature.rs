@@ -1,27 +1,29 @@
-//! Creates and verifies the signatures of certificates for TLS.
+//! The signatures of TLS certificates: choosing the algorithm for a key, verifying with the accepted
+//! algorithms, and converting ECDSA signatures between the formats of X.509 and PKCS#11.
 
 use strongroom_model::{Blob, Error, Hash, KeyType, Mechanism, ObjectClass, Params, Result, ReturnCode, hex};
 use x509_cert::der::asn1::{AnyRef, BitString, ObjectIdentifier, UintRef};
-use x509_cert::der::{Decode, Encode, Reader, SliceReader, Tag};
+use x509_cert::der::{self, Decode, Encode, Reader, SliceReader, Tag};
 use x509_cert::spki::{AlgorithmIdentifierOwned, SubjectPublicKeyInfoOwned};
 
 use super::{SignatureAlgorithm, SignatureScheme};
 use crate::operations::one_shot::{Input, verify};
 use crate::{Key, from_public_key_info};
 
-/// The hashes that TLS accepts, each with the last arc of its object identifier.
+/// The hashes that a TLS certificate may be signed with, each with the last arc of its object identifier.
 const STRONG_HASHES: [(Hash, u8); 3] = [(Hash::Sha256, 1), (Hash::Sha384, 2), (Hash::Sha512, 3)];
 
-/// OpenSSL's names of algorithms that have no [`SignatureAlgorithm`].
-const OTHERS: [(ObjectIdentifier, &str); 3] = [
+/// Common algorithms that have no [`SignatureAlgorithm`], with the description that error messages use for
+/// each. The descriptions start with OpenSSL's name of the algorithm.
+const UNSUPPORTED_ALGORITHMS: [(ObjectIdentifier, &str); 3] = [
     (ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.4"), "md5WithRSAEncryption, which is too weak"),
     (ObjectIdentifier::new_unwrap("1.3.101.112"), "ED25519"),
     (ObjectIdentifier::new_unwrap("1.3.101.113"), "ED448"),
 ];
 
-/// Returns the algorithm that a key signs certificates with.
-pub(super) fn algorithm_of(key: &Key) -> Result<(AlgorithmIdentifierOwned, Mechanism)> {
-    // RSA has NULL for parameters, ECDSA has none (RFC 4055 section 5, RFC 5758 section 3.2).
+/// Returns the algorithm identifier and the mechanism with which a private key signs certificates.
+pub(super) fn signing_algorithm(key: &Key) -> Result<(AlgorithmIdentifierOwned, Mechanism)> {
+    // The parameters are NULL for RSA, and absent for ECDSA (RFC 4055 section 5, RFC 5758 section 3.2).
     let (scheme, parameters) = match key {
         Key::RsaPrivate(_) => (SignatureScheme::Pkcs1, Some(AnyRef::NULL.into())),
         Key::EcPrivate(_) => (SignatureScheme::Ecdsa, None),
@@ -37,9 +39,11 @@ pub(super) fn algorithm_of(key: &Key) -> Result<(AlgorithmIdentifierOwned, Mecha
     Ok((AlgorithmIdentifierOwned { oid: algorithm.oid, parameters }, Mechanism::plain(algorithm.mechanism)))
 }
 
-/// Returns whether a certificate's signature is valid, for a TLS library that has parsed the certificates.
-/// Both algorithms are the content of an AlgorithmIdentifier, without tag and length. `key` is the signer's
-/// subjectPublicKey.
+/// Returns whether a certificate's signature is valid, for a TLS library that has already parsed the
+/// certificates.
+///
+/// `key_algorithm` and `algorithm` are each the content of an AlgorithmIdentifier, without tag and length.
+/// `key` is the signer's subjectPublicKey.
 pub fn is_valid_signature(
     key_algorithm: &[u8],
     key: &[u8],
@@ -47,68 +51,76 @@ pub fn is_valid_signature(
     message: &[u8],
     signature: &[u8],
 ) -> bool {
-    let Ok(signer) = public_key_info(key_algorithm, key) else { return false };
-    identifier(algorithm).is_ok_and(|algorithm| check(&signer, &algorithm, message, signature).is_ok())
+    let Ok(signer) = encode_public_key_info(key_algorithm, key) else { return false };
+    let Ok(algorithm) = decode_identifier(algorithm) else { return false };
+    check(&signer, &algorithm, message, signature).is_ok()
 }
 
-fn public_key_info(algorithm: &[u8], key: &[u8]) -> x509_cert::der::Result<Vec<u8>> {
+fn encode_public_key_info(algorithm: &[u8], key: &[u8]) -> der::Result<Vec<u8>> {
     let subject_public_key = BitString::from_bytes(key)?;
-    SubjectPublicKeyInfoOwned { algorithm: identifier(algorithm)?, subject_public_key }.to_der()
+    SubjectPublicKeyInfoOwned { algorithm: decode_identifier(algorithm)?, subject_public_key }.to_der()
 }
 
-fn identifier(content: &[u8]) -> x509_cert::der::Result<AlgorithmIdentifierOwned> {
+/// Decodes an AlgorithmIdentifier from its content, without tag and length.
+fn decode_identifier(content: &[u8]) -> der::Result<AlgorithmIdentifierOwned> {
     AnyRef::new(Tag::Sequence, content)?.decode_as()
 }
 
-/// Verifies a signature with the key of a SubjectPublicKeyInfo.
+/// Verifies a signature with the public key in `signer`, which is a DER SubjectPublicKeyInfo.
 ///
 /// # Errors
-/// `MECHANISM_INVALID` for a weak or unknown algorithm, `SIGNATURE_INVALID`, and those of the key.
+/// `MECHANISM_INVALID` for a weak or unknown algorithm, `SIGNATURE_INVALID`, and the errors of
+/// [`from_public_key_info`].
 pub(super) fn check(
     signer: &[u8],
     algorithm: &AlgorithmIdentifierOwned,
     message: &[u8],
     signature: &[u8],
 ) -> Result<()> {
-    let (scheme, mechanism) = mechanism_of(algorithm)?;
+    let (scheme, mechanism) = verification_mechanism(algorithm)?;
     let (key_type, attributes) = from_public_key_info(signer)?;
-    let wrong = || Error::new(ReturnCode::SIGNATURE_INVALID, "has a signature that doesn't verify");
-    let wanted = if scheme == SignatureScheme::Ecdsa { KeyType::Ec } else { KeyType::Rsa };
-    if key_type != wanted {
-        return Err(wrong());
+    let expected_type = if scheme == SignatureScheme::Ecdsa { KeyType::Ec } else { KeyType::Rsa };
+    if key_type != expected_type {
+        return Err(invalid_signature());
     }
 
     let key = Key::from_attributes(ObjectClass::PublicKey, key_type, &attributes)?;
-    let raw;
+    let raw_ecdsa;
     let signature = match &key {
         Key::EcPublic(key) => {
-            raw = ecdsa_numbers(signature, key.curve().bits).ok_or_else(wrong)?;
-            raw.as_slice()
+            raw_ecdsa = ecdsa_numbers(signature, key.curve().bits).ok_or_else(invalid_signature)?;
+            raw_ecdsa.as_slice()
         }
         _ => signature,
     };
-    verify(&key, &mechanism, Input::Message(message), signature).map_err(|_| wrong())
+
+    verify(&key, &mechanism, Input::Message(message), signature).map_err(|_| invalid_signature())
 }
 
-/// Returns the scheme of an algorithm that TLS accepts, and the mechanism that verifies its signatures.
-fn mechanism_of(identifier: &AlgorithmIdentifierOwned) -> Result<(SignatureScheme, Mechanism)> {
+fn invalid_signature() -> Error {
+    Error::new(ReturnCode::SIGNATURE_INVALID, "has a signature that doesn't verify")
+}
+
+/// Returns the scheme of a signature algorithm, and the mechanism that verifies its signatures. Fails unless
+/// the algorithm is acceptable for TLS.
+fn verification_mechanism(identifier: &AlgorithmIdentifierOwned) -> Result<(SignatureScheme, Mechanism)> {
     let Some(algorithm) = SignatureAlgorithm::with_oid(identifier.oid.as_bytes()) else {
-        return Err(match OTHERS.iter().find(|(oid, _)| *oid == identifier.oid) {
-            Some((_, name)) => unaccepted(name),
-            None => unaccepted(&format!("the algorithm {}", identifier.oid)),
+        return Err(match UNSUPPORTED_ALGORITHMS.iter().find(|(oid, _)| *oid == identifier.oid) {
+            Some((_, description)) => unsupported_algorithm(description),
+            None => unsupported_algorithm(&format!("the algorithm {}", identifier.oid)),
         });
     };
     let parameters = identifier.parameters.as_ref();
 
     if algorithm.scheme == SignatureScheme::Pss {
-        return match parameters.and_then(|parameters| pss(parameters.value())) {
+        return match parameters.and_then(|parameters| pss_mechanism(parameters.value())) {
             Some(mechanism) => Ok((algorithm.scheme, mechanism)),
-            None => Err(unaccepted("rsassaPss, but not with `-sigopt rsa_pss_saltlen:digest`")),
+            None => Err(unsupported_algorithm("rsassaPss, but not with `-sigopt rsa_pss_saltlen:digest`")),
         };
     }
 
     if STRONG_HASHES.iter().all(|(hash, _)| *hash != algorithm.hash) {
-        return Err(unaccepted(&format!("{}, which is too weak", algorithm.name)));
+        return Err(unsupported_algorithm(&format!("{}, which is too weak", algorithm.name)));
     }
     if parameters.is_some_and(|parameters| AnyRef::from(parameters) != AnyRef::NULL) {
         return Err(Error::new(ReturnCode::MECHANISM_INVALID, "has a signature with invalid parameters"));
@@ -116,7 +128,7 @@ fn mechanism_of(identifier: &AlgorithmIdentifierOwned) -> Result<(SignatureSchem
     Ok((algorithm.scheme, Mechanism::plain(algorithm.mechanism)))
 }
 
-fn unaccepted(name: &str) -> Error {
+fn unsupported_algorithm(name: &str) -> Error {
     Error::new(
         ReturnCode::MECHANISM_INVALID,
         format!(
@@ -125,10 +137,12 @@ fn unaccepted(name: &str) -> Error {
     )
 }
 
-/// Recognizes the three encodings of RSASSA-PSS-params that clients of TLS accept (CA/Browser Forum, Baseline
-/// Requirements, section 7.1.3.2.1): one hash throughout, and a salt of its length.
-fn pss(parameters: &[u8]) -> Option<Mechanism> {
+/// Returns the mechanism for the content of RSASSA-PSS-params, if it's one of the three encodings that TLS
+/// clients accept (CA/Browser Forum, Baseline Requirements, section 7.1.3.2.1). Those encodings use the same
+/// hash for the message and for MGF1, and a salt of that hash's length.
+fn pss_mechanism(parameters: &[u8]) -> Option<Mechanism> {
     for (hash, last_arc) in STRONG_HASHES {
+        // The fields are [0] the hash, [1] MGF1 with the same hash, and [2] the length of the salt.
         let identifier = format!("300d06096086480165030402{last_arc:02x}0500");
         let salt = hash.len() as u32;
         let encoded = format!("a00f{identifier}a11c301a06092a864886f70d010108{identifier}a2030201{salt:02x}");
@@ -141,32 +155,39 @@ fn pss(parameters: &[u8]) -> Option<Mechanism> {
     None
 }
 
-/// Converts an ECDSA-Sig-Value (RFC 3279 section 2.2.3) to the format of [`crate::verify`]: both numbers as long as the order.
-/// Returns `None` for anything else.
+/// Converts a DER ECDSA-Sig-Value (RFC 3279 section 2.2.3) to the format of [`crate::verify`]: r followed by
+/// s, each padded to the length of a curve order of `bits` bits. Returns `None` if the signature is
+/// malformed, or if a number is too long.
 pub fn ecdsa_numbers(der: &[u8], bits: u32) -> Option<Blob> {
+    let (r, s) = decode_ecdsa(der).ok()?;
+
     let len = bits.div_ceil(8) as usize;
     let mut raw = Blob::zeroed(2 * len);
-    let mut reader = SliceReader::new(der).ok()?;
-    let (r, s) = reader
-        .sequence(|reader| -> x509_cert::der::Result<_> {
-            Ok((UintRef::decode(reader)?, UintRef::decode(reader)?))
-        })
-        .ok()?;
-    reader.finish().ok()?;
-    for (number, end) in [(r, len), (s, 2 * len)] {
-        let bytes = number.as_bytes();
-        raw[end.checked_sub(bytes.len()).filter(|start| *start >= end - len)?..end].copy_from_slice(bytes);
+    let (raw_r, raw_s) = raw.split_at_mut(len);
+    for (number, padded) in [(r, raw_r), (s, raw_s)] {
+        let start = len.checked_sub(number.as_bytes().len())?;
+        padded[start..].copy_from_slice(number.as_bytes());
     }
     Some(raw)
 }
 
-/// Converts the result of signing with ECDSA to an ECDSA-Sig-Value, as [`ecdsa_numbers`] reads it.
+/// Converts an ECDSA signature from the format of [`crate::sign`] to a DER ECDSA-Sig-Value. This function is
+/// the inverse of [`ecdsa_numbers`].
 pub fn ecdsa_der(raw: &[u8]) -> Option<Vec<u8>> {
-    to_der(raw).ok()
+    encode_ecdsa(raw).ok()
 }
 
-/// Converts a raw ECDSA signature to the format of certificates.
-pub(super) fn to_der(raw: &[u8]) -> x509_cert::der::Result<Vec<u8>> {
+/// Decodes r and s from a DER ECDSA-Sig-Value.
+fn decode_ecdsa(der: &[u8]) -> der::Result<(UintRef<'_>, UintRef<'_>)> {
+    let mut reader = SliceReader::new(der)?;
+    let numbers = reader
+        .sequence(|reader| -> der::Result<_> { Ok((UintRef::decode(reader)?, UintRef::decode(reader)?)) })?;
+    reader.finish()?;
+    Ok(numbers)
+}
+
+/// Encodes the concatenation of r and s as a DER ECDSA-Sig-Value.
+pub(super) fn encode_ecdsa(raw: &[u8]) -> der::Result<Vec<u8>> {
     let (r, s) = raw.split_at(raw.len() / 2);
     let mut content = UintRef::new(r)?.to_der()?;
     content.extend(UintRef::new(s)?.to_der()?);

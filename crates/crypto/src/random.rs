@@ -1,4 +1,4 @@
-//! Random bytes, from the operating system.
+//! Cryptographically secure random bytes from the operating system.
 
 use rand::TryRng;
 use rand::rngs::SysRng;
@@ -8,19 +8,20 @@ use strongroom_model::Blob;
 ///
 /// # Panics
 ///
-/// If the operating system can't provide any, which only happens while Linux boots. Guessable keys would be worse.
+/// If the operating system can't provide random bytes, which happens only while Linux boots. A panic is
+/// better than a guessable key.
 pub fn fill(out: &mut [u8]) {
     SysRng.try_fill_bytes(out).expect("the operating system gives random bytes");
 }
 
-/// Returns `N` random bytes. Panics as [`fill`] does.
+/// Returns an array of random bytes. Panics in the same case as [`fill`].
 pub fn bytes<const N: usize>() -> [u8; N] {
     let mut out = [0; N];
     fill(&mut out);
     out
 }
 
-/// Returns `len` random bytes. Panics as [`fill`] does.
+/// Returns `len` random bytes in a buffer that is wiped on drop. Panics in the same case as [`fill`].
 pub fn blob(len: usize) -> Blob {
     let mut out = Blob::zeroed(len);
     fill(&mut out);

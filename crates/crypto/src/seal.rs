@@ -1,10 +1,12 @@
-//! Encrypts records for the disk and for other nodes.
+//! Seals records: encrypts and authenticates them for storage on disk and for transfer to other nodes.
 //!
-//! The algorithm is XAES-256-GCM (<https://c2sp.org/XAES-256-GCM>). It encrypts each record with AES-256-GCM (NIST SP 800-38D)
-//! and its own key, which it derives from the sealing key and half of a random nonce of 24 bytes with CMAC (NIST SP 800-108r1
-//! section 4.1). AES-GCM alone with random nonces of 12 bytes allows 2^32 records with one key (SP 800-38D section 8.3), which a
-//! busy cluster can reach. XAES-256-GCM allows 2^80 with the same risk, so nobody needs to count them. It costs two AES blocks
-//! and a key expansion for each record.
+//! The algorithm is XAES-256-GCM (<https://c2sp.org/XAES-256-GCM>). Each record has a random nonce of 24 bytes.
+//! CMAC derives a per-record key from the sealing key and the first half of the nonce (NIST SP 800-108r1
+//! section 4.1), and AES-256-GCM (NIST SP 800-38D) encrypts the record with that key and the second half.
+//!
+//! Plain AES-GCM with random 12-byte nonces allows only 2^32 records per key (SP 800-38D section 8.3), which
+//! a busy cluster can reach. XAES-256-GCM allows 2^80 records at the same risk, so records needn't be
+//! counted. The price is two AES blocks and one key expansion per record.
 
 use std::fmt;
 
@@ -22,13 +24,14 @@ const VERSION: u8 = 1;
 const NONCE_LEN: usize = 24;
 const TAG_LEN: usize = 16;
 const KEY_LEN: usize = 32;
-/// An upper bound for the stack that sealing or opening a record uses, in bytes.
-const CIPHER_STACK: usize = 16 * 1024;
+/// An upper bound for the stack space that sealing or opening a record uses, in bytes.
+const MAX_CIPHER_STACK: usize = 16 * 1024;
 
-/// A key that seals records, with cached derived keys. It wipes itself when it's dropped.
+/// A key that seals and opens records. Its key material is wiped on drop.
 pub struct SealingKey {
-    /// The key that others are derived from. It encrypts nothing itself.
+    /// The secret from which all working keys are derived. It's never used for encryption directly.
     root: Blob,
+    /// The cipher for records, keyed with a key that is derived from `root`.
     sealer: Xaes,
 }
 
@@ -36,47 +39,51 @@ impl SealingKey {
     /// The number of bytes that [`Self::seal`] adds.
     pub const OVERHEAD: usize = 1 + NONCE_LEN + TAG_LEN;
 
-    /// Generates a random key.
+    /// Generates a new random sealing key.
     pub fn generate() -> Self {
         Self::new(random::blob(KEY_LEN))
     }
 
-    /// Reads a key from the result of [`Self::to_bytes`].
+    /// Restores a key from the result of [`Self::to_bytes`].
     ///
     /// # Errors
     ///
-    /// `DEVICE_ERROR` unless it has 32 bytes.
+    /// `DEVICE_ERROR` unless `bytes` has a length of 32.
     pub fn from_bytes(bytes: Blob) -> Result<Self> {
-        if bytes.len() == KEY_LEN {
-            Ok(Self::new(bytes))
-        } else {
+        if bytes.len() != KEY_LEN {
             let message = format!(
                 "a sealing key must have {KEY_LEN} bytes, not {}: restore its file from a backup",
                 bytes.len()
             );
-            Err(Error::new(ReturnCode::DEVICE_ERROR, message))
+            return Err(Error::new(ReturnCode::DEVICE_ERROR, message));
         }
+        Ok(Self::new(bytes))
     }
 
-    /// Returns the key's bytes. They must be stored where nobody else can read them.
+    /// Returns the secret bytes of the key. The caller must store them where only their owner can read them.
     pub fn to_bytes(&self) -> Blob {
         self.root.clone()
     }
 
-    /// Derives a key for another purpose: HKDF-Expand of this one (RFC 5869 section 2.3) with the label. Derived keys reveal
-    /// nothing about each other or about this key.
+    /// Derives a key for the purpose that `label` names, with HKDF-Expand (RFC 5869 section 2.3). Derived
+    /// keys reveal nothing about each other or about their parent.
     pub fn derive(&self, label: &str) -> Self {
         Self::new(expand(&self.root, "subkey", label))
     }
 
-    /// Seals a record. The result has version, nonce, ciphertext and tag, and is [`Self::OVERHEAD`] bytes longer than `plain`.
-    /// Opening it needs the same `aad`, which identifies the record and isn't part of the result.
+    /// Seals a record. The result consists of the format version, the nonce, the ciphertext and the tag, and
+    /// is [`Self::OVERHEAD`] bytes longer than `plain`.
+    ///
+    /// `aad` binds the record to its identity. It isn't part of the result, and [`Self::open`] needs the same
+    /// value.
     pub fn seal(&self, aad: &[u8], plain: &[u8]) -> Vec<u8> {
         self.seal_with(random::bytes(), aad, plain)
     }
 
-    /// Seals a name, always in the same way, so that it can be looked up. That reveals only which names are equal. The nonce is a
-    /// MAC of the name, so different names have different ones, as in SIV modes (RFC 5297). [`Self::open`] opens it without `aad`.
+    /// Seals a name deterministically, so that the result can serve as a lookup key. Sealed names reveal only
+    /// which names are equal. [`Self::open`] opens the result with an empty `aad`.
+    ///
+    /// As in SIV modes (RFC 5297), the nonce is a MAC of the name, so different names get different nonces.
     pub fn seal_name(&self, name: &[u8]) -> Vec<u8> {
         let mac = mac::hmac(Hash::Sha256, &expand(&self.root, "name", ""), &[name]);
         let mut nonce = [0; NONCE_LEN];
@@ -88,6 +95,7 @@ impl SealingKey {
         let mut sealed = Vec::with_capacity(Self::OVERHEAD + plain.len());
         sealed.push(VERSION);
         sealed.extend_from_slice(&nonce);
+
         let start = sealed.len();
         sealed.resize(start + plain.len(), 0);
         let body = InOutBuf::new(plain, &mut sealed[start..]).expect("both have the same length");
@@ -95,25 +103,26 @@ impl SealingKey {
             .sealer
             .with_cipher(&nonce, |cipher| cipher.encrypt_inout_detached(gcm_nonce(&nonce).into(), aad, body))
             .expect("records are far below GCM's limit of 64 GiB");
+
         sealed.extend_from_slice(&tag);
         sealed
     }
 
-    /// Opens a sealed record. Never panics, whatever the bytes are.
+    /// Verifies and decrypts a sealed record. Never panics, even on malicious input.
     ///
     /// # Errors
     ///
-    /// `DEVICE_ERROR` if it was changed or truncated, or belongs to another key or another `aad`.
+    /// `DEVICE_ERROR` if the record was modified or truncated, or was sealed with another key or another
+    /// `aad`.
     pub fn open(&self, aad: &[u8], sealed: &[u8]) -> Result<Blob> {
         let Some((&VERSION, rest)) = sealed.split_first() else {
             return Err(unreadable("has an unknown format"));
         };
-        let split = rest.split_first_chunk::<NONCE_LEN>();
-        let Some((nonce, Some((ciphertext, tag)))) =
-            split.map(|(nonce, rest)| (nonce, rest.split_last_chunk::<TAG_LEN>()))
-        else {
-            return Err(unreadable("is truncated"));
-        };
+        let (nonce, rest) =
+            rest.split_first_chunk::<NONCE_LEN>().ok_or_else(|| unreadable("is truncated"))?;
+        let (ciphertext, tag) =
+            rest.split_last_chunk::<TAG_LEN>().ok_or_else(|| unreadable("is truncated"))?;
+
         let mut plain = Blob::zeroed(ciphertext.len());
         let body = InOutBuf::new(ciphertext, &mut plain).expect("both have the same length");
         self.sealer
@@ -136,7 +145,8 @@ impl fmt::Debug for SealingKey {
     }
 }
 
-/// Computes 32 bytes with HKDF-Expand. Purpose and label are separated by a zero byte, which no purpose contains.
+/// Derives a 32-byte key with HKDF-Expand. A zero byte separates the purpose from the label, which is
+/// unambiguous because no purpose contains a zero byte.
 fn expand(root: &[u8], purpose: &str, label: &str) -> Blob {
     let mut key = Blob::zeroed(KEY_LEN);
     let parts: [&[u8]; 5] = [b"strongroom sealing v1 ", purpose.as_bytes(), &[0], label.as_bytes(), &[1]];
@@ -144,12 +154,12 @@ fn expand(root: &[u8], purpose: &str, label: &str) -> Blob {
     key
 }
 
-fn unreadable(what: &str) -> Error {
-    let message = format!("a sealed record {what}: restore it from a backup");
+fn unreadable(problem: &str) -> Error {
+    let message = format!("a sealed record {problem}: restore it from a backup");
     Error::new(ReturnCode::DEVICE_ERROR, message)
 }
 
-/// Returns the half of the nonce for GCM. The other half determines the key.
+/// Returns the second half of a record's nonce, which GCM uses. The first half determines the record's key.
 fn gcm_nonce(nonce: &[u8; NONCE_LEN]) -> &[u8; 12] {
     nonce.last_chunk().expect("24 bytes end in 12")
 }
@@ -164,6 +174,9 @@ struct Xaes {
 impl Xaes {
     fn new(key: &[u8]) -> Self {
         let cipher = Aes256::new_from_slice(key).expect("32 bytes");
+
+        // The subkey is the encrypted zero block L, doubled in GF(2^128). The mask avoids a branch on L's top
+        // bit.
         let mut block = [0; 16];
         cipher.encrypt_block((&mut block).into());
         let l = Zeroizing::new(u128::from_be_bytes(block));
@@ -171,22 +184,24 @@ impl Xaes {
         Self { cipher, k1: Zeroizing::new(((*l << 1) ^ carry).to_be_bytes()) }
     }
 
-    /// Runs `work` with the cipher of one nonce, and then wipes the stack that it has used. The compiler
-    /// leaves blocks of plaintext and of the key stream there.
+    /// Runs `work` with the cipher for one nonce, and then wipes the stack space that `work` has used. The
+    /// compiled cipher leaves blocks of plaintext and key stream on the stack.
     fn with_cipher<T>(&self, nonce: &[u8; NONCE_LEN], work: impl FnOnce(&Aes256Gcm) -> T) -> T {
-        // Inlined code would use this function's own frame, which can't be wiped.
+        // If `work` were inlined, it would use the frame of `with_cipher`, which `zeroize_stack` can't reach.
         #[inline(never)]
         fn in_new_frame<T>(work: impl FnOnce() -> T) -> T {
             work()
         }
 
         let result = in_new_frame(|| work(&self.for_nonce(nonce)));
-        zeroize_stack::<CIPHER_STACK>();
+        zeroize_stack::<MAX_CIPHER_STACK>();
         result
     }
 
-    /// Returns AES-256-GCM with the key of one nonce.
+    /// Derives the key of one record from the first half of its nonce, and returns AES-256-GCM with that key.
     fn for_nonce(&self, nonce: &[u8; NONCE_LEN]) -> Aes256Gcm {
+        // Each half of the key is the CMAC of a single block, which is that block XORed with `k1` and
+        // encrypted.
         let mut key = Zeroizing::new([0; KEY_LEN]);
         for (counter, block) in (1u8..).zip(key.as_chunks_mut::<16>().0) {
             block[..4].copy_from_slice(&[0, counter, b'X', 0]);
@@ -196,6 +211,7 @@ impl Xaes {
             }
             self.cipher.encrypt_block(block.into());
         }
+
         Aes256Gcm::new((&*key).into())
     }
 }

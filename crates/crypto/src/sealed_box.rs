@@ -1,4 +1,7 @@
-//! Encrypts a message for one recipient: ECIES on P-256 (SEC 1 section 5.1) with a [`SealingKey`].
+//! Public-key encryption of a message for one recipient, with ECIES on P-256 (SEC 1 section 5.1).
+//!
+//! A message consists of the sender's ephemeral public key, followed by a record that is sealed with a
+//! [`SealingKey`] derived from the ECDH secret.
 
 use p256::ecdh::diffie_hellman;
 use p256::{PublicKey, SecretKey};
@@ -7,62 +10,67 @@ use strongroom_model::{Blob, Error, Hash, Result, ReturnCode};
 use crate::seal::SealingKey;
 use crate::{mac, random};
 
-/// The length of an uncompressed point.
-const POINT: usize = 65;
+/// The length of an uncompressed P-256 point in bytes.
+const POINT_LEN: usize = 65;
 
-/// The key of a recipient. It wipes itself when it's dropped.
+/// The private key with which a recipient opens messages. It's wiped on drop.
 pub struct RecipientKey(SecretKey);
 
 impl RecipientKey {
-    /// Generates a key.
+    /// Generates a new random key.
     pub fn generate() -> Self {
         loop {
-            // One number in four billion isn't a key.
+            // About one random value in four billion is out of range for a P-256 scalar, and needs a retry.
             if let Ok(key) = SecretKey::from_slice(&random::blob(32)) {
                 return Self(key);
             }
         }
     }
 
-    /// Returns the public key, for [`seal_for`].
+    /// Returns the public key that senders pass to [`seal_for`], as an uncompressed point.
     pub fn public(&self) -> Vec<u8> {
         self.0.public_key().to_sec1_bytes().to_vec()
     }
 
-    /// Decrypts a message.
+    /// Decrypts a message that [`seal_for`] has created.
     ///
     /// # Errors
     ///
-    /// `DEVICE_ERROR` if it was changed, or is for another key.
+    /// `DEVICE_ERROR` if the message was modified, or was encrypted for another key.
     pub fn open(&self, message: &[u8]) -> Result<Blob> {
-        let (sender, sealed) = message.split_at_checked(POINT).ok_or_else(unreadable)?;
+        let (sender, sealed) = message.split_at_checked(POINT_LEN).ok_or_else(unreadable)?;
         let sender = PublicKey::from_sec1_bytes(sender).map_err(|_| unreadable())?;
-        shared_key(&self.0, &sender, &sender, &self.0.public_key())?.open(&[], sealed)
+
+        let key = shared_key(&self.0, &sender, &sender, &self.0.public_key())?;
+        key.open(&[], sealed)
     }
 }
 
-/// Encrypts a message for the owner of a public key.
+/// Encrypts a message for the owner of the public key `recipient`.
 ///
 /// # Errors
 ///
-/// `DEVICE_ERROR` if it isn't one.
+/// `DEVICE_ERROR` if `recipient` isn't a valid P-256 point.
 pub fn seal_for(recipient: &[u8], plain: &[u8]) -> Result<Vec<u8>> {
     let recipient = PublicKey::from_sec1_bytes(recipient).map_err(|_| unreadable())?;
-    let own = RecipientKey::generate();
-    let key = shared_key(&own.0, &recipient, &own.0.public_key(), &recipient)?;
-    Ok([own.public(), key.seal(&[], plain)].concat())
+
+    let ephemeral = RecipientKey::generate();
+    let key = shared_key(&ephemeral.0, &recipient, &ephemeral.0.public_key(), &recipient)?;
+    Ok([ephemeral.public(), key.seal(&[], plain)].concat())
 }
 
+/// Derives a message's key from the ECDH secret of `private` and `peer`. The key also depends on the public
+/// keys of the sender and the recipient, which both sides pass in the same order.
 fn shared_key(
-    own: &SecretKey,
-    other: &PublicKey,
+    private: &SecretKey,
+    peer: &PublicKey,
     sender: &PublicKey,
     recipient: &PublicKey,
 ) -> Result<SealingKey> {
-    let shared = diffie_hellman(own.to_nonzero_scalar(), other.as_affine());
-    let (sender, recipient) = (sender.to_sec1_bytes(), recipient.to_sec1_bytes());
-    let parts: [&[u8]; 3] = [b"strongroom sealed box 1", &sender, &recipient];
-    SealingKey::from_bytes(Blob::from(mac::hmac(Hash::Sha256, shared.raw_secret_bytes(), &parts)))
+    let secret = diffie_hellman(private.to_nonzero_scalar(), peer.as_affine());
+    let context: [&[u8]; 3] =
+        [b"strongroom sealed box 1", &sender.to_sec1_bytes(), &recipient.to_sec1_bytes()];
+    SealingKey::from_bytes(Blob::from(mac::hmac(Hash::Sha256, secret.raw_secret_bytes(), &context)))
 }
 
 fn unreadable() -> Error {
@@ -86,6 +94,6 @@ mod tests {
             assert!(key.open(&changed).is_err(), "byte {at}");
             assert!(key.open(&message[..at]).is_err());
         }
-        assert!(seal_for(&[4; POINT], b"secret").is_err());
+        assert!(seal_for(&[4; POINT_LEN], b"secret").is_err());
     }
 }

@@ -1,63 +1,67 @@
-//! The memory for hashing passwords: one area for each core, which is used again and again.
+//! A pool of working memory for Argon2, with at most one buffer for each core.
 //!
-//! With the allocator's memory, each thread that ever checked a password would keep 19 MiB, and many concurrent logins would need
-//! unbounded memory. If all areas are used, a login waits for one. That costs no time, because all cores are busy then.
+//! If each hash allocated its own buffer, the allocator would keep 19 MiB for every thread that has ever
+//! checked a password, and concurrent logins could use unbounded memory. When all buffers are in use, a login
+//! waits for a buffer. Waiting doesn't reduce throughput, because all cores are busy at that point.
 
 use std::sync::{Condvar, Mutex, PoisonError};
 
 use argon2::Block;
 
-static AREAS: Areas =
-    Areas { state: Mutex::new(State { free: Vec::new(), made: 0 }), returned: Condvar::new() };
+static POOL: Pool =
+    Pool { state: Mutex::new(State { free: Vec::new(), allocated: 0 }), buffer_released: Condvar::new() };
 
-struct Areas {
+struct Pool {
     state: Mutex<State>,
-    returned: Condvar,
+    buffer_released: Condvar,
 }
 
 struct State {
     free: Vec<Vec<Block>>,
-    /// The number of areas, including those in use.
-    made: usize,
+    /// The total number of buffers, both free and in use.
+    allocated: usize,
 }
 
-/// Runs `work` with at least `blocks` blocks.
-pub(super) fn lend<T>(blocks: usize, work: impl FnOnce(&mut [Block]) -> T) -> T {
-    let mut area = Area(AREAS.take());
-    if area.0.len() < blocks {
-        area.0.resize(blocks, Block::new());
+/// Runs `work` with a buffer of at least `count` blocks. Waits while all buffers are in use.
+pub(super) fn with_blocks<T>(count: usize, work: impl FnOnce(&mut [Block]) -> T) -> T {
+    let mut buffer = PooledBuffer(POOL.acquire());
+    if buffer.0.len() < count {
+        buffer.0.resize(count, Block::new());
     }
-    work(&mut area.0)
+    work(&mut buffer.0)
 }
 
-/// An area in use. It's returned when this is dropped.
-struct Area(Vec<Block>);
+/// A buffer that goes back to the pool when dropped.
+struct PooledBuffer(Vec<Block>);
 
-impl Drop for Area {
+impl Drop for PooledBuffer {
     fn drop(&mut self) {
-        AREAS.give_back(std::mem::take(&mut self.0));
+        POOL.release(std::mem::take(&mut self.0));
     }
 }
 
-impl Areas {
-    fn take(&self) -> Vec<Block> {
-        let most = strongroom_os::cores::available();
+impl Pool {
+    /// Returns a free buffer, or a new empty buffer while the pool is below its limit. Otherwise blocks until
+    /// another thread releases a buffer.
+    fn acquire(&self) -> Vec<Block> {
+        let max_buffers = strongroom_os::cores::available();
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+
         loop {
-            if let Some(area) = state.free.pop() {
-                return area;
+            if let Some(buffer) = state.free.pop() {
+                return buffer;
             }
-            if state.made < most {
-                state.made += 1;
+            if state.allocated < max_buffers {
+                state.allocated += 1;
                 return Vec::new();
             }
-            state = self.returned.wait(state).unwrap_or_else(PoisonError::into_inner);
+            state = self.buffer_released.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
     }
 
-    fn give_back(&self, area: Vec<Block>) {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).free.push(area);
-        self.returned.notify_one();
+    fn release(&self, buffer: Vec<Block>) {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).free.push(buffer);
+        self.buffer_released.notify_one();
     }
 }
 
@@ -70,10 +74,10 @@ mod tests {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         std::thread::scope(|scope| {
             for _ in 0..cores * 4 {
-                scope.spawn(|| lend(8, |blocks| assert!(blocks.len() >= 8)));
+                scope.spawn(|| with_blocks(8, |blocks| assert!(blocks.len() >= 8)));
             }
         });
-        let state = AREAS.state.lock().unwrap();
-        assert!(state.made <= cores);
+        let state = POOL.state.lock().unwrap();
+        assert!(state.allocated <= cores);
     }
 }

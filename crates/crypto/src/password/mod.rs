@@ -1,4 +1,5 @@
-//! Hashes passwords with argon2id (RFC 9106).
+//! Password hashing with Argon2id (RFC 9106). Hashes are stored as PHC strings, which include the salt and
+//! the cost parameters.
 
 mod memory;
 
@@ -10,13 +11,16 @@ use zeroize::Zeroizing;
 
 use crate::random;
 
-/// The most memory, in KiB, and passes that [`verify`] accepts in a hash.
-const MAX_COST: (u32, u32) = (256 * 1024, 16);
+/// The maximum memory cost, in KiB, of a hash that [`verify`] is willing to compute.
+const MAX_MEMORY_KIB: u32 = 256 * 1024;
+/// The maximum number of passes of a hash that [`verify`] is willing to compute.
+const MAX_PASSES: u32 = 16;
 
-/// Length of a salt in bytes (RFC 9106 section 3.1 recommends 16).
-const SALT: usize = 16;
+/// The length of a salt in bytes, as RFC 9106 section 3.1 recommends.
+const SALT_LEN: usize = 16;
 
-/// The cost of a daemon's password hashes. Each hash names its own parameters, so a daemon verifies those of both costs.
+/// The cost with which a daemon hashes new passwords. Each hash records its own parameters, so a daemon can
+/// verify hashes of either cost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HashCost {
     /// The parameters of OWASP's Password Storage Cheat Sheet. A hash takes about 12 ms and 19 MiB.
@@ -34,7 +38,7 @@ impl HashCost {
         Params::new(memory_kib, passes, 1, None).expect("the constants are valid parameters")
     }
 
-    /// Returns a hash of no known password, with this cost.
+    /// Returns a hash with this cost that no known password matches.
     fn dummy(self) -> &'static str {
         match self {
             Self::Secure => {
@@ -46,25 +50,31 @@ impl HashCost {
         }
     }
 
-    /// Returns whether a hash is cheaper than those of this cost; false if it's malformed.
+    /// Returns whether this cost is higher than the cost of the hash `phc`. Returns false for a malformed
+    /// hash.
     pub fn exceeds(self, phc: &str) -> bool {
-        let work = |params: Params| u64::from(params.m_cost()) * u64::from(params.t_cost());
         let params = PasswordHash::new(phc).ok().and_then(|parsed| Params::try_from(&parsed).ok());
-        params.is_some_and(|params| work(params) < work(self.params()))
+        params.is_some_and(|params| total_work(&params) < total_work(&self.params()))
     }
 }
 
-/// Returns a password without what files and secret stores add to it: a byte-order mark before it, and line ends after it. Nobody
-/// can type those.
+/// Returns the cost of a hash as a single number: its memory times its passes.
+fn total_work(params: &Params) -> u64 {
+    u64::from(params.m_cost()) * u64::from(params.t_cost())
+}
+
+/// Strips a leading byte-order mark and trailing line endings from a password. Files and secret stores add
+/// those characters, and a user can't type them.
 pub fn typed(password: &[u8]) -> &[u8] {
-    let mut typed = password.strip_prefix("\u{feff}".as_bytes()).unwrap_or(password);
-    while let [rest @ .., b'\r' | b'\n'] = typed {
-        typed = rest;
+    let mut stripped = password.strip_prefix("\u{feff}".as_bytes()).unwrap_or(password);
+    while let [rest @ .., b'\r' | b'\n'] = stripped {
+        stripped = rest;
     }
-    typed
+    stripped
 }
 
-/// Hashes a password as [`typed`], with a new salt. Returns a PHC string with everything that [`verify`] needs.
+/// Hashes a password with a new salt, after applying [`typed`]. Returns a PHC string with everything that
+/// [`verify`] needs.
 ///
 /// # Errors
 ///
@@ -73,100 +83,114 @@ pub fn hash(password: &[u8], cost: HashCost) -> Result<String> {
     hash_exactly(typed(password), cost)
 }
 
-/// Returns a hash to replace `phc`, if that is cheaper than `cost` and the password matches it. The same passwords match both
-/// hashes, also if `phc` includes a line end (see [`verify`]).
+/// Returns a stronger hash to replace `phc`, or `None` unless `phc` is cheaper than `cost` and matches the
+/// password.
+///
+/// The new hash accepts the same passwords as the old hash, even if the old hash covers a line ending (see
+/// [`verify`]).
 ///
 /// # Errors
 ///
-/// As [`hash`].
+/// `DEVICE_MEMORY` if there isn't enough memory.
 pub fn rehash(password: &[u8], phc: &str, cost: HashCost) -> Result<Option<String>> {
     if !cost.exceeds(phc) {
         return Ok(None);
     }
-    let hashed = [password, typed(password)].into_iter().find(|password| matches(password, phc));
-    hashed.map(|password| hash_exactly(password, cost)).transpose()
+
+    let matching_form = [password, typed(password)].into_iter().find(|password| matches(password, phc));
+    matching_form.map(|password| hash_exactly(password, cost)).transpose()
 }
 
+/// Hashes a password with a new salt, without stripping any characters.
 fn hash_exactly(password: &[u8], cost: HashCost) -> Result<String> {
-    let failed = || Error::new(ReturnCode::DEVICE_MEMORY, "no memory to hash a password; 19 MiB are needed");
     let params = cost.params();
-    let salt = random::bytes::<SALT>();
-    let output = compute(&params, password, &salt, Params::DEFAULT_OUTPUT_LEN).ok_or_else(failed)?;
+    let salt = random::bytes::<SALT_LEN>();
+    let output = argon2id(&params, password, &salt, Params::DEFAULT_OUTPUT_LEN).ok_or_else(out_of_memory)?;
+
     let hash = PasswordHash {
         algorithm: Algorithm::Argon2id.ident(),
         version: Some(Version::V0x13.into()),
-        params: ParamsString::try_from(&params).map_err(|_| failed())?,
-        salt: Some(Salt::new(&salt).map_err(|_| failed())?),
-        hash: Some(Output::new(&output).map_err(|_| failed())?),
+        params: ParamsString::try_from(&params).map_err(|_| out_of_memory())?,
+        salt: Some(Salt::new(&salt).map_err(|_| out_of_memory())?),
+        hash: Some(Output::new(&output).map_err(|_| out_of_memory())?),
     };
     Ok(hash.to_string())
 }
 
-/// Returns whether a password matches a hash, as it is or as [`typed`]. Takes the same time for right and wrong passwords, and
-/// at least as long as [`verify_dummy`]: a quick answer would reveal a user whose hash is cheaper than `cost`.
+/// Returns whether a password matches the hash `phc`, either unchanged or after applying [`typed`]. No
+/// password matches a malformed hash, or a hash with excessive costs.
 ///
-/// Both count, because version 0.1.0 hashed the byte-order mark and the line ends, too. A user whose password has them
-/// still logs in with the same file. Here this is one attempt, while a client that tried both would use two.
+/// Both forms are accepted because hashes from version 0.1.0 cover the byte-order mark and the line endings,
+/// and their users must still be able to log in with the same password file. Trying both forms here counts as
+/// one login attempt, whereas a client that tried both would use two.
 ///
-/// No password matches a malformed hash, or one with excessive costs.
+/// Verification takes the same time for right and wrong passwords, and at least as long as [`verify_dummy`].
+/// A faster response would reveal that a user exists whose hash is cheaper than `cost`.
 pub fn verify(password: &[u8], phc: &str, cost: HashCost) -> bool {
     if cost.exceeds(phc) {
         verify_dummy(password, cost);
     }
-    let typed = typed(password);
-    matches(password, phc) | (typed.len() < password.len() && matches(typed, phc))
+
+    // `|` doesn't short-circuit, so a match of the first form doesn't shorten the time.
+    let stripped = typed(password);
+    matches(password, phc) | (stripped.len() < password.len() && matches(stripped, phc))
 }
 
-/// Returns a hash with zeros for its output. It has the salt and the cost for [`recompute`], and tells
-/// nothing about the password.
+/// Does the work of [`verify`] for a user who doesn't exist, so that the response time doesn't reveal which
+/// users exist.
+pub fn verify_dummy(password: &[u8], cost: HashCost) {
+    let matched = std::hint::black_box(verify(password, cost.dummy(), cost));
+    debug_assert!(!matched, "nobody knows a password of the dummy");
+}
+
+/// Replaces the output of a hash by zeros. The result keeps the salt and the cost that [`recompute`] needs,
+/// but reveals nothing about the password.
 pub fn without_output(phc: &str) -> Option<String> {
     let parsed = PasswordHash::new(phc).ok()?;
     let zeros = Output::new(&vec![0; parsed.hash?.len()]).ok()?;
     Some(PasswordHash { hash: Some(zeros), ..parsed }.to_string())
 }
 
-/// Hashes a password with the salt and the cost of another hash.
+/// Hashes a password with the salt and the cost of the hash `phc`.
 pub fn recompute(password: &[u8], phc: &str) -> Option<String> {
     let parsed = PasswordHash::new(phc).ok()?;
-    Some(PasswordHash { hash: Some(output_like(password, &parsed)?), ..parsed }.to_string())
+    Some(PasswordHash { hash: Some(compute_output(password, &parsed)?), ..parsed }.to_string())
 }
 
+/// Returns whether exactly these bytes match the hash `phc`. The outputs are compared in constant time.
 fn matches(password: &[u8], phc: &str) -> bool {
-    let Ok(parsed) = PasswordHash::new(phc) else {
-        return false;
-    };
-    output_like(password, &parsed)
-        .zip(parsed.hash)
-        .is_some_and(|(output, expected)| bool::from(output.as_bytes().ct_eq(expected.as_bytes())))
+    let Ok(parsed) = PasswordHash::new(phc) else { return false };
+    let Some(output) = compute_output(password, &parsed) else { return false };
+    parsed.hash.is_some_and(|expected| bool::from(output.as_bytes().ct_eq(expected.as_bytes())))
 }
 
-/// Returns `None` for a hash of another algorithm, or with excessive costs.
-fn output_like(password: &[u8], parsed: &PasswordHash) -> Option<Output> {
-    let params = Params::try_from(parsed).ok()?;
-    let (memory, passes) = MAX_COST;
-    let is_ours =
-        parsed.algorithm == Algorithm::Argon2id.ident() && parsed.version == Some(Version::V0x13.into());
-    if !is_ours || params.m_cost() > memory || params.t_cost() > passes {
+/// Computes the output for a password with the salt and the parameters of `template`. Returns `None` if the
+/// template uses another algorithm or has excessive costs.
+fn compute_output(password: &[u8], template: &PasswordHash) -> Option<Output> {
+    let params = Params::try_from(template).ok()?;
+    let is_supported =
+        template.algorithm == Algorithm::Argon2id.ident() && template.version == Some(Version::V0x13.into());
+    if !is_supported || params.m_cost() > MAX_MEMORY_KIB || params.t_cost() > MAX_PASSES {
         return None;
     }
 
-    Output::new(&compute(&params, password, &parsed.salt?, parsed.hash?.len())?).ok()
+    Output::new(&argon2id(&params, password, &template.salt?, template.hash?.len())?).ok()
 }
 
-/// Takes as long as [`verify`], for users who don't exist. So the time of an answer doesn't reveal which users exist.
-pub fn verify_dummy(password: &[u8], cost: HashCost) {
-    let matched = std::hint::black_box(verify(password, cost.dummy(), cost));
-    debug_assert!(!matched, "nobody knows a password of the dummy");
-}
-
-fn compute(params: &Params, password: &[u8], salt: &[u8], len: usize) -> Option<Zeroizing<Vec<u8>>> {
+/// Computes `len` bytes of Argon2id, in working memory from the shared pool.
+fn argon2id(params: &Params, password: &[u8], salt: &[u8], len: usize) -> Option<Zeroizing<Vec<u8>>> {
     let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params.clone());
     let mut output = Zeroizing::new(vec![0; len]);
-    memory::lend(params.block_count(), |blocks| {
+
+    memory::with_blocks(params.block_count(), |blocks| {
         argon2.hash_password_into_with_memory(password, salt, &mut output, blocks)
     })
     .ok()?;
     Some(output)
+}
+
+fn out_of_memory() -> Error {
+    Error::new(ReturnCode::DEVICE_MEMORY, "no memory to hash a password; 19 MiB are needed")
 }
 
 #[cfg(test)]

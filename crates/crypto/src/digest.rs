@@ -5,6 +5,10 @@ use strongroom_model::Hash;
 use crate::ffi::mac as ffi;
 use crate::ffi::shake::Shake;
 
+/// The panic message for a failed hash. AWS-LC's hash functions fail only when memory is exhausted, which is
+/// also fatal for Rust's own allocations.
+const OUT_OF_MEMORY: &str = "no memory for a digest";
+
 /// Returns the digest of the concatenated parts.
 pub fn digest(hash: Hash, parts: &[&[u8]]) -> Vec<u8> {
     let mut out = vec![0; hash.len()];
@@ -12,11 +16,12 @@ pub fn digest(hash: Hash, parts: &[&[u8]]) -> Vec<u8> {
     out
 }
 
-/// As [`digest`], but writes to `out`, which must have the hash's length.
+/// Writes the digest of the concatenated parts to `out`, which must have the hash's length.
 pub(crate) fn digest_into(hash: Hash, parts: &[&[u8]], out: &mut [u8]) {
     if let [data] = parts {
         return ffi::digest(hash, data, out).expect(OUT_OF_MEMORY);
     }
+
     let mut digest = ffi::Digest::new(hash).expect(OUT_OF_MEMORY);
     for part in parts {
         digest.update(part).expect(OUT_OF_MEMORY);
@@ -24,7 +29,7 @@ pub(crate) fn digest_into(hash: Hash, parts: &[&[u8]], out: &mut [u8]) {
     digest.finish(out).expect(OUT_OF_MEMORY);
 }
 
-/// Returns a hash's object identifier in DER, with tag and length.
+/// Returns the DER encoding of a hash's object identifier, including the tag and the length.
 pub(crate) fn oid(hash: Hash) -> &'static [u8] {
     match hash {
         // 1.2.840.113549.2.5
@@ -44,7 +49,7 @@ pub(crate) fn oid(hash: Hash) -> &'static [u8] {
     }
 }
 
-/// As [`oid`], for SHAKE.
+/// Returns the DER encoding of a SHAKE variant's object identifier, including the tag and the length.
 pub(crate) fn shake_oid(shake: Shake) -> &'static [u8] {
     match shake {
         Shake::Shake128 => &const { nist_oid(11) },
@@ -52,24 +57,24 @@ pub(crate) fn shake_oid(shake: Shake) -> &'static [u8] {
     }
 }
 
-/// Returns an object identifier below 2.16.840.1.101.3.4.2, where NIST's hashes are.
-const fn nist_oid(last: u8) -> [u8; 11] {
-    [0x06, 0x09, 0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x02, last]
+/// Encodes the object identifier 2.16.840.1.101.3.4.2.`last_arc`, which belongs to one of NIST's hashes.
+const fn nist_oid(last_arc: u8) -> [u8; 11] {
+    [0x06, 0x09, 0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x02, last_arc]
 }
 
-/// A running digest of data in parts.
+/// An incremental hash computation, for data that arrives in parts.
 pub struct DigestStream {
     digest: ffi::Digest,
     hash: Hash,
 }
 
 impl DigestStream {
-    /// Begins a digest.
+    /// Starts a computation with the given hash function.
     pub fn open(hash: Hash) -> Self {
         Self { digest: ffi::Digest::new(hash).expect(OUT_OF_MEMORY), hash }
     }
 
-    /// Adds the next part.
+    /// Hashes the next part of the data.
     pub fn update(&mut self, data: &[u8]) {
         self.digest.update(data).expect(OUT_OF_MEMORY);
     }
@@ -82,13 +87,15 @@ impl DigestStream {
     }
 }
 
-/// AWS-LC's hash functions fail only without memory. Rust's own allocations panic then, too.
-const OUT_OF_MEMORY: &str = "no memory for a digest";
-
-/// Returns the check value that AWS CloudHSM gives both keys of a pair: three bytes of the SHA-1 of the
-/// `SubjectPublicKeyInfo`.
+/// Returns the check value that AWS CloudHSM assigns to both keys of a pair: the first three bytes of the
+/// SHA-1 of the `SubjectPublicKeyInfo`.
 pub fn check_value_of_public_key(info: &[u8]) -> [u8; 3] {
-    let hash = digest(Hash::Sha1, &[info]);
+    sha1_check_value(info)
+}
+
+/// Returns the first three bytes of the SHA-1 of `data`, for use as `CKA_CHECK_VALUE`.
+pub(crate) fn sha1_check_value(data: &[u8]) -> [u8; 3] {
+    let hash = digest(Hash::Sha1, &[data]);
     [hash[0], hash[1], hash[2]]
 }
 

@@ -1,32 +1,32 @@
-//! DSA (FIPS 186-4; PKCS#11 3.2 section 6.2), for applications that still need it.
+//! DSA (FIPS 186-4; PKCS#11 3.2 section 6.2), for legacy applications.
 
 use std::fmt;
 use std::sync::Arc;
 
 use strongroom_model::{Algorithm, AttributeType, Attributes, Blob, Error, KeyType, Result, ReturnCode};
 
-use crate::curves::ec::to_sign;
-use crate::dh::{Group, value_of};
+use crate::curves::ec::digest_to_sign;
+use crate::dh::{Group, parse_value};
 use crate::ffi::bignum::Number;
 use crate::ffi::dsa as ffi;
-use crate::operations::family::{AlgorithmFamily, Job, Order, no_params};
+use crate::operations::family::{AlgorithmFamily, KeyGeneration, Operation, check_no_params};
 use crate::operations::stream::StreamKind;
 use crate::{Input, Key, KeyPair};
 
-/// A private key of DSA.
+/// A DSA private key.
 #[derive(Clone)]
 pub struct DsaPrivate {
     public: DsaPublic,
     value: Arc<Number>,
 }
 
-/// A public key of DSA.
+/// A DSA public key.
 #[derive(Clone)]
 pub struct DsaPublic {
     group: Arc<Group>,
     value: Arc<Number>,
-    /// AWS-LC's key. That of a private key has the private value.
-    engine: Arc<ffi::Key>,
+    /// The key in AWS-LC's form. Inside a [`DsaPrivate`], it also holds the private value.
+    key: Arc<ffi::Key>,
 }
 
 impl fmt::Debug for DsaPrivate {
@@ -43,8 +43,9 @@ impl fmt::Debug for DsaPublic {
 
 impl DsaPrivate {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
-        let group = group(attributes, ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
-        let value = value_of(attributes)?;
+        let group = Group::from_attributes(KeyType::Dsa, attributes, ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
+        let value = parse_value(attributes)?;
+
         if value.bits() == 0 || group.order.as_ref().is_none_or(|order| value >= *order) {
             return Err(Error::new(
                 ReturnCode::ATTRIBUTE_VALUE_INVALID,
@@ -55,7 +56,7 @@ impl DsaPrivate {
     }
 
     fn new(group: Group, value: Number) -> Result<Self> {
-        let public = group.base.power_modulo(&value, &group.prime)?;
+        let public = group.base.mod_exp(&value, &group.prime)?;
         Ok(Self { public: DsaPublic::new(group, public, Some(&value))?, value: Arc::new(value) })
     }
 
@@ -64,7 +65,7 @@ impl DsaPrivate {
         self.public.bits()
     }
 
-    /// Returns the value of its public key.
+    /// Returns the public value y in big-endian order.
     pub(crate) fn public_value(&self) -> Blob {
         self.public.value()
     }
@@ -77,8 +78,9 @@ impl DsaPrivate {
 
 impl DsaPublic {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
-        let group = group(attributes, ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
-        let value = value_of(attributes)?;
+        let group = Group::from_attributes(KeyType::Dsa, attributes, ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
+        let value = parse_value(attributes)?;
+
         if !group.contains(&value)? {
             return Err(Error::new(
                 ReturnCode::ATTRIBUTE_VALUE_INVALID,
@@ -91,8 +93,8 @@ impl DsaPublic {
     fn new(group: Group, value: Number, private: Option<&Number>) -> Result<Self> {
         let order = group.order.as_ref().ok_or(ReturnCode::DOMAIN_PARAMS_INVALID)?;
         let numbers = ffi::Group { prime: &group.prime, order, base: &group.base };
-        let engine = Arc::new(ffi::Key::new(numbers, &value, private)?);
-        Ok(Self { group: Arc::new(group), value: Arc::new(value), engine })
+        let key = Arc::new(ffi::Key::new(numbers, &value, private)?);
+        Ok(Self { group: Arc::new(group), value: Arc::new(value), key })
     }
 
     /// Returns the length of the prime in bits.
@@ -100,7 +102,7 @@ impl DsaPublic {
         self.group.prime.bits()
     }
 
-    /// Returns its value.
+    /// Returns the public value y in big-endian order.
     pub(crate) fn value(&self) -> Blob {
         self.value.to_bytes()
     }
@@ -111,53 +113,50 @@ impl DsaPublic {
     }
 }
 
-fn group(attributes: &Attributes, refusal: ReturnCode) -> Result<Group> {
-    Group::from_attributes(KeyType::Dsa, attributes, refusal)
-}
-
-/// DSA.
+/// The family of DSA signatures and key generation.
 pub(crate) struct Dsa;
 
 impl AlgorithmFamily for Dsa {
-    /// Signs a digest of any length. Only as many leading bits count as the subprime has.
-    fn sign(&self, job: &Job<'_>, input: Input<'_>) -> Result<Blob> {
-        let Key::DsaPrivate(key) = job.key else { return Err(job.wrong_key()) };
-        Ok(key.public.engine.sign(&to_sign(job.spec, job.params, input)?)?)
+    /// Signs a digest of any length. DSA truncates the digest to the bit length of the subprime.
+    fn sign(&self, op: &Operation<'_>, input: Input<'_>) -> Result<Blob> {
+        let Key::DsaPrivate(key) = op.key else { return Err(op.wrong_key()) };
+        Ok(key.public.key.sign(&digest_to_sign(op, input)?)?)
     }
 
-    fn verify(&self, job: &Job<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
-        let Key::DsaPublic(key) = job.key else { return Err(job.wrong_key()) };
-        let digest = to_sign(job.spec, job.params, input)?;
-        let half = key.engine.half();
-        if signature.len() != 2 * half {
+    fn verify(&self, op: &Operation<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
+        let Key::DsaPublic(key) = op.key else { return Err(op.wrong_key()) };
+        let digest = digest_to_sign(op, input)?;
+
+        let expected_len = 2 * key.key.order_len();
+        if signature.len() != expected_len {
             return Err(Error::new(
                 ReturnCode::SIGNATURE_LEN_RANGE,
-                format!("the key's signatures have {} bytes, not {}", 2 * half, signature.len()),
+                format!("the key's signatures have {expected_len} bytes, not {}", signature.len()),
             ));
         }
-        let (r, s) = signature.split_at(half);
-        if key.engine.verify(&digest, Number::from_bytes(r)?, Number::from_bytes(s)?) {
-            Ok(())
-        } else {
-            Err(ReturnCode::SIGNATURE_INVALID.into())
-        }
+
+        let (r, s) = signature.split_at(expected_len / 2);
+        let is_valid = key.key.verify(&digest, Number::from_bytes(r)?, Number::from_bytes(s)?);
+        if is_valid { Ok(()) } else { Err(ReturnCode::SIGNATURE_INVALID.into()) }
     }
 
-    fn check(&self, kind: StreamKind, job: &Job<'_>) -> Result<()> {
-        match (kind, job.key, job.spec.algorithm) {
+    fn check(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+        match (kind, op.key, op.spec.algorithm) {
             (StreamKind::Sign, Key::DsaPrivate(_), Algorithm::Dsa)
-            | (StreamKind::Verify, Key::DsaPublic(_), Algorithm::Dsa) => no_params(job.params),
-            _ => Err(job.wrong_key()),
+            | (StreamKind::Verify, Key::DsaPublic(_), Algorithm::Dsa) => check_no_params(op.params),
+            _ => Err(op.wrong_key()),
         }
     }
 
-    fn generate_pair(&self, order: &Order<'_>, public_template: &Attributes) -> Result<KeyPair> {
-        no_params(order.params)?;
-        let group = group(public_template, ReturnCode::DOMAIN_PARAMS_INVALID)?;
-        let value = group.private_value(None)?;
+    fn generate_pair(&self, keygen: &KeyGeneration<'_>, public_template: &Attributes) -> Result<KeyPair> {
+        check_no_params(keygen.params)?;
+        let group = Group::from_attributes(KeyType::Dsa, public_template, ReturnCode::DOMAIN_PARAMS_INVALID)?;
+
+        let value = group.generate_private_value(None)?;
         let key = DsaPrivate::new(group, value)?;
-        // The public key must not have the private value.
+        // A clone of `key.public` would include the private value, so the public key is parsed separately.
         let public_key = DsaPublic::from_attributes(&key.public.attributes())?;
+
         Ok(KeyPair {
             public: public_key.attributes(),
             private: key.attributes(),

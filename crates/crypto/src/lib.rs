@@ -1,8 +1,11 @@
-//! The cryptographic algorithms, with a module for each family. This crate carries out each operation; the node decides whether
-//! it's allowed.
+//! Strongroom's cryptographic algorithms. This crate performs each operation, and the node decides whether
+//! the operation is allowed.
 //!
-//! Most algorithms are AWS-LC's, behind the safe interface of the module `ffi`. Keys are parsed once, into [`Key`], because
-//! parsing takes as long as signing. The mechanism table ([`strongroom_model::MECHANISMS`]) determines what a mechanism does.
+//! The entry points, such as [`sign`] and [`generate_pair`], look the mechanism up in the mechanism table
+//! ([`strongroom_model::MECHANISMS`]), and dispatch to the module of its algorithm family. Most algorithms
+//! come from AWS-LC, through the safe wrappers in the `ffi` module.
+//!
+//! Parsing a key takes as long as signing with it, so callers parse each key once, into a [`Key`].
 
 #![deny(unsafe_code)]
 

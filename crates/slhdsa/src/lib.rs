@@ -1,6 +1,7 @@
-//! SLH-DSA (FIPS 205) with all parameter sets, by the crate `slh-dsa`.
+//! SLH-DSA (FIPS 205) for a parameter set that is chosen at run time, implemented with the `slh-dsa` crate.
 //!
-//! This is a crate of its own so that the twelve sets are compiled once, and not again with each program of tests that contains
+//! `slh-dsa` is generic over the parameter set, and its twelve instantiations compile slowly. In this
+//! separate crate they're compiled once, instead of once for each test binary that contains
 //! `strongroom-crypto`.
 
 #![forbid(unsafe_code)]
@@ -10,25 +11,26 @@ use std::sync::Arc;
 use slh_dsa::{Signature, SigningKey, VerifyingKey};
 use strongroom_model::Blob;
 
-/// Defines the parameter sets, one in each row: its name here and in `slh_dsa`, the security parameter n, and the length of a
-/// signature in bytes (FIPS 205 table 2).
+/// Defines [`Set`] from a table. Each row has a parameter set's type name in `slh_dsa`, its security
+/// parameter n, and the length of its signatures in bytes (FIPS 205 table 2).
 macro_rules! parameter_sets {
     ($($set:ident = $n:literal, $signature:literal;)*) => {
-        /// A parameter set.
+        /// An SLH-DSA parameter set.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Set {
             $(
-                #[doc = concat!("SLH-DSA with the set ", stringify!($set), ".")]
+                #[doc = concat!("The parameter set `", stringify!($set), "`.")]
                 $set,
             )*
         }
 
         impl Set {
-            /// All sets.
+            /// All twelve parameter sets of FIPS 205.
             pub const ALL: &[Self] = &[$(Self::$set,)*];
 
-            /// Returns n. A public key has 2n bytes, and a private key 4n.
-            pub const fn security(self) -> usize {
+            /// Returns the security parameter n in bytes. A public key has 2n bytes, and a private key has
+            /// 4n.
+            pub const fn security_parameter(self) -> usize {
                 match self {
                     $(Self::$set => $n,)*
                 }
@@ -41,18 +43,18 @@ macro_rules! parameter_sets {
                 }
             }
 
-            /// Creates the key of SK.seed, SK.prf and PK.seed, each of n bytes. Computing its public key takes a tenth as long as
-            /// a signature.
-            pub fn grow(self, [seed, prf, public]: [&[u8]; 3]) -> Arc<dyn Signer> {
+            /// Derives a private key from SK.seed, SK.prf and PK.seed, which must each have n bytes.
+            /// Computing the public key takes about a tenth as long as signing.
+            pub fn derive_key(self, [sk_seed, sk_prf, pk_seed]: [&[u8]; 3]) -> Arc<dyn Signer> {
                 match self {
                     $(Self::$set => {
-                        Arc::new(SigningKey::<slh_dsa::$set>::slh_keygen_internal(seed, prf, public))
+                        Arc::new(SigningKey::<slh_dsa::$set>::slh_keygen_internal(sk_seed, sk_prf, pk_seed))
                     })*
                 }
             }
 
-            /// Reads a public key. Returns `None` if its length is wrong.
-            pub fn public(self, value: &[u8]) -> Option<Arc<dyn Verifier>> {
+            /// Parses a public key. Returns `None` unless the key has 2n bytes.
+            pub fn parse_public_key(self, value: &[u8]) -> Option<Arc<dyn Verifier>> {
                 match self {
                     $(Self::$set => Some(Arc::new(VerifyingKey::<slh_dsa::$set>::try_from(value).ok()?)),)*
                 }
@@ -76,12 +78,15 @@ parameter_sets! {
     Shake256f = 32, 49856;
 }
 
-/// A private key of some parameter set.
+/// An SLH-DSA private key of any parameter set.
 pub trait Signer: Send + Sync {
-    /// Signs the concatenated parts. Without randomness the signature is deterministic.
+    /// Signs the concatenated parts, which the caller must have framed with the prefix of FIPS 205 section
+    /// 10.
+    ///
+    /// `randomness` must have n bytes. Without it, the signature is deterministic.
     fn sign(&self, parts: &[&[u8]], randomness: Option<&[u8]>) -> Blob;
 
-    /// Returns the key's bytes.
+    /// Returns the encoded key: SK.seed, SK.prf, PK.seed and PK.root.
     fn value(&self) -> Blob;
 }
 
@@ -95,9 +100,10 @@ impl<P: slh_dsa::ParameterSet + Send + Sync> Signer for SigningKey<P> {
     }
 }
 
-/// A public key of some parameter set.
+/// An SLH-DSA public key of any parameter set.
 pub trait Verifier: Send + Sync {
-    /// Returns whether a signature belongs to the concatenated parts.
+    /// Returns whether `signature` is valid for the concatenated parts, which are framed as for
+    /// [`Signer::sign`].
     fn verify(&self, parts: &[&[u8]], signature: &[u8]) -> bool;
 }
 

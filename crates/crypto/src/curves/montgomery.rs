@@ -1,21 +1,22 @@
-//! X25519 and X448 (RFC 7748).
+//! Key agreement with X25519 and X448 (RFC 7748).
 //!
-//! AWS-LC computes X25519. It doesn't have X448, which the crate `x448` computes.
+//! AWS-LC implements X25519. It has no X448, so the `x448` crate implements that curve.
 
 use std::fmt;
 use std::sync::Arc;
 
 use strongroom_model::{Attributes, Blob, Error, Result, ReturnCode};
+use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
-use crate::curves::byte_curve::{ByteCurve, Form, stated_params, stated_point};
-use crate::curves::ec;
+use crate::curves::byte_curve::{self, ByteCurve, CurveForm};
+use crate::curves::ec::{self, ec_params, required_point};
 use crate::ffi::curve25519::{self, x25519, x25519_public};
-use crate::operations::family::{AlgorithmFamily, Job, Order, no_params};
+use crate::operations::family::{AlgorithmFamily, KeyGeneration, Operation, check_no_params};
 use crate::{Key, KeyPair, random};
 
-/// Length of X448's keys and secrets in bytes.
-const X448: usize = 56;
+/// The length of X448 keys and shared secrets in bytes.
+const X448_KEY_LEN: usize = 56;
 
 /// A private key on a Montgomery curve.
 #[derive(Clone)]
@@ -46,13 +47,14 @@ impl fmt::Debug for MontgomeryPublic {
 
 impl MontgomeryPrivate {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
-        let curve = ByteCurve::from_attributes(Form::Montgomery, attributes)?;
+        let curve = ByteCurve::from_attributes(CurveForm::Montgomery, attributes)?;
         Self::new(curve, Blob::from(curve.private_bytes(attributes)?))
     }
 
-    /// Creates a private key. Every value of the right length is one, because some bits are set before use.
+    /// Creates a private key from its raw bytes. Every value of the correct length is a valid key, because
+    /// the value is clamped before each use.
     fn new(curve: &'static ByteCurve, value: Blob) -> Result<Self> {
-        let public = match <&[u8; curve25519::LEN]>::try_from(&value[..]) {
+        let public = match <&[u8; curve25519::KEY_LEN]>::try_from(&value[..]) {
             Ok(value) => x25519_public(value).into(),
             Err(_) => x448(&value, &x448::X448_BASEPOINT_BYTES)
                 .map(|public| public[..].into())
@@ -65,86 +67,98 @@ impl MontgomeryPrivate {
         Self::new(curve, random::blob(curve.len))
     }
 
-    /// Returns the curve.
+    /// Returns the curve that the key is on.
     pub fn curve(&self) -> &'static ByteCurve {
         self.curve
     }
 
-    /// Returns the private key's bytes.
+    /// Returns the raw private key, as `CKA_VALUE` holds it.
     pub(crate) fn value(&self) -> Blob {
         (*self.value).clone()
     }
 
-    /// Returns the public key's bytes.
+    /// Returns the public key in the encoding of RFC 7748.
     pub(crate) fn public_bytes(&self) -> &[u8] {
         &self.public
     }
 
-    /// Computes the shared secret with another public key. `refusal` is the code for an invalid one. A key of small order gives
-    /// zeros for every private key, so it's refused (RFC 7748 section 6).
-    pub(crate) fn agree(&self, public: &[u8], refusal: ReturnCode) -> Result<Blob> {
-        let public = self.curve.public_bytes(public, refusal)?;
+    /// Computes the shared secret with a peer's public key. Fails with `error_code` if that key is invalid.
+    ///
+    /// A public key of small order is invalid, because it yields a secret of zeros for every private key (RFC
+    /// 7748 section 6).
+    pub(crate) fn agree(&self, public: &[u8], error_code: ReturnCode) -> Result<Blob> {
+        let public = self.curve.public_bytes(public, error_code)?;
+
+        // Only the keys of X25519 convert to arrays of 32 bytes.
         let secret = match (self.value[..].try_into(), public.try_into()) {
             (Ok(value), Ok(public)) => x25519(value, public).ok(),
             _ => x448(&self.value, public),
         };
-        secret.ok_or_else(|| Error::new(refusal, "the peer's public key is of small order"))
+        secret.ok_or_else(|| Error::new(error_code, "the peer's public key is of small order"))
     }
 }
 
 impl MontgomeryPublic {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
-        let curve = ByteCurve::from_attributes(Form::Montgomery, attributes)?;
-        Self::new(curve, stated_point(attributes)?)
+        let curve = ByteCurve::from_attributes(CurveForm::Montgomery, attributes)?;
+        Self::new(curve, required_point(attributes)?)
     }
 
-    /// Creates a public key. Refuses values of small order. Every other value is a public key, on the curve or on its twist.
+    /// Creates a public key, and rejects points of small order. Every other value is a valid key, on the
+    /// curve or on its twist.
     pub(crate) fn new(curve: &'static ByteCurve, bytes: &[u8]) -> Result<Self> {
         let bytes = curve.public_bytes(bytes, ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
-        // Every private key gives zeros for them.
-        MontgomeryPrivate { curve, value: Arc::new(Blob::zeroed(curve.len)), public: [].into() }
-            .agree(bytes, ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
+
+        // Agreement with a point of small order fails for every private key, so a dummy key detects such
+        // points.
+        let dummy = MontgomeryPrivate { curve, value: Arc::new(Blob::zeroed(curve.len)), public: [].into() };
+        dummy.agree(bytes, ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
+
         Ok(Self { curve, bytes: bytes.into() })
     }
 
-    /// Returns the curve.
+    /// Returns the curve that the key is on.
     pub fn curve(&self) -> &'static ByteCurve {
         self.curve
     }
 
-    /// Returns the public key's bytes.
+    /// Returns the public key in the encoding of RFC 7748.
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 }
 
-/// Computes X448; `None` for a public key of small order or of another length.
+/// Computes the X448 function. Returns `None` if the public key has a small order or the wrong length.
 fn x448(value: &[u8], public: &[u8]) -> Option<Blob> {
-    let value: Zeroizing<[u8; X448]> = Zeroizing::new(value.try_into().ok()?);
+    let value: Zeroizing<[u8; X448_KEY_LEN]> = Zeroizing::new(value.try_into().ok()?);
     let secret = Zeroizing::new(x448::x448(*value, public.try_into().ok()?)?);
-    // The crate checks for small order, too. This check ensures that zeros are never returned.
-    if bool::from(subtle::ConstantTimeEq::ct_eq(&secret[..], &[0; X448][..])) {
+
+    // The `x448` crate also rejects points of small order. This second check guarantees that a secret of
+    // zeros is never returned.
+    if bool::from(secret[..].ct_eq(&[0; X448_KEY_LEN][..])) {
         return None;
     }
     Some(Blob::from(&secret[..]))
 }
 
-/// Keys on Montgomery curves. Their operations are in [`ec`], because the mechanisms are the same.
+/// The family of key generation on Montgomery curves. Key agreement and wrapping use the same mechanisms as
+/// Weierstrass curves, so [`ec`] implements them.
 pub(crate) struct Montgomery;
 
 impl AlgorithmFamily for Montgomery {
-    fn derive(&self, job: &Job<'_>, len: Option<usize>) -> Result<Blob> {
-        ec::Ec.derive(job, len)
+    fn derive(&self, op: &Operation<'_>, len: Option<usize>) -> Result<Blob> {
+        ec::Ec.derive(op, len)
     }
 
-    fn generate_pair(&self, order: &Order<'_>, public_template: &Attributes) -> Result<KeyPair> {
-        no_params(order.params)?;
-        let curve = ByteCurve::from_attributes(Form::Montgomery, public_template)?;
-        let params = stated_params(public_template);
+    fn generate_pair(&self, keygen: &KeyGeneration<'_>, public_template: &Attributes) -> Result<KeyPair> {
+        check_no_params(keygen.params)?;
+        let curve = ByteCurve::from_attributes(CurveForm::Montgomery, public_template)?;
+        let params = ec_params(public_template);
         let key = MontgomeryPrivate::generate(curve)?;
+
         Ok(KeyPair {
-            public: curve.public_attributes(params, key.public_bytes()),
-            private: curve.private_attributes(params, &key.value),
+            public: byte_curve::public_attributes(params, key.public_bytes()),
+            private: byte_curve::private_attributes(params, &key.value),
             public_key: Key::MontgomeryPublic(MontgomeryPublic { curve, bytes: Arc::clone(&key.public) }),
             key: Key::MontgomeryPrivate(key),
         })

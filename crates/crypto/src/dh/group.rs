@@ -1,101 +1,92 @@
-//! Groups of Diffie-Hellman and DSA: a prime, a base and, if it's known, the order of the base.
+//! The domain parameters of Diffie-Hellman and DSA: a prime, a base and, if known, the order of the base.
 
 use std::sync::OnceLock;
 
 use strongroom_model::algorithm_sizes::MAX_DH_NUMBER;
 use strongroom_model::{AttributeType, Attributes, Error, KeyType, Result, ReturnCode, leniency};
 
-use super::primes::PASSED;
-use crate::ffi::Failed;
+use super::primes::VERIFIED_GROUPS;
+use crate::ffi::AwsLcError;
 use crate::ffi::bignum::Number;
 use crate::ffi::dh as ffi;
 
-/// The smallest order of X9.42, in bits.
-const MIN_ORDER: u32 = 160;
-/// The orders of DSA, in bits.
-const DSA_ORDERS: [u32; 3] = [160, 224, 256];
+/// The minimum size of a subprime in bits.
+const MIN_SUBPRIME_BITS: u32 = 160;
+/// The minimum size of a generated private value in bits.
+const MIN_PRIVATE_BITS: u32 = 160;
+/// The sizes in bits that the subprime of a DSA group can have.
+const DSA_SUBPRIME_BITS: [u32; 3] = [160, 224, 256];
 
-/// A group.
+/// The multiplicative group that `base` generates modulo `prime`.
 pub(crate) struct Group {
     pub(crate) key_type: KeyType,
     pub(crate) prime: Number,
     pub(crate) base: Number,
-    /// The order of the base. For PKCS #3 it's known if the prime is a well-known one.
+    /// The order of the base. A PKCS #3 key has no subprime, so its order is known only for well-known
+    /// primes.
     pub(crate) order: Option<Number>,
 }
 
-/// The primes of RFC 7919: their bits, their offsets (appendix A), and the bits of private values with the same strength (section
-/// 5.2), rounded up.
-const FFDHE: [(u32, u64, u32); 5] = [
-    (2048, 560_316, 256),
-    (3072, 2_625_351, 288),
-    (4096, 5_736_041, 352),
-    (6144, 15_705_020, 384),
-    (8192, 10_965_728, 416),
-];
-
 impl Group {
-    /// Reads a group from `PRIME`, `BASE` and, for X9.42 and DSA, `SUBPRIME`. `refusal` is the code for an invalid group.
+    /// Parses and validates a group from `PRIME`, `BASE` and, for X9.42 and DSA, `SUBPRIME`. Fails with
+    /// `error_code` if the group is invalid.
     pub(crate) fn from_attributes(
         key_type: KeyType,
         attributes: &Attributes,
-        refusal: ReturnCode,
+        error_code: ReturnCode,
     ) -> Result<Self> {
-        let number = |attribute: AttributeType| match attributes.bytes(attribute) {
-            Some(bytes) if bytes.len() <= MAX_DH_NUMBER => Ok(Number::from_bytes(bytes)?),
-            Some(_) => Err(Error::new(refusal, format!("{attribute} is too long"))),
-            None => Err(Error::new(
-                ReturnCode::TEMPLATE_INCOMPLETE,
-                format!("a key of this type needs {attribute}"),
-            )),
-        };
-        let (prime, base) = (number(AttributeType::PRIME)?, number(AttributeType::BASE)?);
-        let sizes = leniency::prime_bits(key_type);
-        if !sizes.contains(&prime.bits()) {
-            return Err(Error::new(
-                ReturnCode::KEY_SIZE_RANGE,
-                format!(
-                    "a prime of {} bits: {} to {} are supported",
-                    prime.bits(),
-                    sizes.start(),
-                    sizes.end()
-                ),
-            ));
+        let prime = parse_number(attributes, AttributeType::PRIME, error_code)?;
+        let base = parse_number(attributes, AttributeType::BASE, error_code)?;
+
+        check_prime_size(key_type, prime.bits())?;
+        if !prime.is_odd() || base.bits() < 2 || base >= prime.sub_u64(1)? {
+            return Err(invalid_group(error_code, "has no odd prime p, or a base outside 2 to p - 2"));
         }
-        let refused = |why: &str| Error::new(refusal, format!("this group {why}"));
-        if !prime.is_odd() || base.bits() < 2 || base >= prime.minus(1)? {
-            return Err(refused("has no odd prime p, or a base outside 2 to p - 2"));
-        }
-        let order = if key_type != KeyType::Dh {
-            let order = number(AttributeType::SUBPRIME)?;
-            let divides = order.bits() >= MIN_ORDER
-                && order < prime
-                && prime.minus(1)?.modulo(&order)?.bits() == 0
-                && base.power_modulo(&order, &prime)?.is_one();
-            if !divides {
-                return Err(refused(
-                    "has a subprime that isn't the order of its base, or has less than 160 bits",
-                ));
-            }
-            if key_type == KeyType::Dsa {
-                if !DSA_ORDERS.contains(&order.bits()) {
-                    return Err(refused(
-                        "has a subprime that isn't one of 160, 224 or 256 bits, as DSA needs it",
-                    ));
-                }
-                // Signing inverts the nonce with a method that needs a prime order.
-                if !PASSED.are_primes(&prime, &order)? {
-                    return Err(refused("has a prime or a subprime that fails the primality test"));
-                }
-            }
-            Some(order)
-        } else if is_known(&prime) {
-            let half = prime.minus(1)?.halved()?;
-            base.power_modulo(&half, &prime)?.is_one().then_some(half)
+
+        let mut group = Self { key_type, prime, base, order: None };
+        if key_type == KeyType::Dh {
+            group.order = group.well_known_order()?;
         } else {
-            None
-        };
-        Ok(Self { key_type, prime, base, order })
+            let subprime = parse_number(attributes, AttributeType::SUBPRIME, error_code)?;
+            group.check_subprime(&subprime, error_code)?;
+            group.order = Some(subprime);
+        }
+        Ok(group)
+    }
+
+    /// Checks that `subprime` is the order of the base, and that it meets the additional requirements of DSA.
+    fn check_subprime(&self, subprime: &Number, error_code: ReturnCode) -> Result<()> {
+        let is_order_of_base = subprime.bits() >= MIN_SUBPRIME_BITS
+            && *subprime < self.prime
+            && self.prime.sub_u64(1)?.modulo(subprime)?.bits() == 0
+            && self.base.mod_exp(subprime, &self.prime)?.is_one();
+        if !is_order_of_base {
+            let problem = "has a subprime that isn't the order of its base, or has less than 160 bits";
+            return Err(invalid_group(error_code, problem));
+        }
+        if self.key_type != KeyType::Dsa {
+            return Ok(());
+        }
+
+        if !DSA_SUBPRIME_BITS.contains(&subprime.bits()) {
+            let problem = "has a subprime that isn't one of 160, 224 or 256 bits, as DSA needs it";
+            return Err(invalid_group(error_code, problem));
+        }
+        // DSA signing inverts the nonce with a method that is correct only for a prime order.
+        if !VERIFIED_GROUPS.are_primes(&self.prime, subprime)? {
+            return Err(invalid_group(error_code, "has a prime or a subprime that fails the primality test"));
+        }
+        Ok(())
+    }
+
+    /// Returns (p - 1) / 2 if p is a well-known safe prime and the base generates the subgroup of that order.
+    fn well_known_order(&self) -> Result<Option<Number>> {
+        if !is_well_known(&self.prime) {
+            return Ok(None);
+        }
+
+        let order = self.prime.sub_u64(1)?.halved()?;
+        if self.base.mod_exp(&order, &self.prime)?.is_one() { Ok(Some(order)) } else { Ok(None) }
     }
 
     /// Returns the length of the prime in bytes.
@@ -103,11 +94,12 @@ impl Group {
         (self.prime.bits() as usize).div_ceil(8)
     }
 
-    /// Returns the attributes of the group.
+    /// Returns `PRIME` and `BASE`, and for X9.42 and DSA also `SUBPRIME`.
     pub(crate) fn attributes(&self) -> Attributes {
         let attributes = Attributes::new()
             .with(AttributeType::PRIME, self.prime.to_bytes())
             .with(AttributeType::BASE, self.base.to_bytes());
+
         match &self.order {
             Some(order) if self.key_type != KeyType::Dh => {
                 attributes.with(AttributeType::SUBPRIME, order.to_bytes())
@@ -116,30 +108,30 @@ impl Group {
         }
     }
 
-    /// Returns whether a number can be a public value: not 0, 1 or p - 1, and in the subgroup of the base if its order is known
-    /// (NIST SP 800-56A section 5.6.2.3.1).
+    /// Returns whether `value` is a valid public value: in the range 2 to p - 2 and, if the order is known,
+    /// in the subgroup of the base (NIST SP 800-56A section 5.6.2.3.1).
     pub(crate) fn contains(&self, value: &Number) -> Result<bool> {
-        if value.bits() < 2 || *value >= self.prime.minus(1)? {
+        if value.bits() < 2 || *value >= self.prime.sub_u64(1)? {
             return Ok(false);
         }
+
         Ok(match &self.order {
-            Some(order) => value.power_modulo(order, &self.prime)?.is_one(),
+            Some(order) => value.mod_exp(order, &self.prime)?.is_one(),
             None => true,
         })
     }
 
-    /// Generates a private value of at most `bits` bits.
-    pub(crate) fn private_value(&self, bits: Option<u32>) -> Result<Number> {
-        let most = match (&self.order, self.key_type) {
-            (Some(order), KeyType::X942Dh | KeyType::Dsa) => return Ok(ffi::random_below(1, order)?),
-            // NIST SP 800-56A section 5.6.1.1.1: in a group with a known order, twice the bits of its strength suffice.
-            (Some(_), _) => {
-                FFDHE.iter().find(|(size, ..)| self.prime.bits() <= *size).map_or(416, |(_, _, most)| *most)
-            }
-            (None, _) => self.prime.bits() - 1,
-        };
-        let bits = bits.unwrap_or(most);
-        if !(160..self.prime.bits()).contains(&bits) {
+    /// Generates a private value. For X9.42 and DSA, the value is below the subprime. For PKCS #3, it has at
+    /// most `bits` bits, or a default size that depends on the group.
+    pub(crate) fn generate_private_value(&self, bits: Option<u32>) -> Result<Number> {
+        if let Some(order) = &self.order
+            && matches!(self.key_type, KeyType::X942Dh | KeyType::Dsa)
+        {
+            return Ok(ffi::random_in_range(1, order)?);
+        }
+
+        let bits = bits.unwrap_or_else(|| self.default_private_bits());
+        if !(MIN_PRIVATE_BITS..self.prime.bits()).contains(&bits) {
             return Err(Error::new(
                 ReturnCode::ATTRIBUTE_VALUE_INVALID,
                 format!(
@@ -147,45 +139,110 @@ impl Group {
                 ),
             ));
         }
-        Ok(ffi::random_below(2, &power_of_two(bits)?)?)
+        Ok(ffi::random_in_range(2, &power_of_two(bits)?)?)
+    }
+
+    fn default_private_bits(&self) -> u32 {
+        if self.order.is_none() {
+            return self.prime.bits() - 1;
+        }
+
+        // If the order is known, twice the group's security strength suffices (NIST SP 800-56A section
+        // 5.6.1.1.1).
+        FFDHE.iter().find(|group| self.prime.bits() <= group.bits).map_or(416, |group| group.private_bits)
     }
 }
 
-/// Returns the prime of RFC 7919 with that many bits (ffdhe2048 to ffdhe8192).
+/// Parses a big integer of a Diffie-Hellman or DSA key. Fails with `error_code` if the attribute is too long.
+pub(super) fn parse_number(
+    attributes: &Attributes,
+    attribute: AttributeType,
+    error_code: ReturnCode,
+) -> Result<Number> {
+    match attributes.bytes(attribute) {
+        Some(bytes) if bytes.len() <= MAX_DH_NUMBER => Ok(Number::from_bytes(bytes)?),
+        Some(_) => Err(Error::new(error_code, format!("{attribute} is too long"))),
+        None => {
+            Err(Error::new(ReturnCode::TEMPLATE_INCOMPLETE, format!("a key of this type needs {attribute}")))
+        }
+    }
+}
+
+fn check_prime_size(key_type: KeyType, bits: u32) -> Result<()> {
+    let sizes = leniency::prime_bits(key_type);
+    if sizes.contains(&bits) {
+        return Ok(());
+    }
+
+    let message = format!("a prime of {bits} bits: {} to {} are supported", sizes.start(), sizes.end());
+    Err(Error::new(ReturnCode::KEY_SIZE_RANGE, message))
+}
+
+fn invalid_group(error_code: ReturnCode, problem: &str) -> Error {
+    Error::new(error_code, format!("this group {problem}"))
+}
+
+/// One of the FFDHE groups of RFC 7919.
+struct Ffdhe {
+    /// The size of the prime in bits, which the RFC calls b.
+    bits: u32,
+    /// The offset X in the definition of the prime (appendix A).
+    offset: u64,
+    /// The size of a private value that is as strong as the group (section 5.2), rounded up.
+    private_bits: u32,
+}
+
+const FFDHE: [Ffdhe; 5] = [
+    Ffdhe { bits: 2048, offset: 560_316, private_bits: 256 },
+    Ffdhe { bits: 3072, offset: 2_625_351, private_bits: 288 },
+    Ffdhe { bits: 4096, offset: 5_736_041, private_bits: 352 },
+    Ffdhe { bits: 6144, offset: 15_705_020, private_bits: 384 },
+    Ffdhe { bits: 8192, offset: 10_965_728, private_bits: 416 },
+];
+
+impl Ffdhe {
+    /// Computes the prime as RFC 7919 appendix A defines it: 2^b - 2^(b-64) + (floor(2^(b-130) e) + X) 2^64 -
+    /// 1.
+    fn compute_prime(&self) -> std::result::Result<Number, AwsLcError> {
+        // The series is computed with extra low-order bits, which absorb the rounding errors of its
+        // divisions.
+        const GUARD_BITS: u32 = 64;
+
+        // Euler's number e is the sum of 1/k! over all k. Each term is scaled by 2^(b-130).
+        let mut term = power_of_two(self.bits - 130 + GUARD_BITS)?;
+        let mut e = power_of_two(self.bits - 130 + GUARD_BITS)?;
+        let mut k = 1;
+        while term.bits() > 0 {
+            term = term.div(&Number::from_u64(k)?)?;
+            e = e.add(&term)?;
+            k += 1;
+        }
+        let e = e.div(&power_of_two(GUARD_BITS)?)?;
+
+        let middle = e.add(&Number::from_u64(self.offset)?)?.mul(&power_of_two(64)?)?;
+        // 2^b - 2^(b-64) equals 2^(b-64) (2^64 - 1).
+        let top = power_of_two(self.bits - 64)?.mul(&Number::from_u64(u64::MAX)?)?;
+        top.add(&middle)?.sub_u64(1)
+    }
+}
+
+/// Returns the prime of RFC 7919 with `bits` bits (ffdhe2048 to ffdhe8192), or `None` for any other size.
 pub(super) fn ffdhe(bits: u32) -> Option<&'static Number> {
     static PRIMES: OnceLock<Vec<Option<Number>>> = OnceLock::new();
-    let primes =
-        PRIMES.get_or_init(|| FFDHE.iter().map(|(bits, offset, _)| computed(*bits, *offset).ok()).collect());
-    let at = FFDHE.iter().position(|(size, ..)| *size == bits)?;
-    primes[at].as_ref()
+    let primes = PRIMES.get_or_init(|| FFDHE.iter().map(|group| group.compute_prime().ok()).collect());
+
+    let index = FFDHE.iter().position(|group| group.bits == bits)?;
+    primes[index].as_ref()
 }
 
-/// Computes a prime of RFC 7919 appendix A: 2^b - 2^(b-64) + (floor(2^(b-130) e) + X) 2^64 - 1.
-fn computed(bits: u32, offset: u64) -> std::result::Result<Number, Failed> {
-    const GUARD: u32 = 64;
-    let mut term = power_of_two(bits - 130 + GUARD)?;
-    let mut e = power_of_two(bits - 130 + GUARD)?;
-    let mut count = 1;
-    while term.bits() > 0 {
-        term = term.over(&Number::from_u64(count)?)?;
-        e = e.plus(&term)?;
-        count += 1;
-    }
-    let e = e.over(&power_of_two(GUARD)?)?;
-    let middle = e.plus(&Number::from_u64(offset)?)?.times(&power_of_two(64)?)?;
-    // 2^b - 2^(b-64) is 2^(b-64) (2^64 - 1).
-    let top = power_of_two(bits - 64)?.times(&Number::from_u64(u64::MAX)?)?;
-    top.plus(&middle)?.minus(1)
-}
-
-pub(super) fn power_of_two(exponent: u32) -> std::result::Result<Number, Failed> {
+pub(super) fn power_of_two(exponent: u32) -> std::result::Result<Number, AwsLcError> {
     let mut bytes = vec![0; exponent as usize / 8 + 1];
     bytes[0] = 1 << (exponent % 8);
     Number::from_bytes(&bytes)
 }
 
 /// Returns whether a prime is one of the safe primes of RFC 7919 or RFC 3526.
-fn is_known(prime: &Number) -> bool {
+fn is_well_known(prime: &Number) -> bool {
     ffdhe(prime.bits()).is_some_and(|known| known == prime)
-        || ffi::rfc3526(prime.bits()).is_some_and(|known| known == *prime)
+        || ffi::rfc3526_prime(prime.bits()).is_some_and(|known| known == *prime)
 }

@@ -1,4 +1,4 @@
-//! Diffie-Hellman in groups of numbers modulo a prime: PKCS #3 and X9.42 (PKCS#11 3.2 section 6.4).
+//! Finite-field Diffie-Hellman, in the variants of PKCS #3 and X9.42 (PKCS#11 3.2 section 6.4).
 
 mod group;
 mod parameters;
@@ -9,7 +9,6 @@ mod tests;
 use std::fmt;
 use std::sync::Arc;
 
-use strongroom_model::algorithm_sizes::MAX_DH_NUMBER;
 use strongroom_model::{
     Algorithm, AttributeType, Attributes, Blob, Error, KeyType, Params, Result, ReturnCode,
 };
@@ -17,17 +16,19 @@ use strongroom_model::{
 pub(crate) use group::Group;
 
 use crate::ffi::bignum::Number;
-use crate::operations::family::{AlgorithmFamily, Job, Order, Parameters, no_params};
+use crate::operations::family::{
+    AlgorithmFamily, KeyGeneration, Operation, Parameters, bad_params, check_no_params, wrong_params,
+};
 use crate::{Key, KeyPair, kdf};
 
-/// A private key of Diffie-Hellman.
+/// A Diffie-Hellman private key.
 #[derive(Clone)]
 pub struct DhPrivate {
     group: Arc<Group>,
     value: Arc<Number>,
 }
 
-/// A public key of Diffie-Hellman.
+/// A Diffie-Hellman public key.
 #[derive(Clone)]
 pub struct DhPublic {
     group: Arc<Group>,
@@ -49,7 +50,8 @@ impl fmt::Debug for DhPublic {
 impl DhPrivate {
     pub(crate) fn from_attributes(key_type: KeyType, attributes: &Attributes) -> Result<Self> {
         let group = Group::from_attributes(key_type, attributes, ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
-        let value = value_of(attributes)?;
+        let value = parse_value(attributes)?;
+
         let limit = group.order.as_ref().unwrap_or(&group.prime);
         if value.bits() == 0 || value >= *limit {
             return Err(Error::new(
@@ -65,9 +67,9 @@ impl DhPrivate {
         self.group.prime.bits()
     }
 
-    /// Returns the public key that belongs to it.
+    /// Computes the matching public key.
     pub(crate) fn public(&self) -> Result<DhPublic> {
-        let value = self.group.base.power_modulo(&self.value, &self.group.prime)?;
+        let value = self.group.base.mod_exp(&self.value, &self.group.prime)?;
         Ok(DhPublic { group: Arc::clone(&self.group), value: Arc::new(value) })
     }
 
@@ -81,24 +83,20 @@ impl DhPrivate {
         }
     }
 
-    /// Computes the shared secret, which is as long as the prime.
+    /// Computes the shared secret with a peer's public value. The secret is padded to the length of the
+    /// prime.
     fn agree(&self, public: &[u8]) -> Result<Blob> {
-        let refused = || {
-            Error::new(
-                ReturnCode::MECHANISM_PARAM_INVALID,
-                "the peer's public value isn't one of this group: it must be from 2 to p - 2, and in the subgroup",
-            )
-        };
         if public.len() > 2 * self.group.len() {
-            return Err(refused());
+            return Err(invalid_peer_value());
         }
         let public = Number::from_bytes(public)?;
         if !self.group.contains(&public)? {
-            return Err(refused());
+            return Err(invalid_peer_value());
         }
-        let secret = public.power_modulo(&self.value, &self.group.prime)?;
+
+        let secret = public.mod_exp(&self.value, &self.group.prime)?;
         if secret.bits() < 2 {
-            return Err(refused());
+            return Err(invalid_peer_value());
         }
         Ok(secret.to_padded(self.group.len())?)
     }
@@ -107,7 +105,8 @@ impl DhPrivate {
 impl DhPublic {
     pub(crate) fn from_attributes(key_type: KeyType, attributes: &Attributes) -> Result<Self> {
         let group = Group::from_attributes(key_type, attributes, ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
-        let value = value_of(attributes)?;
+        let value = parse_value(attributes)?;
+
         if !group.contains(&value)? {
             return Err(Error::new(
                 ReturnCode::ATTRIBUTE_VALUE_INVALID,
@@ -126,64 +125,57 @@ impl DhPublic {
     pub(crate) fn attributes(&self) -> Attributes {
         self.group.attributes().with(AttributeType::VALUE, self.value.to_bytes())
     }
-
-    /// Returns the type of its key.
-    pub(crate) fn key_type(&self) -> KeyType {
-        self.group.key_type
-    }
 }
 
-pub(crate) fn value_of(attributes: &Attributes) -> Result<Number> {
-    match attributes.bytes(AttributeType::VALUE) {
-        Some(value) if value.len() <= MAX_DH_NUMBER => Ok(Number::from_bytes(value)?),
-        Some(_) => Err(Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, "CKA_VALUE is too long")),
-        None => Err(Error::new(ReturnCode::TEMPLATE_INCOMPLETE, "a key of this type needs CKA_VALUE")),
-    }
+/// Parses `CKA_VALUE` of a Diffie-Hellman or DSA key.
+pub(crate) fn parse_value(attributes: &Attributes) -> Result<Number> {
+    group::parse_number(attributes, AttributeType::VALUE, ReturnCode::ATTRIBUTE_VALUE_INVALID)
 }
 
-/// Diffie-Hellman.
+fn invalid_peer_value() -> Error {
+    bad_params(
+        "the peer's public value isn't one of this group: it must be from 2 to p - 2, and in the subgroup",
+    )
+}
+
+/// The family of Diffie-Hellman key agreement and key generation. It also generates domain parameters for
+/// DSA.
 pub(crate) struct Dh;
 
 impl AlgorithmFamily for Dh {
-    fn derive(&self, job: &Job<'_>, len: Option<usize>) -> Result<Blob> {
-        let Key::DhPrivate(key) = job.key else { return Err(job.wrong_key()) };
-        let (kdf, shared, public) = match (job.spec.algorithm, job.params) {
+    fn derive(&self, op: &Operation<'_>, len: Option<usize>) -> Result<Blob> {
+        let Key::DhPrivate(key) = op.key else { return Err(op.wrong_key()) };
+        let (kdf, shared, public) = match (op.spec.algorithm, op.params) {
             (Algorithm::DhDerive, Params::Data(public)) => (None, &[][..], public),
             (Algorithm::X942Derive, Params::X942 { kdf, shared, public }) => {
                 (*kdf, shared.as_slice(), public)
             }
-            _ => {
-                let message = format!("{} takes other parameters", job.spec.name);
-                return Err(Error::new(ReturnCode::MECHANISM_PARAM_INVALID, message));
-            }
+            _ => return Err(wrong_params(op.spec.name)),
         };
+
         let secret = key.agree(public)?;
-        match (kdf, len) {
-            (Some(_), None) => Err(Error::new(
-                ReturnCode::TEMPLATE_INCOMPLETE,
-                "with a KDF the new key's length must be given, by its type or by CKA_VALUE_LEN",
-            )),
-            (Some(kdf), Some(len)) => kdf::agreed(kdf, &secret, shared, len),
-            (None, None) => Ok(secret),
-            // A shorter result lacks the leading bytes.
-            (None, Some(len)) => match secret.len().checked_sub(len) {
-                Some(leading) if len > 0 => Ok(Blob::from(&secret[leading..])),
-                _ => Err(Error::new(
-                    ReturnCode::KEY_SIZE_RANGE,
-                    format!("this group yields 1 to {} bytes, not {len}", secret.len()),
-                )),
-            },
+        if let Some(kdf) = kdf {
+            return kdf::from_shared_secret(kdf, &secret, shared, len);
         }
+
+        let Some(len) = len else { return Ok(secret) };
+        kdf::truncate_shared_secret(&secret, len).ok_or_else(|| {
+            let message = format!("this group yields 1 to {} bytes, not {len}", secret.len());
+            Error::new(ReturnCode::KEY_SIZE_RANGE, message)
+        })
     }
 
-    fn generate_pair(&self, order: &Order<'_>, public_template: &Attributes) -> Result<KeyPair> {
-        no_params(order.params)?;
-        let key_type = order.spec.key_type.ok_or(ReturnCode::MECHANISM_INVALID)?;
+    fn generate_pair(&self, keygen: &KeyGeneration<'_>, public_template: &Attributes) -> Result<KeyPair> {
+        check_no_params(keygen.params)?;
+        let key_type = keygen.spec.key_type.ok_or(ReturnCode::MECHANISM_INVALID)?;
         let group = Group::from_attributes(key_type, public_template, ReturnCode::DOMAIN_PARAMS_INVALID)?;
         let bits = public_template.ulong(AttributeType::VALUE_BITS).map(u32::try_from).transpose();
-        let value = group.private_value(bits.map_err(|_| ReturnCode::ATTRIBUTE_VALUE_INVALID)?)?;
+        let bits = bits.map_err(|_| ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
+
+        let value = group.generate_private_value(bits)?;
         let key = DhPrivate { group: Arc::new(group), value: Arc::new(value) };
         let public = key.public()?;
+
         Ok(KeyPair {
             public: public.attributes(),
             private: key.attributes(),
@@ -192,7 +184,7 @@ impl AlgorithmFamily for Dh {
         })
     }
 
-    fn generate_parameters(&self, order: &Order<'_>, template: &Attributes) -> Result<Parameters> {
-        parameters::generate(order, template)
+    fn generate_parameters(&self, keygen: &KeyGeneration<'_>, template: &Attributes) -> Result<Parameters> {
+        parameters::generate(keygen, template)
     }
 }

@@ -1,4 +1,4 @@
-//! Generates domain parameters of Diffie-Hellman and DSA.
+//! Generates domain parameters for Diffie-Hellman and DSA.
 
 use strongroom_model::{
     Algorithm, AttributeType, Attributes, Blob, Error, Hash, KeyType, Params, Result, ReturnCode, leniency,
@@ -7,173 +7,204 @@ use strongroom_model::{
 use super::group::{ffdhe, power_of_two};
 use crate::digest::digest;
 use crate::ffi::bignum::Number;
-use crate::ffi::dh as ffi;
-use crate::operations::family::{Order, Parameters, no_params};
+use crate::ffi::prime::are_prime_searches_stopped;
+use crate::ffi::{AwsLcError, dh as ffi};
+use crate::operations::family::{KeyGeneration, Parameters, bad_params, check_no_params};
+use crate::random;
 
-/// The largest generated prime in bits. Larger ones take many seconds.
-const MAX_NEW_PRIME: u64 = 3072;
-/// The largest generated safe prime in bits. Larger ones take many seconds.
-const MAX_NEW_SAFE_PRIME: u32 = 1536;
+/// The maximum size of a generated prime in bits. Finding a larger prime takes many seconds.
+const MAX_NEW_PRIME_BITS: u64 = 3072;
+/// The maximum size of a generated safe prime in bits. Finding a larger safe prime takes many seconds.
+const MAX_NEW_SAFE_PRIME_BITS: u32 = 1536;
 
-/// Generates parameters from `PRIME_BITS` and, for X9.42 and DSA, `SUBPRIME_BITS`.
+/// Generates parameters with the sizes in `PRIME_BITS` and, for X9.42 and DSA, `SUBPRIME_BITS`.
 ///
-/// For Diffie-Hellman it returns a well-known group of RFC 7919, or a new one if it's shorter; for X9.42 only if the template doesn't
-/// ask for another size of subprime. Otherwise it generates a subprime, and a prime p so that the subprime divides p - 1.
-pub(super) fn generate(order: &Order<'_>, template: &Attributes) -> Result<Parameters> {
-    let seed = Seed::of(order)?;
+/// Diffie-Hellman gets a group with a safe prime, unless the template requests a smaller subprime. DSA, and
+/// X9.42 with a smaller subprime, get a new subprime q and a new prime p such that q divides p - 1.
+pub(super) fn generate(keygen: &KeyGeneration<'_>, template: &Attributes) -> Result<Parameters> {
+    let seeded = SeededGenerator::from_params(keygen)?;
     let bits = template.ulong(AttributeType::PRIME_BITS).ok_or_else(|| {
         Error::new(ReturnCode::TEMPLATE_INCOMPLETE, "CKA_PRIME_BITS is missing from the template")
     })?;
-    let min_bits = *leniency::prime_bits(KeyType::Dh).start();
     let subprime_bits = template.ulong(AttributeType::SUBPRIME_BITS);
-    let unsupported = |what: String| Err(Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, what));
-    let safe = matches!(order.spec.key_type, Some(KeyType::Dh | KeyType::X942Dh))
-        && subprime_bits.is_none_or(|wanted| wanted + 1 == bits);
-    if safe {
-        let new;
-        let prime = match u32::try_from(bits).unwrap_or(u32::MAX) {
-            bits if (min_bits..=MAX_NEW_SAFE_PRIME).contains(&bits) => {
-                new = ffi::safe_prime(bits)?;
-                Some(&new)
-            }
-            bits => ffdhe(bits),
-        };
-        let Some(prime) = prime else {
-            return unsupported(format!(
-                "there are groups of {min_bits} to 1536, 2048, 3072, 4096, 6144 and 8192 bits, not of {bits}"
-            ));
-        };
-        let attributes = Attributes::new()
-            .with(AttributeType::PRIME, prime.to_bytes())
-            .with(AttributeType::BASE, &[2][..])
-            .with(AttributeType::PRIME_BITS, bits);
-        if order.spec.key_type == Some(KeyType::Dh) {
-            return Ok(unseeded(attributes));
-        }
-        let attributes = attributes.with(AttributeType::SUBPRIME, prime.minus(1)?.halved()?.to_bytes());
-        return Ok(unseeded(attributes.with(AttributeType::SUBPRIME_BITS, bits - 1)));
+    let key_type = keygen.spec.key_type;
+
+    let is_diffie_hellman = matches!(key_type, Some(KeyType::Dh | KeyType::X942Dh));
+    if is_diffie_hellman && subprime_bits.is_none_or(|subprime_bits| subprime_bits + 1 == bits) {
+        return safe_prime_group(bits, key_type == Some(KeyType::X942Dh));
     }
-    // FIPS 186-4 section 4.2.
-    let wanted = subprime_bits.unwrap_or(if bits <= 1024 { 160 } else { 256 });
-    if order.spec.key_type == Some(KeyType::Dh)
-        || !(u64::from(min_bits)..=MAX_NEW_PRIME).contains(&bits)
+
+    // The default sizes are those of FIPS 186-4 section 4.2.
+    let subprime_bits = subprime_bits.unwrap_or(if bits <= 1024 { 160 } else { 256 });
+    if key_type == Some(KeyType::Dh)
+        || !(u64::from(min_prime_bits())..=MAX_NEW_PRIME_BITS).contains(&bits)
         || !bits.is_multiple_of(256)
-        || !matches!(wanted, 160 | 224 | 256)
+        || !matches!(subprime_bits, 160 | 224 | 256)
     {
-        return unsupported(format!(
-            "new parameters have primes of 1,024 to {MAX_NEW_PRIME} bits in steps of 256 and subprimes of 160, 224 or 256, \
-             not {bits} and {wanted}"
-        ));
+        return Err(unsupported_size(format!(
+            "new parameters have primes of 1,024 to {MAX_NEW_PRIME_BITS} bits in steps of 256 and subprimes of 160, 224 or 256, \
+             not {bits} and {subprime_bits}"
+        )));
     }
-    let Primes { prime, subprime, seed } = match seed {
-        Some(seed) => seed.primes(bits as u32, wanted as u32)?,
+    subprime_group(bits as u32, subprime_bits as u32, seeded)
+}
+
+/// Returns a group with a safe prime and the base 2. A small prime is generated, and a large prime is the
+/// well-known one of RFC 7919.
+fn safe_prime_group(bits: u64, include_subprime: bool) -> Result<Parameters> {
+    let min_bits = min_prime_bits();
+    let prime_bits = u32::try_from(bits).unwrap_or(u32::MAX);
+    let prime = if (min_bits..=MAX_NEW_SAFE_PRIME_BITS).contains(&prime_bits) {
+        &ffi::generate_safe_prime(prime_bits)?
+    } else {
+        ffdhe(prime_bits).ok_or_else(|| {
+            unsupported_size(format!(
+                "there are groups of {min_bits} to 1536, 2048, 3072, 4096, 6144 and 8192 bits, not of {bits}"
+            ))
+        })?
+    };
+
+    let mut attributes = Attributes::new()
+        .with(AttributeType::PRIME, prime.to_bytes())
+        .with(AttributeType::BASE, &[2][..])
+        .with(AttributeType::PRIME_BITS, bits);
+    if include_subprime {
+        attributes.set(AttributeType::SUBPRIME, prime.sub_u64(1)?.halved()?.to_bytes());
+        attributes.set(AttributeType::SUBPRIME_BITS, bits - 1);
+    }
+    Ok(Parameters { attributes, seed: Blob::new() })
+}
+
+/// Generates a group whose order is a subprime of `subprime_bits` bits.
+fn subprime_group(bits: u32, subprime_bits: u32, seeded: Option<SeededGenerator>) -> Result<Parameters> {
+    let Primes { prime, subprime, seed } = match seeded {
+        Some(generator) => generator.generate_primes(bits, subprime_bits)?,
         None => {
-            let subprime = ffi::prime(wanted as u32, None)?;
-            let prime = ffi::prime(bits as u32, Some(&subprime.plus(&subprime)?))?;
+            let subprime = ffi::generate_prime(subprime_bits, None)?;
+            let prime = ffi::generate_prime(bits, Some(&subprime.add(&subprime)?))?;
             Primes { prime, subprime, seed: Blob::new() }
         }
     };
-    let base = generator(&prime, &subprime)?;
+    let base = find_base(&prime, &subprime)?;
+
     let attributes = Attributes::new()
         .with(AttributeType::PRIME, prime.to_bytes())
         .with(AttributeType::SUBPRIME, subprime.to_bytes())
         .with(AttributeType::BASE, base.to_bytes())
-        .with(AttributeType::PRIME_BITS, bits)
-        .with(AttributeType::SUBPRIME_BITS, wanted);
+        .with(AttributeType::PRIME_BITS, u64::from(bits))
+        .with(AttributeType::SUBPRIME_BITS, u64::from(subprime_bits));
     Ok(Parameters { attributes, seed })
 }
 
-fn unseeded(attributes: Attributes) -> Parameters {
-    Parameters { attributes, seed: Blob::new() }
+fn min_prime_bits() -> u32 {
+    *leniency::prime_bits(KeyType::Dh).start()
 }
 
-/// A prime p, a prime that divides p - 1, and the seed of both.
+fn unsupported_size(message: String) -> Error {
+    Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, message)
+}
+
+/// A prime p, a subprime that divides p - 1, and the seed from which both were generated, if any.
 struct Primes {
     prime: Number,
     subprime: Number,
     seed: Blob,
 }
 
-/// The method that generates primes from a seed.
-struct Seed {
+/// Generates primes verifiably from a random seed (FIPS 186-4 appendix A.1.1.2).
+struct SeededGenerator {
     hash: Hash,
-    /// In bytes.
-    len: usize,
+    /// The length of the seed in bytes.
+    seed_len: usize,
 }
 
-impl Seed {
-    /// The number of Miller-Rabin rounds: more than FIPS 186-4 table C.1 requires.
+impl SeededGenerator {
+    /// The number of Miller-Rabin rounds, which is more than FIPS 186-4 table C.1 requires.
     const ROUNDS: u32 = 64;
 
-    /// Reads the parameters of a mechanism; `None` for a mechanism without any.
-    fn of(order: &Order<'_>) -> Result<Option<Self>> {
-        match (order.spec.algorithm, order.params) {
-            (Algorithm::SeededParameterGen, Params::ParameterSeed { hash, len }) => {
-                Ok(Some(Self { hash: *hash, len: usize::from(*len) }))
-            }
-            (Algorithm::SeededParameterGen, _) => Err(Error::new(
-                ReturnCode::MECHANISM_PARAM_INVALID,
-                "these parameters are made from a seed by a hash: CK_DSA_PARAMETER_GEN_PARAM",
-            )),
-            _ => no_params(order.params).map(|()| None),
+    /// Validates the mechanism's parameters. Returns `None` for a mechanism that doesn't use a seed.
+    fn from_params(keygen: &KeyGeneration<'_>) -> Result<Option<Self>> {
+        if keygen.spec.algorithm != Algorithm::SeededParameterGen {
+            check_no_params(keygen.params)?;
+            return Ok(None);
         }
+
+        let Params::ParameterSeed { hash, len } = keygen.params else {
+            return Err(bad_params(
+                "these parameters are made from a seed by a hash: CK_DSA_PARAMETER_GEN_PARAM",
+            ));
+        };
+        Ok(Some(Self { hash: *hash, seed_len: usize::from(*len) }))
     }
 
-    /// Generates primes by FIPS 186-4 appendix A.1.1.2.
-    fn primes(&self, bits: u32, subprime_bits: u32) -> Result<Primes> {
-        let least = subprime_bits as usize / 8;
-        if self.hash.len() < least || self.len < least {
-            return Err(Error::new(
-                ReturnCode::MECHANISM_PARAM_INVALID,
-                format!("a subprime of {subprime_bits} bits needs a hash and a seed of at least that length"),
-            ));
+    /// Tries random seeds until one yields both primes.
+    fn generate_primes(&self, bits: u32, subprime_bits: u32) -> Result<Primes> {
+        let subprime_len = subprime_bits as usize / 8;
+        if self.hash.len() < subprime_len || self.seed_len < subprime_len {
+            return Err(bad_params(format!(
+                "a subprime of {subprime_bits} bits needs a hash and a seed of at least that length"
+            )));
         }
+
         loop {
-            let seed = crate::random::blob(self.len);
-            let mut subprime = digest(self.hash, &[&seed]);
-            subprime.drain(..subprime.len() - least);
-            subprime[0] |= 0x80;
-            subprime[least - 1] |= 1;
-            let subprime = Number::from_bytes(&subprime)?;
-            if !ffi::is_prime(&subprime, Self::ROUNDS)? {
-                continue;
-            }
-            if let Some(prime) = self.prime(&seed, &subprime, bits)? {
+            // The candidate is the end of the seed's digest, with the highest and the lowest bit set.
+            let seed = random::blob(self.seed_len);
+            let mut candidate = digest(self.hash, &[&seed]);
+            candidate.drain(..candidate.len() - subprime_len);
+            candidate[0] |= 0x80;
+            candidate[subprime_len - 1] |= 1;
+
+            let subprime = Number::from_bytes(&candidate)?;
+            if ffi::is_prime(&subprime, Self::ROUNDS)?
+                && let Some(prime) = self.find_prime(&seed, &subprime, bits)?
+            {
                 return Ok(Primes { prime, subprime, seed });
             }
         }
     }
 
-    /// Carries out steps 10 and 11 of that appendix.
-    fn prime(&self, seed: &[u8], subprime: &Number, bits: u32) -> Result<Option<Number>> {
-        let (twice, smallest) = (subprime.plus(subprime)?, power_of_two(bits - 1)?);
-        let (len, one) = (bits as usize / 8, Number::from_u64(1)?);
-        let blocks = len.div_ceil(self.hash.len());
-        let mut counted = seed.to_vec();
+    /// Searches for a prime p such that `subprime` divides p - 1 (steps 10 and 11 of FIPS 186-4 appendix
+    /// A.1.1.2). Returns `None` if the seed yields no such prime.
+    fn find_prime(&self, seed: &[u8], subprime: &Number, bits: u32) -> Result<Option<Number>> {
+        let twice_subprime = subprime.add(subprime)?;
+        let min_prime = power_of_two(bits - 1)?;
+        let one = Number::from_u64(1)?;
+
+        let mut counter = seed.to_vec();
         for _ in 0..4 * bits {
-            let mut candidate = Vec::with_capacity(blocks * self.hash.len());
-            for _ in 0..blocks {
-                increment(&mut counted);
-                // The first is the lowest.
-                candidate.splice(..0, digest(self.hash, &[&counted]));
+            // Subtracting the remainder makes the candidate congruent to 1 modulo twice the subprime.
+            let x = Number::from_bytes(&self.next_candidate(&mut counter, bits as usize / 8))?;
+            let remainder = x.modulo(&twice_subprime)?;
+            let candidate = x.add(&one)?.sub(&remainder)?;
+
+            if are_prime_searches_stopped() {
+                return Err(AwsLcError.into());
             }
-            candidate.drain(..candidate.len() - len);
-            candidate[0] |= 0x80;
-            let candidate = Number::from_bytes(&candidate)?;
-            let rest = candidate.modulo(&twice)?;
-            let candidate = candidate.plus(&one)?.less(&rest)?;
-            if crate::ffi::prime::are_prime_searches_stopped() {
-                return Err(crate::ffi::Failed.into());
-            }
-            if candidate >= smallest && ffi::is_prime(&candidate, Self::ROUNDS)? {
+            if candidate >= min_prime && ffi::is_prime(&candidate, Self::ROUNDS)? {
                 return Ok(Some(candidate));
             }
         }
         Ok(None)
     }
+
+    /// Hashes successive values of `counter` into a big-endian number of `len` bytes whose highest bit is
+    /// set.
+    fn next_candidate(&self, counter: &mut [u8], len: usize) -> Vec<u8> {
+        let blocks = len.div_ceil(self.hash.len());
+        let mut candidate = Vec::with_capacity(blocks * self.hash.len());
+        for _ in 0..blocks {
+            increment(counter);
+            // Each digest is prepended, because the first digest is the least significant.
+            candidate.splice(..0, digest(self.hash, &[counter]));
+        }
+
+        candidate.drain(..candidate.len() - len);
+        candidate[0] |= 0x80;
+        candidate
+    }
 }
 
-/// Adds 1, and wraps around after the highest value.
+/// Adds 1 to a big-endian number, and wraps around on overflow.
 fn increment(bytes: &mut [u8]) {
     for byte in bytes.iter_mut().rev() {
         *byte = byte.wrapping_add(1);
@@ -183,14 +214,15 @@ fn increment(bytes: &mut [u8]) {
     }
 }
 
-/// Finds a generator by FIPS 186-4 appendix A.2.1.
-fn generator(prime: &Number, subprime: &Number) -> Result<Number> {
-    let exponent = prime.minus(1)?.over(subprime)?;
+/// Finds a generator of the subgroup whose order is `subprime` (FIPS 186-4 appendix A.2.1).
+fn find_base(prime: &Number, subprime: &Number) -> Result<Number> {
+    let cofactor = prime.sub_u64(1)?.div(subprime)?;
     for candidate in 2..100 {
-        let base = Number::from_u64(candidate)?.power_modulo(&exponent, prime)?;
+        let base = Number::from_u64(candidate)?.mod_exp(&cofactor, prime)?;
         if base.bits() > 1 {
             return Ok(base);
         }
     }
+
     Err(Error::new(ReturnCode::FUNCTION_FAILED, "no number below 100 generates the group; try again"))
 }

@@ -1,44 +1,47 @@
-//! Tests the primes of DSA groups, and remembers the groups that have passed.
+//! Tests the primes of DSA groups, and caches the groups that have passed.
 //!
-//! Many keys share a group, each node reads each key, and a test takes up to a tenth of a second.
+//! A test takes up to a tenth of a second. The cache avoids repeating it, because many keys share a group,
+//! and every node parses every key.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use strongroom_model::Blob;
 
-use crate::ffi::Failed;
+use crate::ffi::AwsLcError;
 use crate::ffi::bignum::Number;
 use crate::ffi::dh::is_prime;
 
 /// The number of Miller-Rabin rounds for an imported subprime.
 const SUBPRIME_ROUNDS: u32 = 40;
-/// The number of Miller-Rabin rounds for an imported prime. Each takes milliseconds.
+/// The number of Miller-Rabin rounds for an imported prime. Each round takes milliseconds.
 const PRIME_ROUNDS: u32 = 8;
-/// The most groups that a process remembers.
+/// The maximum number of groups in the cache.
 const MAX_GROUPS: usize = 32;
 
-/// The groups that have passed in this process.
-pub(super) static PASSED: Passed = Passed::new();
+/// The groups that have passed the primality test in this process.
+pub(super) static VERIFIED_GROUPS: PrimalityCache = PrimalityCache::new();
 
-/// Primes with their subprimes, the oldest first.
-pub(super) struct Passed(Mutex<VecDeque<[Blob; 2]>>);
+/// The prime and the subprime of each verified group, oldest first.
+pub(super) struct PrimalityCache(Mutex<VecDeque<[Blob; 2]>>);
 
-impl Passed {
+impl PrimalityCache {
     const fn new() -> Self {
         Self(Mutex::new(VecDeque::new()))
     }
 
-    /// Returns whether both numbers are prime.
-    pub(super) fn are_primes(&self, prime: &Number, subprime: &Number) -> Result<bool, Failed> {
+    /// Returns whether both numbers are prime, and skips the test for a cached group.
+    pub(super) fn are_primes(&self, prime: &Number, subprime: &Number) -> Result<bool, AwsLcError> {
         let group = [prime.to_bytes(), subprime.to_bytes()];
         if self.groups().contains(&group) {
             return Ok(true);
         }
-        // Without the lock, so that one client's test delays no other.
+
+        // The test runs without the lock, so that one client's test doesn't delay other clients.
         if !is_prime(subprime, SUBPRIME_ROUNDS)? || !is_prime(prime, PRIME_ROUNDS)? {
             return Ok(false);
         }
+
         let mut groups = self.groups();
         if groups.len() == MAX_GROUPS {
             groups.pop_front();
@@ -56,13 +59,13 @@ impl Passed {
 mod tests {
     use super::*;
 
-    fn are_primes(passed: &Passed, prime: u64, subprime: u64) -> bool {
+    fn are_primes(passed: &PrimalityCache, prime: u64, subprime: u64) -> bool {
         passed.are_primes(&Number::from_u64(prime).unwrap(), &Number::from_u64(subprime).unwrap()).unwrap()
     }
 
     #[test]
     fn a_group_that_has_passed_lets_no_other_pass() {
-        let passed = Passed::new();
+        let passed = PrimalityCache::new();
         for _ in 0..2 {
             assert!(are_primes(&passed, 43, 7));
             assert!(!are_primes(&passed, 43, 21));
@@ -73,7 +76,7 @@ mod tests {
 
     #[test]
     fn clients_cannot_fill_the_memory_with_groups() {
-        let passed = Passed::new();
+        let passed = PrimalityCache::new();
         assert_eq!((2..1000).filter(|number| are_primes(&passed, *number, 7)).count(), 168);
         assert_eq!(passed.groups().len(), MAX_GROUPS);
     }

@@ -53,7 +53,7 @@ fn a_short_group_is_new() {
     let prime = |group: &Attributes| Number::from_bytes(group.bytes(AttributeType::PRIME).unwrap()).unwrap();
     assert_ne!(prime(&one).to_bytes(), prime(&other).to_bytes());
     assert_eq!(prime(&one).bits(), 1024);
-    let half = prime(&one).minus(1).unwrap().halved().unwrap();
+    let half = prime(&one).sub_u64(1).unwrap().halved().unwrap();
     assert!(ffi::is_prime(&prime(&one), 20).unwrap() && ffi::is_prime(&half, 20).unwrap());
     // The search for this safe prime can take a minute.
     if std::env::var("NEXTEST_PROFILE").as_deref() == Ok("full") {
@@ -73,10 +73,10 @@ fn public_values_outside_the_group_are_refused() {
     let template = group(2048);
     let pair = generate_pair(&Mechanism::plain(MechanismType::DH_PKCS_KEY_PAIR_GEN), &template).unwrap();
     let prime = Number::from_bytes(template.bytes(AttributeType::PRIME).unwrap()).unwrap();
-    let minus = |small| prime.minus(small).unwrap().to_bytes();
+    let sub_u64 = |small| prime.sub_u64(small).unwrap().to_bytes();
     // -4 is no square, since -1 is none.
     let outside =
-        [Blob::new(), Blob::from([1]), minus(1), prime.to_bytes(), minus(4), Blob::from(vec![0xff; 600])];
+        [Blob::new(), Blob::from([1]), sub_u64(1), prime.to_bytes(), sub_u64(4), Blob::from(vec![0xff; 600])];
     for public in outside {
         let error = agreed(&pair.key, &public, None).unwrap_err();
         assert_eq!(error.code, ReturnCode::MECHANISM_PARAM_INVALID);

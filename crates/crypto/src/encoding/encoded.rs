@@ -1,54 +1,51 @@
-//! Recognises the DER encodings that files of keys and certificates have.
+//! Detects which kind of object a DER-encoded key or certificate file contains.
 
 use ::rsa::pkcs1;
-use p256::pkcs8::PrivateKeyInfoRef;
-use p256::pkcs8::der::asn1::{AnyRef, BitStringRef, OctetStringRef};
-use p256::pkcs8::der::{self, Decode, Encode, Reader, SliceReader, Tag, TagNumber, Tagged};
-use p256::pkcs8::spki::{AlgorithmIdentifierRef, SubjectPublicKeyInfoRef};
+use p256::pkcs8::der::asn1::AnyRef;
+use p256::pkcs8::der::{self, Decode, Reader, SliceReader, Tag, Tagged};
+use p256::pkcs8::spki::AlgorithmIdentifierRef;
 use strongroom_model::Blob;
 
-/// The content of a DER encoding, by its outermost tags. Nothing inside it is checked.
+use super::{pkcs8, spki};
+
+/// The kind of a DER encoding, as far as its outermost tags show. The content isn't validated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Encoded {
-    /// A private key, in PKCS#8.
+    /// A private key, as a PKCS#8 PrivateKeyInfo.
     PrivateKey(Blob),
-    /// An encrypted private key (RFC 5958).
+    /// An EncryptedPrivateKeyInfo (RFC 5958).
     EncryptedPrivateKey,
-    /// A public key, as SubjectPublicKeyInfo.
+    /// A public key, as a SubjectPublicKeyInfo.
     PublicKey(Blob),
-    /// A certificate or a certificate request, which have the same outermost tags.
+    /// A certificate or a certificate request. Their outermost tags are the same.
     Signed,
-    /// A PKCS#12 file, with keys and certificates.
+    /// A PKCS#12 file, which contains keys and certificates.
     Pkcs12,
-    /// A PKCS#7 file, with certificates.
+    /// A PKCS#7 file, which contains certificates.
     Pkcs7,
-    /// Something else, or no DER.
+    /// Any other DER encoding, or data that isn't DER.
     Other,
 }
 
 impl Encoded {
-    /// Recognises an encoding. Converts keys from the formats of PKCS#1 and SEC 1 (RFC 5915), which OpenSSL still writes.
+    /// Detects the kind of an encoding. Keys in the older formats of PKCS#1 and SEC 1 (RFC 5915), which
+    /// OpenSSL still writes, are converted to PKCS#8 or SubjectPublicKeyInfo.
     pub fn of(der: &[u8]) -> Self {
-        Self::read(der).unwrap_or(Self::Other)
+        Self::decode(der).unwrap_or(Self::Other)
     }
 
-    fn read(der: &[u8]) -> der::Result<Self> {
-        let mut reader = SliceReader::new(der)?;
-        let parts = reader.sequence(|reader| -> der::Result<Vec<AnyRef<'_>>> {
-            let mut parts = Vec::new();
-            while !reader.is_finished() {
-                parts.push(AnyRef::decode(reader)?);
-            }
-            Ok(parts)
-        })?;
-        reader.finish()?;
-        let tags: Vec<Tag> = parts.iter().map(Tagged::tag).collect();
+    fn decode(der: &[u8]) -> der::Result<Self> {
+        let fields = sequence_fields(der)?;
+        let tags: Vec<Tag> = fields.iter().map(Tagged::tag).collect();
+
         Ok(match tags[..] {
             [Tag::Integer, Tag::Sequence, Tag::OctetString, ..] => Self::PrivateKey(Blob::from(der)),
-            [Tag::Integer, Tag::OctetString, ..] => sec1(der, &parts[2..])?,
-            [Tag::Integer, Tag::Integer] => Self::PublicKey(rsa_public(der)?),
-            // A version and eight numbers. DSA has five.
-            _ if tags == [Tag::Integer; 9] => Self::PrivateKey(private(pkcs1::ALGORITHM_ID, der)?),
+            [Tag::Integer, Tag::OctetString, ..] => convert_sec1(der, &fields[2..])?,
+            [Tag::Integer, Tag::Integer] => {
+                Self::PublicKey(spki::encode_info(pkcs1::ALGORITHM_ID, der)?.into())
+            }
+            // An RSAPrivateKey has a version and eight numbers, whereas a DSA key has a version and five.
+            _ if tags == [Tag::Integer; 9] => Self::PrivateKey(pkcs8::encode_info(pkcs1::ALGORITHM_ID, der)?),
             [Tag::Sequence, Tag::OctetString] => Self::EncryptedPrivateKey,
             [Tag::Sequence, Tag::BitString] => Self::PublicKey(Blob::from(der)),
             [Tag::Sequence, Tag::Sequence, Tag::BitString] => Self::Signed,
@@ -59,27 +56,38 @@ impl Encoded {
     }
 }
 
-/// Converts an ECPrivateKey. Its curve is optional, but without one the key can't be used.
-fn sec1(der: &[u8], optional: &[AnyRef<'_>]) -> der::Result<Encoded> {
-    let is_curve =
-        |part: &&AnyRef<'_>| matches!(part.tag(), Tag::ContextSpecific { number: TagNumber(0), .. });
-    let Some(curve) = optional.iter().find(is_curve) else { return Ok(Encoded::Other) };
+/// Splits a DER SEQUENCE into its fields.
+fn sequence_fields(der: &[u8]) -> der::Result<Vec<AnyRef<'_>>> {
+    let mut reader = SliceReader::new(der)?;
+    let fields = reader.sequence(|reader| -> der::Result<Vec<AnyRef<'_>>> {
+        let mut fields = Vec::new();
+        while !reader.is_finished() {
+            fields.push(AnyRef::decode(reader)?);
+        }
+        Ok(fields)
+    })?;
+
+    reader.finish()?;
+    Ok(fields)
+}
+
+/// Converts an ECPrivateKey to PKCS#8. The curve is an optional field, but a key without its curve is
+/// unusable, so such a key counts as [`Encoded::Other`].
+fn convert_sec1(der: &[u8], optional_fields: &[AnyRef<'_>]) -> der::Result<Encoded> {
+    let curve = optional_fields
+        .iter()
+        .find(|field| matches!(field.tag(), Tag::ContextSpecific { number: pkcs8::EC_PARAMETERS_TAG, .. }));
+    let Some(curve) = curve else { return Ok(Encoded::Other) };
+
     let parameters = Some(AnyRef::from_der(curve.value())?);
     let algorithm = AlgorithmIdentifierRef { oid: p256::elliptic_curve::ALGORITHM_OID, parameters };
-    Ok(Encoded::PrivateKey(private(algorithm, der)?))
-}
-
-fn private(algorithm: AlgorithmIdentifierRef<'_>, key: &[u8]) -> der::Result<Blob> {
-    Ok(PrivateKeyInfoRef::new(algorithm, OctetStringRef::new(key)?).to_der()?.into())
-}
-
-fn rsa_public(key: &[u8]) -> der::Result<Blob> {
-    let subject_public_key = BitStringRef::from_bytes(key)?;
-    Ok(SubjectPublicKeyInfoRef { algorithm: pkcs1::ALGORITHM_ID, subject_public_key }.to_der()?.into())
+    Ok(Encoded::PrivateKey(pkcs8::encode_info(algorithm, der)?))
 }
 
 #[cfg(test)]
 mod tests {
+    use p256::pkcs8::PrivateKeyInfoRef;
+    use p256::pkcs8::spki::SubjectPublicKeyInfoRef;
     use strongroom_model::{AttributeType, Attributes, KeyType, Mechanism, MechanismType};
 
     use super::*;

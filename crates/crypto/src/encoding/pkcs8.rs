@@ -11,165 +11,150 @@ use strongroom_model::{
 };
 use zeroize::Zeroizing;
 
+use super::finite_field::{self, GroupAlgorithm};
+use super::seeded;
 use crate::Key;
-use crate::curves::byte_curve::ByteCurve;
-use crate::curves::ec::{Curve, EcPrivate};
-use crate::encoding::seeded;
-use crate::encoding::spki;
-use crate::ffi::cipher::BLOCK;
-use crate::ffi::kem::Kem;
-use crate::ffi::pqdsa::Dsa;
-use crate::key::number_of;
+use crate::curves::byte_curve::{self, ByteCurve};
+use crate::curves::ec::{Curve, EcPrivate, EcPublic, octet_string};
+use crate::ffi::cipher::BLOCK_LEN;
+use crate::ffi::kem::MlKemSet;
+use crate::ffi::pqdsa::MlDsaSet;
+use crate::key::key_number;
 use crate::post_quantum::parameter_set::{self, ParameterSet};
-use crate::post_quantum::slhdsa::SlhDsaPrivate;
-use crate::rsa::RsaPrivate;
 
-/// The version of an ECPrivateKey (RFC 5915).
+/// The version field of an ECPrivateKey (RFC 5915).
 const EC_VERSION: u8 = 1;
-/// Tags in an ECPrivateKey.
-const EC_PARAMETERS: TagNumber = TagNumber(0);
-const EC_PUBLIC_KEY: TagNumber = TagNumber(1);
+/// The tag of the optional `parameters` field of an ECPrivateKey, which names the curve.
+pub(super) const EC_PARAMETERS_TAG: TagNumber = TagNumber(0);
+/// The tag of the optional `publicKey` field of an ECPrivateKey.
+const EC_PUBLIC_KEY_TAG: TagNumber = TagNumber(1);
 
-/// Encodes a private key in DER. A key on an elliptic curve includes its public point, and a key from a seed includes the seed.
+/// A decoded private key: its type, the attributes of its key material, and the parsed key.
+type Decoded = (KeyType, Attributes, Key);
+
+/// Encodes a private key in DER. The encoding includes the public point of an EC key, and the seed of a key
+/// that was derived from a seed.
 ///
 /// # Errors
-/// `KEY_NOT_WRAPPABLE` for other keys.
+/// `KEY_NOT_WRAPPABLE` if the key isn't a private key.
 pub fn to_pkcs8(key: &Key) -> Result<Blob> {
-    match key {
-        Key::RsaPrivate(key) => rsa_info(key),
-        Key::EcPrivate(key) => ec_info(key),
-        Key::DhPrivate(key) => dh_info(&key.attributes()),
-        Key::DsaPrivate(key) => dsa_info(&key.attributes()),
-        Key::EdwardsPrivate(key) => bytes_info(key.curve(), &key.value()),
-        Key::MontgomeryPrivate(key) => bytes_info(key.curve(), &key.value()),
-        Key::MlKemPrivate(key) => seeded_info(key.set(), key.seed(), &key.value()?),
-        Key::MlDsaPrivate(key) => seeded_info(key.set(), key.seed(), &key.value()?),
-        Key::SlhDsaPrivate(key) => slh_info(key),
-        _ => Err(Error::new(ReturnCode::KEY_NOT_WRAPPABLE, "only a private key has a PKCS#8 encoding")),
-    }
+    let encoded = match key {
+        Key::RsaPrivate(key) => encode_rsa(&key.attributes()?),
+        Key::EcPrivate(key) => encode_ec(key.curve(), &key.value()?, &key.public_point()?),
+        Key::DhPrivate(key) => {
+            let attributes = key.attributes();
+            encode_finite_field(&GroupAlgorithm::for_dh_key(&attributes), &attributes)
+        }
+        Key::DsaPrivate(key) => encode_finite_field(&finite_field::DSA, &key.attributes()),
+        Key::EdwardsPrivate(key) => encode_rfc8410(key.curve(), &key.value()),
+        Key::MontgomeryPrivate(key) => encode_rfc8410(key.curve(), &key.value()),
+        Key::MlKemPrivate(key) => encode_seeded(key.set(), key.seed(), &key.value()?),
+        Key::MlDsaPrivate(key) => encode_seeded(key.set(), key.seed(), &key.value()?),
+        // The private key field of SLH-DSA is the raw key (RFC 9909 section 6).
+        Key::SlhDsaPrivate(key) => encode_with_set(key.set(), &key.value()),
+        _ => {
+            return Err(Error::new(
+                ReturnCode::KEY_NOT_WRAPPABLE,
+                "only a private key has a PKCS#8 encoding",
+            ));
+        }
+    };
+    encoded.map_err(unencodable)
 }
 
-/// Encodes a private key as its seed alone, without the expanded key. `der` is the result of [`to_pkcs8`].
+/// Re-encodes a result of [`to_pkcs8`] with only the key's seed, without the expanded key.
 ///
 /// # Errors
-/// `WRAPPED_KEY_INVALID` for a key without a seed.
+/// `WRAPPED_KEY_INVALID` if the key has no seed.
 pub fn seed_to_pkcs8(der: &[u8]) -> Result<Blob> {
-    let whole = decode_info(der).map_err(malformed)?;
-    let (seed, _) = seeded::decode(whole.private_key.as_bytes()).map_err(malformed)?;
+    let info = decode_info(der).map_err(malformed)?;
+    let (seed, _) = seeded::decode(info.private_key.as_bytes()).map_err(malformed)?;
     let seed = seed.ok_or_else(|| malformed("the key has no seed"))?;
-    let encode = || info(whole.algorithm, &seeded::encode_seed(seed)?);
-    encode().map_err(unencodable)
+
+    let private_key = seeded::encode_seed(seed).map_err(unencodable)?;
+    encode_info(info.algorithm, &private_key).map_err(unencodable)
 }
 
-/// Decodes a private key. Returns its type and the attributes of its material. The numbers are checked, and the public point of
-/// an EC key must belong to it. Ignores the zeros that fill a block after it (PKCS#11 3.2 section 6.16).
+/// Decodes and validates a private key. Returns the key type, and the attributes of the key material.
+///
+/// If an EC key includes its public point, the point must match the private value. Zeros after the encoding
+/// are ignored, because some wrapping mechanisms pad the last block with them (PKCS#11 3.2 section 6.16).
 ///
 /// # Errors
-/// `WRAPPED_KEY_INVALID` for other data, and for unknown algorithms.
+/// `WRAPPED_KEY_INVALID` for malformed data or an unknown algorithm.
 pub fn from_pkcs8(der: &[u8]) -> Result<(KeyType, Attributes)> {
     parse_pkcs8(der).map(|(key_type, attributes, _)| (key_type, attributes))
 }
 
-/// Does the same as [`from_pkcs8`], and also returns the parsed key.
+/// Decodes a private key like [`from_pkcs8`], and also returns the parsed key.
 ///
 /// # Errors
-/// As [`from_pkcs8`].
+/// The errors of [`from_pkcs8`].
 pub fn parse_pkcs8(der: &[u8]) -> Result<(KeyType, Attributes, Key)> {
     let info = decode_info(der).map_err(malformed)?;
-    if info.algorithm.oid == pkcs1::ALGORITHM_OID {
-        rsa_attributes(&info)
-    } else if info.algorithm.oid == p256::elliptic_curve::ALGORITHM_OID {
-        ec_attributes(&info)
-    } else if let Some(curve) = ByteCurve::from_oid(info.algorithm.oid) {
-        bytes_attributes(&info, curve)
-    } else if info.algorithm.oid == spki::DSA_OID {
-        let group = info.algorithm.parameters.and_then(spki::dsa_group);
-        let group = group.ok_or_else(|| malformed("the group isn't one of DSA"))?;
-        let value = UintRef::from_der(info.private_key.as_bytes()).map_err(malformed)?;
-        checked(KeyType::Dsa, group.with(AttributeType::VALUE, Blob::from(value.as_bytes())), None)
-    } else if let Some(key_type) = spki::dh_type(info.algorithm.oid) {
-        let group = info.algorithm.parameters.and_then(|parameters| spki::dh_group(key_type, parameters));
-        let group = group.ok_or_else(|| malformed("the group isn't one of Diffie-Hellman"))?;
-        let value = UintRef::from_der(info.private_key.as_bytes()).map_err(malformed)?;
-        checked(key_type, group.with(AttributeType::VALUE, Blob::from(value.as_bytes())), None)
-    } else if let Some(set) = Kem::from_oid(info.algorithm.oid) {
-        seeded_attributes(&info, KeyType::MlKem, set)
-    } else if let Some(set) = Dsa::from_oid(info.algorithm.oid) {
-        seeded_attributes(&info, KeyType::MlDsa, set)
-    } else if let Some(set) = strongroom_slhdsa::Set::from_oid(info.algorithm.oid) {
-        must_lack_parameters(&info, set)?;
-        let value = Blob::from(info.private_key.as_bytes());
-        checked(KeyType::SlhDsa, parameter_set::private_attributes(set, None, value), None)
+    let oid = info.algorithm.oid;
+
+    if oid == pkcs1::ALGORITHM_OID {
+        decode_rsa(&info)
+    } else if oid == p256::elliptic_curve::ALGORITHM_OID {
+        decode_ec(&info)
+    } else if let Some(curve) = ByteCurve::from_oid(oid) {
+        decode_rfc8410(&info, curve)
+    } else if let Some(algorithm) = GroupAlgorithm::from_oid(oid) {
+        decode_finite_field(&info, &algorithm)
+    } else if let Some(set) = MlKemSet::from_oid(oid) {
+        decode_seeded(&info, KeyType::MlKem, set)
+    } else if let Some(set) = MlDsaSet::from_oid(oid) {
+        decode_seeded(&info, KeyType::MlDsa, set)
+    } else if let Some(set) = strongroom_slhdsa::Set::from_oid(oid) {
+        decode_slh_dsa(&info, set)
     } else {
-        Err(Error::new(
-            ReturnCode::WRAPPED_KEY_INVALID,
-            format!("a private key of the algorithm {} isn't supported", info.algorithm.oid),
-        ))
+        Err(invalid_key(format!("a private key of the algorithm {oid} isn't supported")))
     }
 }
 
+/// Encodes a PrivateKeyInfo from its algorithm and its private key field.
+pub(super) fn encode_info(algorithm: AlgorithmIdentifierRef<'_>, key: &[u8]) -> der::Result<Blob> {
+    Ok(PrivateKeyInfoRef::new(algorithm, OctetStringRef::new(key)?).to_der()?.into())
+}
+
+/// Decodes a PrivateKeyInfo that may be followed by less than one AES block of zero padding.
 fn decode_info(der: &[u8]) -> der::Result<PrivateKeyInfoRef<'_>> {
     let mut reader = SliceReader::new(der)?;
     let info = PrivateKeyInfoRef::decode(&mut reader)?;
-    let rest = reader.read_slice(reader.remaining_len())?;
-    if rest.len() < BLOCK && rest.iter().all(|byte| *byte == 0) {
+
+    let padding = reader.read_slice(reader.remaining_len())?;
+    if padding.len() < BLOCK_LEN && padding.iter().all(|byte| *byte == 0) {
         Ok(info)
     } else {
         Err(Tag::Sequence.length_error().into())
     }
 }
 
-/// Encodes a key of Diffie-Hellman: of PKCS #3 or, with a subprime, of X9.42.
-fn dh_info(key: &Attributes) -> Result<Blob> {
-    let key_type = if key.contains(AttributeType::SUBPRIME) { KeyType::X942Dh } else { KeyType::Dh };
-    let encode = || -> der::Result<Blob> {
-        let value = UintRef::new(number_of(key, AttributeType::VALUE))?;
-        let value = Zeroizing::new(value.to_der()?);
-        spki::with_dh_group(key_type, key, |algorithm| info(algorithm, &value))
+fn encode_rsa(attributes: &Attributes) -> der::Result<Blob> {
+    let number = |attribute| UintRef::new(key_number(attributes, attribute));
+    let key = pkcs1::RsaPrivateKey {
+        modulus: number(AttributeType::MODULUS)?,
+        public_exponent: number(AttributeType::PUBLIC_EXPONENT)?,
+        private_exponent: number(AttributeType::PRIVATE_EXPONENT)?,
+        prime1: number(AttributeType::PRIME_1)?,
+        prime2: number(AttributeType::PRIME_2)?,
+        exponent1: number(AttributeType::EXPONENT_1)?,
+        exponent2: number(AttributeType::EXPONENT_2)?,
+        coefficient: number(AttributeType::COEFFICIENT)?,
+        other_prime_infos: None,
     };
-    encode().map_err(unencodable)
+    encode_info(pkcs1::ALGORITHM_ID, &Zeroizing::new(key.to_der()?))
 }
 
-/// Encodes a key of DSA: its number (PKCS#11 3.2 section 6.7).
-fn dsa_info(key: &Attributes) -> Result<Blob> {
-    let encode = || -> der::Result<Blob> {
-        let value = UintRef::new(number_of(key, AttributeType::VALUE))?;
-        let value = Zeroizing::new(value.to_der()?);
-        spki::with_dsa_group(key, |algorithm| info(algorithm, &value))
-    };
-    encode().map_err(unencodable)
-}
-
-fn rsa_info(key: &RsaPrivate) -> Result<Blob> {
-    let numbers = key.attributes()?;
-    let number = |attribute| UintRef::new(number_of(&numbers, attribute));
-    let encode = || -> der::Result<Blob> {
-        let key = pkcs1::RsaPrivateKey {
-            modulus: number(AttributeType::MODULUS)?,
-            public_exponent: number(AttributeType::PUBLIC_EXPONENT)?,
-            private_exponent: number(AttributeType::PRIVATE_EXPONENT)?,
-            prime1: number(AttributeType::PRIME_1)?,
-            prime2: number(AttributeType::PRIME_2)?,
-            exponent1: number(AttributeType::EXPONENT_1)?,
-            exponent2: number(AttributeType::EXPONENT_2)?,
-            coefficient: number(AttributeType::COEFFICIENT)?,
-            other_prime_infos: None,
-        };
-        info(pkcs1::ALGORITHM_ID, &Zeroizing::new(key.to_der()?))
-    };
-    encode().map_err(unencodable)
-}
-
-fn rsa_attributes(info: &PrivateKeyInfoRef<'_>) -> Result<(KeyType, Attributes, Key)> {
+fn decode_rsa(info: &PrivateKeyInfoRef<'_>) -> Result<Decoded> {
     if info.algorithm.parameters.is_some_and(|parameters| parameters != AnyRef::NULL) {
-        return Err(Error::new(ReturnCode::WRAPPED_KEY_INVALID, "an RSA key has no algorithm parameters"));
+        return Err(invalid_key("an RSA key has no algorithm parameters"));
     }
+
     let key = pkcs1::RsaPrivateKeyRef::from_der(info.private_key.as_bytes()).map_err(malformed)?;
     if key.other_prime_infos.is_some() {
-        return Err(Error::new(
-            ReturnCode::WRAPPED_KEY_INVALID,
-            "RSA keys of more than two primes aren't supported",
-        ));
+        return Err(invalid_key("RSA keys of more than two primes aren't supported"));
     }
 
     let attributes = Attributes::new()
@@ -181,66 +166,47 @@ fn rsa_attributes(info: &PrivateKeyInfoRef<'_>) -> Result<(KeyType, Attributes, 
         .with(AttributeType::EXPONENT_1, key.exponent1.as_bytes())
         .with(AttributeType::EXPONENT_2, key.exponent2.as_bytes())
         .with(AttributeType::COEFFICIENT, key.coefficient.as_bytes());
-    checked(KeyType::Rsa, attributes, None)
+    validate(KeyType::Rsa, attributes, None)
 }
 
-fn ec_info(key: &EcPrivate) -> Result<Blob> {
-    let (value, point) = (key.value()?, key.public_point()?);
-    let encode = || -> der::Result<Blob> {
-        let public = ContextSpecific {
-            tag_number: EC_PUBLIC_KEY,
-            tag_mode: TagMode::Explicit,
-            value: BitStringRef::from_bytes(&point)?,
-        };
-        let value = OctetStringRef::new(&value)?;
-        let mut content = Zeroizing::new(Vec::with_capacity(256));
-        EC_VERSION.encode_to_vec(&mut content)?;
-        value.encode_to_vec(&mut content)?;
-        // It's optional (RFC 5915, section 3), and SoftHSM's wrapped keys don't have it.
-        if !leniency::is_enabled() {
-            public.encode_to_vec(&mut content)?;
-        }
-        let sequence = Zeroizing::new(AnyRef::new(Tag::Sequence, &content)?.to_der()?);
-        let algorithm = AlgorithmIdentifierRef {
-            oid: p256::elliptic_curve::ALGORITHM_OID,
-            parameters: Some(AnyRef::from(&key.curve().oid)),
-        };
-        info(algorithm, &sequence)
+fn encode_ec(curve: &Curve, value: &[u8], point: &[u8]) -> der::Result<Blob> {
+    let public_key = ContextSpecific {
+        tag_number: EC_PUBLIC_KEY_TAG,
+        tag_mode: TagMode::Explicit,
+        value: BitStringRef::from_bytes(point)?,
     };
-    encode().map_err(unencodable)
+    let value = OctetStringRef::new(value)?;
+
+    let mut content = Zeroizing::new(Vec::with_capacity(256));
+    EC_VERSION.encode_to_vec(&mut content)?;
+    value.encode_to_vec(&mut content)?;
+    // The public key is optional (RFC 5915 section 3). SoftHSM mode omits it, to match SoftHSM's wrapped
+    // keys.
+    if !leniency::is_enabled() {
+        public_key.encode_to_vec(&mut content)?;
+    }
+
+    let sequence = Zeroizing::new(AnyRef::new(Tag::Sequence, &content)?.to_der()?);
+    encode_info(curve.algorithm_identifier(), &sequence)
 }
 
-fn ec_attributes(info: &PrivateKeyInfoRef<'_>) -> Result<(KeyType, Attributes, Key)> {
-    let curve = Curve::from_parameters(info.algorithm.parameters).map_err(invalid)?;
+fn decode_ec(info: &PrivateKeyInfoRef<'_>) -> Result<Decoded> {
+    let curve = Curve::from_parameters(info.algorithm.parameters).map_err(as_invalid_key)?;
     let key = EcPrivateKey::decode(info.private_key.as_bytes()).map_err(malformed)?;
-    let is_same = |other| Curve::from_parameters(Some(other)).is_ok_and(|other| std::ptr::eq(other, curve));
-    if key.curve.is_some_and(|other| !is_same(other)) {
-        return Err(Error::new(ReturnCode::WRAPPED_KEY_INVALID, "the key names two elliptic curves"));
+
+    // The ECPrivateKey may repeat the curve of the algorithm identifier.
+    if key.curve.is_some() && !Curve::from_parameters(key.curve).is_ok_and(|inner| std::ptr::eq(inner, curve))
+    {
+        return Err(invalid_key("the key names two elliptic curves"));
     }
-    let attributes = Attributes::new()
-        .with(AttributeType::EC_PARAMS, curve.params())
-        .with(AttributeType::VALUE, EcPrivate::new(curve, key.value).map_err(invalid)?.value()?);
-    checked(KeyType::Ec, attributes, key.point)
+
+    let value = EcPrivate::new(curve, key.value).map_err(as_invalid_key)?.value()?;
+    let attributes =
+        Attributes::new().with(AttributeType::EC_PARAMS, curve.params()).with(AttributeType::VALUE, value);
+    validate(KeyType::Ec, attributes, key.point)
 }
 
-/// Encodes a key by RFC 8410 section 7, in version 1 without the public key, as most implementations do.
-fn bytes_info(curve: &ByteCurve, value: &[u8]) -> Result<Blob> {
-    info(AlgorithmIdentifierRef { oid: curve.oid, parameters: None }, &curve.inner(value))
-        .map_err(unencodable)
-}
-
-fn bytes_attributes(info: &PrivateKeyInfoRef<'_>, curve: &ByteCurve) -> Result<(KeyType, Attributes, Key)> {
-    if info.algorithm.parameters.is_some() {
-        let message = format!("{} has no algorithm parameters", curve.name);
-        return Err(Error::new(ReturnCode::WRAPPED_KEY_INVALID, message));
-    }
-    let value = <&OctetStringRef>::from_der(info.private_key.as_bytes()).map_err(malformed)?.as_bytes();
-    let attributes = curve.private_attributes(&curve.params(), value);
-    let public = info.public_key.map(|bits| bits.as_bytes().unwrap_or_default());
-    checked(curve.form.key_type(), attributes, public)
-}
-
-/// The content of an ECPrivateKey (RFC 5915 section 3).
+/// The fields of an ECPrivateKey (RFC 5915 section 3).
 struct EcPrivateKey<'a> {
     value: &'a [u8],
     curve: Option<AnyRef<'a>>,
@@ -250,101 +216,136 @@ struct EcPrivateKey<'a> {
 impl<'a> EcPrivateKey<'a> {
     fn decode(der: &'a [u8]) -> der::Result<Self> {
         let mut reader = SliceReader::new(der)?;
-        let key = reader.sequence(|reader| -> der::Result<Self> {
-            if u8::decode(reader)? != EC_VERSION {
-                return Err(Tag::Integer.value_error().into());
-            }
-            let value = <&OctetStringRef>::decode(reader)?.as_bytes();
-            let curve = ContextSpecific::<AnyRef<'a>>::decode_explicit(reader, EC_PARAMETERS)?;
-            let public = reader.context_specific::<BitStringRef<'a>>(EC_PUBLIC_KEY, TagMode::Explicit)?;
-            let point = public.map(|bits| bits.as_bytes().ok_or(Tag::BitString.value_error())).transpose()?;
-            Ok(Self { value, curve: curve.map(|field| field.value), point })
-        })?;
+        let key = reader.sequence(Self::decode_fields)?;
         reader.finish()?;
         Ok(key)
     }
+
+    fn decode_fields(reader: &mut SliceReader<'a>) -> der::Result<Self> {
+        if u8::decode(reader)? != EC_VERSION {
+            return Err(Tag::Integer.value_error().into());
+        }
+
+        let value = <&OctetStringRef>::decode(reader)?.as_bytes();
+        let curve = ContextSpecific::<AnyRef<'a>>::decode_explicit(reader, EC_PARAMETERS_TAG)?;
+        let public_key = reader.context_specific::<BitStringRef<'a>>(EC_PUBLIC_KEY_TAG, TagMode::Explicit)?;
+
+        let point = public_key.map(|bits| bits.as_bytes().ok_or(Tag::BitString.value_error())).transpose()?;
+        Ok(Self { value, curve: curve.map(|field| field.value), point })
+    }
 }
 
-fn seeded_info(set: impl ParameterSet, seed: Option<&Blob>, value: &[u8]) -> Result<Blob> {
-    let encode = || -> der::Result<Blob> {
-        let algorithm = AlgorithmIdentifierRef { oid: ObjectIdentifier::new(set.oid())?, parameters: None };
-        info(algorithm, &seeded::encode(seed.map(Blob::as_slice), value)?)
-    };
-    encode().map_err(unencodable)
+/// Encodes a key on an Edwards or Montgomery curve (RFC 8410 section 7). Like most implementations, this
+/// function writes version 1, which omits the public key.
+fn encode_rfc8410(curve: &ByteCurve, value: &[u8]) -> der::Result<Blob> {
+    // The private key field, an OCTET STRING, contains the key in a second OCTET STRING.
+    let private_key = Zeroizing::new(octet_string(value));
+    encode_info(AlgorithmIdentifierRef { oid: curve.oid, parameters: None }, &private_key)
 }
 
-fn seeded_attributes(
-    info: &PrivateKeyInfoRef<'_>,
-    key_type: KeyType,
-    set: impl ParameterSet,
-) -> Result<(KeyType, Attributes, Key)> {
-    must_lack_parameters(info, set)?;
-    let (seed, value) = seeded::decode(info.private_key.as_bytes()).map_err(malformed)?;
+fn decode_rfc8410(info: &PrivateKeyInfoRef<'_>, curve: &ByteCurve) -> Result<Decoded> {
+    check_no_parameters(info, curve.name)?;
+
+    let value = <&OctetStringRef>::from_der(info.private_key.as_bytes()).map_err(malformed)?.as_bytes();
+    let attributes = byte_curve::private_attributes(&curve.params(), value);
+    let public_key = info.public_key.map(|bits| bits.as_bytes().unwrap_or_default());
+    validate(curve.form.key_type(), attributes, public_key)
+}
+
+/// Encodes a DSA or Diffie-Hellman key, whose private key field is an INTEGER (PKCS#11 3.2 section 6.7).
+fn encode_finite_field(algorithm: &GroupAlgorithm, key: &Attributes) -> der::Result<Blob> {
+    let value = UintRef::new(key_number(key, AttributeType::VALUE))?;
+    let value = Zeroizing::new(value.to_der()?);
+    algorithm.with_identifier(key, |identifier| encode_info(identifier, &value))
+}
+
+fn decode_finite_field(info: &PrivateKeyInfoRef<'_>, algorithm: &GroupAlgorithm) -> Result<Decoded> {
+    let group = algorithm
+        .decode_group(info.algorithm.parameters)
+        .ok_or_else(|| malformed(algorithm.invalid_group_message()))?;
+    let value = UintRef::from_der(info.private_key.as_bytes()).map_err(malformed)?;
+
+    validate(algorithm.key_type, group.with(AttributeType::VALUE, Blob::from(value.as_bytes())), None)
+}
+
+/// Encodes an ML-KEM or ML-DSA key.
+fn encode_seeded(set: impl ParameterSet, seed: Option<&Blob>, expanded: &[u8]) -> der::Result<Blob> {
+    encode_with_set(set, &seeded::encode(seed.map(Blob::as_slice), expanded)?)
+}
+
+/// Encodes a PrivateKeyInfo whose algorithm is a post-quantum parameter set.
+fn encode_with_set(set: impl ParameterSet, private_key: &[u8]) -> der::Result<Blob> {
+    let oid = ObjectIdentifier::new(set.oid())?;
+    encode_info(AlgorithmIdentifierRef { oid, parameters: None }, private_key)
+}
+
+/// Decodes an ML-KEM or ML-DSA key.
+fn decode_seeded(info: &PrivateKeyInfoRef<'_>, key_type: KeyType, set: impl ParameterSet) -> Result<Decoded> {
+    check_no_parameters(info, set.name())?;
+    let (seed, expanded) = seeded::decode(info.private_key.as_bytes()).map_err(malformed)?;
+
     let mut attributes = Attributes::new().with(AttributeType::PARAMETER_SET, set.number());
-    for (attribute, part) in [(AttributeType::SEED, seed), (AttributeType::VALUE, value)] {
-        if let Some(part) = part {
-            attributes.set(attribute, part);
-        }
+    if let Some(seed) = seed {
+        attributes.set(AttributeType::SEED, seed);
     }
-    checked(key_type, attributes, None)
-}
-
-/// Encodes a raw private key (RFC 9909 section 6).
-fn slh_info(key: &SlhDsaPrivate) -> Result<Blob> {
-    let encode = || -> der::Result<Blob> {
-        let oid = ObjectIdentifier::new(key.set().oid())?;
-        info(AlgorithmIdentifierRef { oid, parameters: None }, &key.value())
-    };
-    encode().map_err(unencodable)
-}
-
-fn must_lack_parameters(info: &PrivateKeyInfoRef<'_>, set: impl ParameterSet) -> Result<()> {
-    if info.algorithm.parameters.is_none() {
-        return Ok(());
+    if let Some(expanded) = expanded {
+        attributes.set(AttributeType::VALUE, expanded);
     }
-    Err(Error::new(ReturnCode::WRAPPED_KEY_INVALID, format!("{} has no algorithm parameters", set.name())))
+    validate(key_type, attributes, None)
 }
 
-/// Checks with AWS-LC that the numbers belong together, and compares the public point.
-fn checked(
-    key_type: KeyType,
-    attributes: Attributes,
-    point: Option<&[u8]>,
-) -> Result<(KeyType, Attributes, Key)> {
-    let key = Key::from_attributes(ObjectClass::PrivateKey, key_type, &attributes).map_err(invalid)?;
-    let same = match (&key, point) {
-        (Key::EcPrivate(key), Some(point)) => {
-            let given =
-                crate::curves::ec::EcPublic::new(key.curve(), point, ReturnCode::WRAPPED_KEY_INVALID)?;
-            given.public_point()? == key.public_point()?
-        }
-        (Key::EdwardsPrivate(key), Some(public)) => key.public_bytes() == public,
-        (Key::MontgomeryPrivate(key), Some(public)) => key.public_bytes() == public,
-        _ => true,
-    };
-    if !same {
-        return Err(Error::new(
-            ReturnCode::WRAPPED_KEY_INVALID,
-            "the public key doesn't belong to the private key",
-        ));
+fn decode_slh_dsa(info: &PrivateKeyInfoRef<'_>, set: strongroom_slhdsa::Set) -> Result<Decoded> {
+    check_no_parameters(info, set.name())?;
+
+    let value = Blob::from(info.private_key.as_bytes());
+    validate(KeyType::SlhDsa, parameter_set::private_attributes(set, None, value), None)
+}
+
+fn check_no_parameters(info: &PrivateKeyInfoRef<'_>, algorithm_name: &str) -> Result<()> {
+    if info.algorithm.parameters.is_some() {
+        return Err(invalid_key(format!("{algorithm_name} has no algorithm parameters")));
+    }
+    Ok(())
+}
+
+/// Parses decoded attributes, which checks that the components are consistent. If the encoding included a
+/// `public_key`, also checks that it matches the private key.
+fn validate(key_type: KeyType, attributes: Attributes, public_key: Option<&[u8]>) -> Result<Decoded> {
+    let key = Key::from_attributes(ObjectClass::PrivateKey, key_type, &attributes).map_err(as_invalid_key)?;
+
+    if let Some(public_key) = public_key
+        && !matches_public_key(&key, public_key)?
+    {
+        return Err(invalid_key("the public key doesn't belong to the private key"));
     }
     Ok((key_type, attributes, key))
 }
 
-fn info(algorithm: AlgorithmIdentifierRef<'_>, key: &[u8]) -> der::Result<Blob> {
-    Ok(PrivateKeyInfoRef::new(algorithm, OctetStringRef::new(key)?).to_der()?.into())
+fn matches_public_key(key: &Key, public_key: &[u8]) -> Result<bool> {
+    Ok(match key {
+        Key::EcPrivate(key) => {
+            // The encoded point may be compressed, so it's parsed before the comparison.
+            let public_key = EcPublic::new(key.curve(), public_key, ReturnCode::WRAPPED_KEY_INVALID)?;
+            public_key.public_point()? == key.public_point()?
+        }
+        Key::EdwardsPrivate(key) => key.public_bytes() == public_key,
+        Key::MontgomeryPrivate(key) => key.public_bytes() == public_key,
+        _ => true,
+    })
 }
 
-/// The decoder's messages have positions and tags, but no values.
-fn malformed(error: impl std::fmt::Display) -> Error {
-    Error::new(
-        ReturnCode::WRAPPED_KEY_INVALID,
-        format!("this isn't the PKCS#8 encoding of a private key: {error}"),
-    )
+fn invalid_key(message: impl Into<String>) -> Error {
+    Error::new(ReturnCode::WRAPPED_KEY_INVALID, message)
 }
 
-fn invalid(error: Error) -> Error {
+fn as_invalid_key(error: Error) -> Error {
     Error { code: ReturnCode::WRAPPED_KEY_INVALID, ..error }
+}
+
+/// Returns the error for data that isn't valid PKCS#8. Including an error of the DER decoder reveals no
+/// secret, because its messages contain positions and tags, but no values.
+fn malformed(problem: impl std::fmt::Display) -> Error {
+    invalid_key(format!("this isn't the PKCS#8 encoding of a private key: {problem}"))
 }
 
 fn unencodable(error: der::Error) -> Error {

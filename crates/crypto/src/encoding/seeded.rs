@@ -1,5 +1,5 @@
-//! Private keys with a seed, an expanded key, or both: the CHOICE in PKCS#8 for ML-KEM (RFC 9935 section 6) and ML-DSA (RFC 9881
-//! section 6).
+//! The PKCS#8 private key field of ML-KEM (RFC 9935 section 6) and ML-DSA (RFC 9881 section 6), which holds a
+//! seed, an expanded key, or both:
 //!
 //! ```text
 //! CHOICE { seed [0] IMPLICIT OCTET STRING, expandedKey OCTET STRING,
@@ -11,43 +11,47 @@ use p256::pkcs8::der::{self, Decode, Encode, Reader, SliceReader, Tag, TagNumber
 use strongroom_model::Blob;
 use zeroize::Zeroizing;
 
-/// The number of the tag of a seed alone.
-const SEED: TagNumber = TagNumber(0);
+/// The context-specific tag of the `seed` alternative.
+const SEED_TAG: Tag = Tag::ContextSpecific { constructed: false, number: TagNumber(0) };
 
-/// Encodes a private key. If there's a seed, it encodes both forms, because some readers accept only one.
-pub(crate) fn encode(seed: Option<&[u8]>, value: &[u8]) -> der::Result<Blob> {
-    let value = OctetStringRef::new(value)?;
-    let Some(seed) = seed else { return value.to_der().map(Blob::from) };
-    // One allocation, because growing would leave a copy.
-    let mut content =
-        Zeroizing::new(Vec::with_capacity(seed.len() + usize::try_from(value.encoded_len()?)? + 8));
+/// The seed and the expanded key of a private key, in that order. Either can be missing.
+pub(crate) type Parts<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
+
+/// Encodes a private key. If the seed is known, the result has both the seed and the expanded key, because
+/// some parsers accept only one of the two.
+pub(crate) fn encode(seed: Option<&[u8]>, expanded: &[u8]) -> der::Result<Blob> {
+    let expanded = OctetStringRef::new(expanded)?;
+    let Some(seed) = seed else { return expanded.to_der().map(Blob::from) };
+
+    // The buffer gets its full capacity at once, because a reallocation would leave an unwiped copy of the
+    // key.
+    let capacity = seed.len() + usize::try_from(expanded.encoded_len()?)? + 8;
+    let mut content = Zeroizing::new(Vec::with_capacity(capacity));
     OctetStringRef::new(seed)?.encode_to_vec(&mut content)?;
-    value.encode_to_vec(&mut content)?;
+    expanded.encode_to_vec(&mut content)?;
+
     AnyRef::new(Tag::Sequence, &content)?.to_der().map(Blob::from)
 }
 
-/// Encodes a seed alone.
+/// Encodes a private key as only its seed.
 pub(crate) fn encode_seed(seed: &[u8]) -> der::Result<Blob> {
-    AnyRef::new(Tag::ContextSpecific { constructed: false, number: SEED }, seed)?.to_der().map(Blob::from)
+    AnyRef::new(SEED_TAG, seed)?.to_der().map(Blob::from)
 }
 
-/// The seed and the expanded key.
-pub(crate) type Parts<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
-
-/// Decodes a private key, which has at least one of the parts.
+/// Decodes a private key. At least one part of the result is present.
 pub(crate) fn decode(der: &[u8]) -> der::Result<Parts<'_>> {
     let choice = AnyRef::from_der(der)?;
     match choice.tag() {
-        Tag::ContextSpecific { constructed: false, number: SEED } => Ok((Some(choice.value()), None)),
+        SEED_TAG => Ok((Some(choice.value()), None)),
         Tag::OctetString => Ok((None, Some(choice.value()))),
         Tag::Sequence => {
             let mut reader = SliceReader::new(choice.value())?;
             let seed = <&OctetStringRef>::decode(&mut reader)?.as_bytes();
-            let value = <&OctetStringRef>::decode(&mut reader)?.as_bytes();
+            let expanded = <&OctetStringRef>::decode(&mut reader)?.as_bytes();
             reader.finish()?;
-            Ok((Some(seed), Some(value)))
+            Ok((Some(seed), Some(expanded)))
         }
-        other => Err(other.value_error().into()),
+        tag => Err(tag.value_error().into()),
     }
 }
 

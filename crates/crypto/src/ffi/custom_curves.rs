@@ -1,8 +1,10 @@
-//! Curves that AWS-LC doesn't have. They're defined by their parameters.
+//! P-192 and the Brainpool curves, which are passed to AWS-LC as explicit parameters.
 //!
-//! AWS-LC's generic code computes them in constant time, as it does secp256k1. That's slower than its code for other curves.
-//! AWS-LC warns against custom curves, because it doesn't check their parameters. These are the curves of standards, a test
-//! compares their parameters with OpenSSL's, and users can't add others.
+//! AWS-LC computes on these curves with its generic code, as it does on secp256k1. The generic code takes
+//! constant time, but is slower than the specialized code for the other NIST curves.
+//!
+//! AWS-LC warns against custom curves, because it doesn't validate their parameters. The curves here are
+//! standardized, a test compares their parameters with OpenSSL's, and users can't add curves.
 
 use std::ptr::{self, NonNull};
 use std::sync::OnceLock;
@@ -13,83 +15,86 @@ use aws_lc_sys::{
 };
 
 use super::bignum::Number;
-use super::{Failed, check, non_null};
+use super::{AwsLcError, check, non_null};
 
-/// A curve of prime order in short Weierstrass form over a prime field. Its order has as many bytes as its field.
+/// A curve of prime order in short Weierstrass form over a prime field. Its order has as many bytes as a
+/// field element.
 pub(crate) struct CustomCurve {
-    /// Bytes of a field element.
+    /// The length of a field element in bytes.
     pub(super) len: usize,
-    /// p, a, b, x and y of the generator, and the order: big-endian, in hexadecimal.
-    numbers: [&'static str; 6],
-    made: OnceLock<Group>,
+    /// The prime p, the coefficients a and b, the generator's x and y, and the order, in big-endian hex.
+    parameters: [&'static str; 6],
+    group: OnceLock<Group>,
 }
 
-struct Group(NonNull<EC_GROUP>);
-
-// SAFETY: a group isn't changed once it's complete, and isn't tied to a thread.
-unsafe impl Send for Group {}
-// SAFETY: as above.
-unsafe impl Sync for Group {}
-
 impl CustomCurve {
-    const fn new(len: usize, numbers: [&'static str; 6]) -> Self {
-        Self { len, numbers, made: OnceLock::new() }
+    const fn new(len: usize, parameters: [&'static str; 6]) -> Self {
+        Self { len, parameters, group: OnceLock::new() }
     }
 
-    /// Returns AWS-LC's group, which is created at the first use and never freed. If there was no memory, the next use tries
-    /// again.
-    pub(super) fn group(&self) -> Result<*const EC_GROUP, Failed> {
-        let group = match self.made.get() {
-            Some(made) => made,
+    /// Returns the curve's `EC_GROUP`, which is created on first use and never freed. If creating the group
+    /// runs out of memory, the next call tries again.
+    pub(super) fn group(&self) -> Result<*const EC_GROUP, AwsLcError> {
+        let group = match self.group.get() {
+            Some(group) => group,
             None => {
-                let made = self.make()?;
-                self.made.get_or_init(|| made)
+                let group = self.create_group()?;
+                self.group.get_or_init(|| group)
             }
         };
         Ok(group.0.as_ptr().cast_const())
     }
 
-    fn make(&self) -> Result<Group, Failed> {
-        let [p, a, b, x, y, order] = self.numbers.map(number);
-        let (p, a, b, x, y, order) = (p?, a?, b?, x?, y?, order?);
-        let one = Number::from_u64(1)?;
-        // SAFETY: all numbers are live; without scratch space AWS-LC takes its own.
+    fn create_group(&self) -> Result<Group, AwsLcError> {
+        let [p, a, b, x, y, order] = self.parameters.map(parse_hex);
+        let [p, a, b, x, y, order] = [p?, a?, b?, x?, y?, order?];
+        let cofactor = Number::from_u64(1)?;
+
+        // SAFETY: Each `Number` owns a valid `BIGNUM`, and a null `BN_CTX` makes AWS-LC create its own.
         let group = Group(non_null(unsafe {
             EC_GROUP_new_curve_GFp(p.as_ptr(), a.as_ptr(), b.as_ptr(), ptr::null_mut())
         })?);
         let raw = group.0.as_ptr();
-        // SAFETY: the group is live.
-        let point = non_null(unsafe { EC_POINT_new(raw) })?.as_ptr();
-        // SAFETY: group and numbers are live, and the point is of this group; AWS-LC copies all of them.
-        let complete = unsafe {
-            let placed = check(EC_POINT_set_affine_coordinates_GFp(
-                raw,
-                point,
-                x.as_ptr(),
-                y.as_ptr(),
-                ptr::null_mut(),
-            ));
-            let complete =
-                placed.and_then(|()| check(EC_GROUP_set_generator(raw, point, order.as_ptr(), one.as_ptr())));
-            EC_POINT_free(point);
-            complete
+
+        // SAFETY: `group` owns `raw`.
+        let generator = non_null(unsafe { EC_POINT_new(raw) })?.as_ptr();
+        // SAFETY: The group and the numbers are valid, and `generator` is a point of this group that no other
+        // code owns. AWS-LC copies the point and the numbers, so the point can be freed afterward.
+        let result = unsafe {
+            let code =
+                EC_POINT_set_affine_coordinates_GFp(raw, generator, x.as_ptr(), y.as_ptr(), ptr::null_mut());
+            let result = check(code).and_then(|()| {
+                check(EC_GROUP_set_generator(raw, generator, order.as_ptr(), cofactor.as_ptr()))
+            });
+            EC_POINT_free(generator);
+            result
         };
-        complete.map(|()| group)
+        result.map(|()| group)
     }
 }
 
+/// An owned `EC_GROUP`.
+struct Group(NonNull<EC_GROUP>);
+
+// SAFETY: A `Group` owns its `EC_GROUP`, which isn't tied to a thread.
+unsafe impl Send for Group {}
+// SAFETY: Only `CustomCurve::create_group` modifies the `EC_GROUP`, and it does so before the group is
+// shared.
+unsafe impl Sync for Group {}
+
 impl Drop for Group {
     fn drop(&mut self) {
-        // SAFETY: owned, and not used afterwards.
+        // SAFETY: `self` owns the `EC_GROUP`, and nothing uses the pointer after `drop`.
         unsafe { EC_GROUP_free(self.0.as_ptr()) }
     }
 }
 
-fn number(hex: &str) -> Result<Number, Failed> {
+fn parse_hex(hex: &str) -> Result<Number, AwsLcError> {
     let digits: Option<Vec<u8>> =
         hex.chars().map(|digit| digit.to_digit(16).map(|digit| digit as u8)).collect();
-    let bytes: Vec<u8> =
-        digits.ok_or(Failed)?.as_chunks().0.iter().map(|[high, low]| high << 4 | low).collect();
+    let digits = digits.ok_or(AwsLcError)?;
+
+    let bytes: Vec<u8> = digits.as_chunks().0.iter().map(|[high, low]| high << 4 | low).collect();
     Number::from_bytes(&bytes)
 }
 
@@ -105,7 +110,9 @@ pub(crate) static P192: CustomCurve = CustomCurve::new(
         "ffffffffffffffffffffffff99def836146bc9b1b4d22831",
     ],
 );
-/// brainpoolP160r1.
+
+// The Brainpool curves of RFC 5639. The `t1` curves are the twisted variants of the `r1` curves.
+
 pub(crate) static BRAINPOOL_P160R1: CustomCurve = CustomCurve::new(
     20,
     [
@@ -117,7 +124,7 @@ pub(crate) static BRAINPOOL_P160R1: CustomCurve = CustomCurve::new(
         "e95e4a5f737059dc60df5991d45029409e60fc09",
     ],
 );
-/// brainpoolP160t1.
+
 pub(crate) static BRAINPOOL_P160T1: CustomCurve = CustomCurve::new(
     20,
     [
@@ -129,7 +136,7 @@ pub(crate) static BRAINPOOL_P160T1: CustomCurve = CustomCurve::new(
         "e95e4a5f737059dc60df5991d45029409e60fc09",
     ],
 );
-/// brainpoolP192r1.
+
 pub(crate) static BRAINPOOL_P192R1: CustomCurve = CustomCurve::new(
     24,
     [
@@ -141,7 +148,7 @@ pub(crate) static BRAINPOOL_P192R1: CustomCurve = CustomCurve::new(
         "c302f41d932a36cda7a3462f9e9e916b5be8f1029ac4acc1",
     ],
 );
-/// brainpoolP192t1.
+
 pub(crate) static BRAINPOOL_P192T1: CustomCurve = CustomCurve::new(
     24,
     [
@@ -153,7 +160,7 @@ pub(crate) static BRAINPOOL_P192T1: CustomCurve = CustomCurve::new(
         "c302f41d932a36cda7a3462f9e9e916b5be8f1029ac4acc1",
     ],
 );
-/// brainpoolP224r1.
+
 pub(crate) static BRAINPOOL_P224R1: CustomCurve = CustomCurve::new(
     28,
     [
@@ -165,7 +172,7 @@ pub(crate) static BRAINPOOL_P224R1: CustomCurve = CustomCurve::new(
         "d7c134aa264366862a18302575d0fb98d116bc4b6ddebca3a5a7939f",
     ],
 );
-/// brainpoolP224t1.
+
 pub(crate) static BRAINPOOL_P224T1: CustomCurve = CustomCurve::new(
     28,
     [
@@ -177,7 +184,7 @@ pub(crate) static BRAINPOOL_P224T1: CustomCurve = CustomCurve::new(
         "d7c134aa264366862a18302575d0fb98d116bc4b6ddebca3a5a7939f",
     ],
 );
-/// brainpoolP256r1.
+
 pub(crate) static BRAINPOOL_P256R1: CustomCurve = CustomCurve::new(
     32,
     [
@@ -189,7 +196,7 @@ pub(crate) static BRAINPOOL_P256R1: CustomCurve = CustomCurve::new(
         "a9fb57dba1eea9bc3e660a909d838d718c397aa3b561a6f7901e0e82974856a7",
     ],
 );
-/// brainpoolP256t1.
+
 pub(crate) static BRAINPOOL_P256T1: CustomCurve = CustomCurve::new(
     32,
     [
@@ -201,7 +208,7 @@ pub(crate) static BRAINPOOL_P256T1: CustomCurve = CustomCurve::new(
         "a9fb57dba1eea9bc3e660a909d838d718c397aa3b561a6f7901e0e82974856a7",
     ],
 );
-/// brainpoolP320r1.
+
 pub(crate) static BRAINPOOL_P320R1: CustomCurve = CustomCurve::new(
     40,
     [
@@ -213,7 +220,7 @@ pub(crate) static BRAINPOOL_P320R1: CustomCurve = CustomCurve::new(
         "d35e472036bc4fb7e13c785ed201e065f98fcfa5b68f12a32d482ec7ee8658e98691555b44c59311",
     ],
 );
-/// brainpoolP320t1.
+
 pub(crate) static BRAINPOOL_P320T1: CustomCurve = CustomCurve::new(
     40,
     [
@@ -225,7 +232,7 @@ pub(crate) static BRAINPOOL_P320T1: CustomCurve = CustomCurve::new(
         "d35e472036bc4fb7e13c785ed201e065f98fcfa5b68f12a32d482ec7ee8658e98691555b44c59311",
     ],
 );
-/// brainpoolP384r1.
+
 pub(crate) static BRAINPOOL_P384R1: CustomCurve = CustomCurve::new(
     48,
     [
@@ -237,7 +244,7 @@ pub(crate) static BRAINPOOL_P384R1: CustomCurve = CustomCurve::new(
         "8cb91e82a3386d280f5d6f7e50e641df152f7109ed5456b31f166e6cac0425a7cf3ab6af6b7fc3103b883202e9046565",
     ],
 );
-/// brainpoolP384t1.
+
 pub(crate) static BRAINPOOL_P384T1: CustomCurve = CustomCurve::new(
     48,
     [
@@ -249,7 +256,7 @@ pub(crate) static BRAINPOOL_P384T1: CustomCurve = CustomCurve::new(
         "8cb91e82a3386d280f5d6f7e50e641df152f7109ed5456b31f166e6cac0425a7cf3ab6af6b7fc3103b883202e9046565",
     ],
 );
-/// brainpoolP512r1.
+
 pub(crate) static BRAINPOOL_P512R1: CustomCurve = CustomCurve::new(
     64,
     [
@@ -267,7 +274,7 @@ pub(crate) static BRAINPOOL_P512R1: CustomCurve = CustomCurve::new(
          1db1d381085ddaddb58796829ca90069",
     ],
 );
-/// brainpoolP512t1.
+
 pub(crate) static BRAINPOOL_P512T1: CustomCurve = CustomCurve::new(
     64,
     [

@@ -1,16 +1,16 @@
-//! Numbers for Diffie-Hellman: well-known primes, new primes, and random exponents.
+//! The numbers that Diffie-Hellman needs: well-known primes, new primes, and random exponents.
 
 use std::ptr;
 
 use aws_lc_sys as c;
 
 use super::bignum::Number;
-use super::prime::{PrimeSpec, search};
-use super::{Failed, check, failed};
+use super::prime::{Congruence, PrimeSpec, search};
+use super::{AwsLcError, check, take_error};
 
-/// Returns the prime of RFC 3526 with that many bits.
-pub(crate) fn rfc3526(bits: u32) -> Option<Number> {
-    let get = match bits {
+/// Returns the MODP prime of RFC 3526 with `bits` bits, or `None` if the RFC has no prime of that size.
+pub(crate) fn rfc3526_prime(bits: u32) -> Option<Number> {
+    let get_prime = match bits {
         1536 => c::BN_get_rfc3526_prime_1536,
         2048 => c::BN_get_rfc3526_prime_2048,
         3072 => c::BN_get_rfc3526_prime_3072,
@@ -19,41 +19,47 @@ pub(crate) fn rfc3526(bits: u32) -> Option<Number> {
         8192 => c::BN_get_rfc3526_prime_8192,
         _ => return None,
     };
-    let number = Number::from_u64(0).ok()?;
-    // SAFETY: a live number of ours, which is filled and given back.
-    let filled = unsafe { get(number.as_ptr()) };
-    (!filled.is_null()).then_some(number)
+
+    let prime = Number::zero().ok()?;
+    // SAFETY: `prime` owns a valid `BIGNUM` that isn't shared yet. AWS-LC fills it, and returns either the
+    // same pointer or null.
+    let result = unsafe { get_prime(prime.as_ptr()) };
+    if result.is_null() { None } else { Some(prime) }
 }
 
-/// Generates a secret random number from `least` to below `limit`.
-pub(crate) fn random_below(least: u64, limit: &Number) -> Result<Number, Failed> {
-    let number = Number::from_u64(0)?;
-    // SAFETY: both are live.
-    check(unsafe { c::BN_rand_range_ex(number.as_ptr(), least, limit.as_ptr()) })?;
+/// Generates a secret random number in the range `min..limit`.
+pub(crate) fn random_in_range(min: u64, limit: &Number) -> Result<Number, AwsLcError> {
+    let number = Number::zero()?;
+    // SAFETY: Each `Number` owns a valid `BIGNUM`. AWS-LC writes only to `number`, which isn't shared yet.
+    check(unsafe { c::BN_rand_range_ex(number.as_ptr(), min, limit.as_ptr()) })?;
     Ok(number)
 }
 
-/// Generates a prime. With `multiple`, the remainder of dividing the prime by it is 1.
-pub(crate) fn prime(bits: u32, multiple: Option<&Number>) -> Result<Number, Failed> {
+/// Generates a prime. If there is a `modulus`, the prime is congruent to 1 modulo that number.
+pub(crate) fn generate_prime(bits: u32, modulus: Option<&Number>) -> Result<Number, AwsLcError> {
     let one = Number::from_u64(1)?;
-    search(PrimeSpec { bits, is_safe: false, residue: multiple.zip(Some(&one)) }, &mut || true)
+    let congruence = modulus.map(|modulus| Congruence { modulus, remainder: &one });
+    search(PrimeSpec { bits, is_safe: false, congruence }, &mut || true)
 }
 
-/// Generates a safe prime p, for which 2 generates the group of order (p - 1) / 2, since p is 7 modulo 8. It's also 2 modulo 3, as a safe
-/// prime must be.
-pub(crate) fn safe_prime(bits: u32) -> Result<Number, Failed> {
-    let residue = (&Number::from_u64(24)?, &Number::from_u64(23)?);
-    search(PrimeSpec { bits, is_safe: true, residue: Some(residue) }, &mut || true)
+/// Generates a safe prime p for which 2 generates the subgroup of order (p - 1) / 2.
+pub(crate) fn generate_safe_prime(bits: u32) -> Result<Number, AwsLcError> {
+    // 23 mod 24 combines two conditions. With p = 7 mod 8, the base 2 is a square, so it generates the
+    // subgroup. And every large safe prime has p = 2 mod 3.
+    let congruence = Congruence { modulus: &Number::from_u64(24)?, remainder: &Number::from_u64(23)? };
+    search(PrimeSpec { bits, is_safe: true, congruence: Some(congruence) }, &mut || true)
 }
 
-/// Returns whether a number is prime, after that many Miller-Rabin rounds with random witnesses. A composite number passes one
-/// with a probability of at most a quarter, even if an attacker chose it.
-pub(crate) fn is_prime(number: &Number, rounds: u32) -> Result<bool, Failed> {
-    let rounds = i32::try_from(rounds).map_err(|_| failed())?;
-    let mut answer = 0;
-    // SAFETY: the number is live, the answer is ours; a null context has AWS-LC make one, there is no callback.
+/// Returns whether a number passes `rounds` Miller-Rabin rounds with random witnesses. A composite number
+/// passes each round with a probability of at most 1/4, even if an attacker chose it.
+pub(crate) fn is_prime(number: &Number, rounds: u32) -> Result<bool, AwsLcError> {
+    let rounds = i32::try_from(rounds).map_err(|_| take_error())?;
+
+    let mut passed = 0;
+    // SAFETY: `number` owns a valid `BIGNUM`, and `passed` is a local. A null `BN_CTX` makes AWS-LC create
+    // its own, and the callback is optional.
     check(unsafe {
-        c::BN_primality_test(&raw mut answer, number.as_ptr(), rounds, ptr::null_mut(), 1, ptr::null_mut())
+        c::BN_primality_test(&raw mut passed, number.as_ptr(), rounds, ptr::null_mut(), 1, ptr::null_mut())
     })?;
-    Ok(answer == 1)
+    Ok(passed == 1)
 }

@@ -1,4 +1,4 @@
-//! DSA (FIPS 186-4). AWS-LC computes with nonces and private values in constant time.
+//! DSA keys and signatures (FIPS 186-4). AWS-LC handles nonces and private values in constant time.
 
 use std::ptr::{self, NonNull};
 
@@ -6,9 +6,9 @@ use aws_lc_sys as c;
 use strongroom_model::Blob;
 
 use super::bignum::Number;
-use super::{Failed, check, failed, non_null};
+use super::{AwsLcError, check, non_null, take_error};
 
-/// The three numbers of a group.
+/// The domain parameters of DSA, which FIPS 186-4 calls p, q and g.
 #[derive(Clone, Copy)]
 pub(crate) struct Group<'a> {
     pub(crate) prime: &'a Number,
@@ -16,71 +16,90 @@ pub(crate) struct Group<'a> {
     pub(crate) base: &'a Number,
 }
 
-/// A key. AWS-LC wipes it when it's freed.
+/// A public or private DSA key. AWS-LC wipes the key material when the key is freed.
 pub(crate) struct Key {
     key: NonNull<c::DSA>,
-    /// The length of the order in bytes.
-    half: usize,
+    /// The length of the group's order in bytes.
+    order_len: usize,
 }
 
-// SAFETY: a key isn't changed after construction, but for what AWS-LC works out once under a lock of its own, and it
-// isn't tied to a thread.
+// SAFETY: A `Key` is the only owner of its `DSA`, which isn't tied to a thread.
 unsafe impl Send for Key {}
-// SAFETY: as above.
+// SAFETY: No method modifies the `DSA` after `Key::new`. AWS-LC caches some values in it on first use, and
+// guards those writes with its own lock.
 unsafe impl Sync for Key {}
 
 impl Drop for Key {
     fn drop(&mut self) {
-        // SAFETY: owned, and not used afterwards.
+        // SAFETY: `self` is the only owner of the `DSA`, and nothing uses the pointer after `drop`.
         unsafe { c::DSA_free(self.key.as_ptr()) }
     }
 }
 
 impl Key {
-    /// Creates a key from a checked group, the public value, and the private value for a private key.
-    pub(crate) fn new(group: Group<'_>, public: &Number, private: Option<&Number>) -> Result<Self, Failed> {
-        // SAFETY: no preconditions.
+    /// Creates a public key, or a private key if there is a `private` value. The caller must have validated
+    /// the group.
+    pub(crate) fn new(
+        group: Group<'_>,
+        public: &Number,
+        private: Option<&Number>,
+    ) -> Result<Self, AwsLcError> {
+        // SAFETY: `DSA_new` has no preconditions.
         let key = non_null(unsafe { c::DSA_new() })?;
-        let key = Self { key, half: (group.order.bits() as usize).div_ceil(8) };
-        let (prime, order, base) = (copied(group.prime)?, copied(group.order)?, copied(group.base)?);
-        let public = copied(public)?;
-        let private = private.map(copied).transpose()?;
-        // SAFETY: all are live. The call takes the numbers over if it succeeds; it fails for null alone, which they aren't.
+        let key = Self { key, order_len: (group.order.bits() as usize).div_ceil(8) };
+
+        // The `DSA` takes ownership of its numbers, so it gets copies.
+        let prime = group.prime.try_clone()?;
+        let order = group.order.try_clone()?;
+        let base = group.base.try_clone()?;
+        let public = public.try_clone()?;
+        let private = private.map(Number::try_clone).transpose()?;
+
+        // SAFETY: `key` owns a valid `DSA`. The call fails only for null numbers, so it takes ownership of
+        // the three numbers that `into_raw` gives up.
         check(unsafe {
             c::DSA_set0_pqg(key.key.as_ptr(), prime.into_raw(), order.into_raw(), base.into_raw())
         })?;
         let private = private.map_or(ptr::null_mut(), Number::into_raw);
-        // SAFETY: as above; without a private value there may be none.
+        // SAFETY: `key` owns a valid `DSA`, which takes ownership of both values. Only the private value can
+        // be null, which AWS-LC allows.
         check(unsafe { c::DSA_set0_key(key.key.as_ptr(), public.into_raw(), private) })?;
         Ok(key)
     }
 
-    /// Signs a digest. Only as many leading bits count as the order has. Returns r and s in halves of equal length.
-    pub(crate) fn sign(&self, digest: &[u8]) -> Result<Blob, Failed> {
-        // SAFETY: pointer and length belong together; the key is live.
+    /// Signs a digest, truncated to the bit length of the order. Returns r followed by s, each padded to
+    /// [`Self::order_len`].
+    pub(crate) fn sign(&self, digest: &[u8]) -> Result<Blob, AwsLcError> {
+        // SAFETY: `self` owns a valid `DSA`, and the pointer and the length come from `digest`.
         let signature = unsafe { c::DSA_do_sign(digest.as_ptr(), digest.len(), self.key.as_ptr()) };
         let signature = Signature(non_null(signature)?);
-        let (mut r, mut s) = (ptr::null(), ptr::null());
-        // SAFETY: the signature is live, and keeps the numbers that it hands out.
+
+        let mut r = ptr::null();
+        let mut s = ptr::null();
+        // SAFETY: `signature` owns a valid `DSA_SIG`, and both output pointers point to locals.
         unsafe { c::DSA_SIG_get0(signature.0.as_ptr(), &raw mut r, &raw mut s) };
-        // SAFETY: live, or null, which is told.
-        let (r, s) = unsafe { (Number::copied(r)?, Number::copied(s)?) };
-        let mut halves = r.to_padded(self.half)?.to_vec();
-        halves.extend_from_slice(&s.to_padded(self.half)?);
-        Ok(halves.into())
+        // SAFETY: `r` and `s` are null or point to numbers that `signature` keeps alive.
+        let [r, s] = unsafe { [Number::copy_from_raw(r)?, Number::copy_from_raw(s)?] };
+
+        let mut encoded = r.to_padded(self.order_len)?.to_vec();
+        encoded.extend_from_slice(&s.to_padded(self.order_len)?);
+        Ok(encoded.into())
     }
 
-    /// Returns whether r and s are a signature of the digest.
+    /// Returns whether (r, s) is a valid signature of the digest.
     pub(crate) fn verify(&self, digest: &[u8], r: Number, s: Number) -> bool {
-        // SAFETY: no preconditions.
+        // SAFETY: `DSA_SIG_new` has no preconditions.
         let Ok(signature) = non_null(unsafe { c::DSA_SIG_new() }).map(Signature) else { return false };
-        // SAFETY: all are live; the call takes the numbers over, and fails for null alone.
+        // SAFETY: `signature` owns a valid `DSA_SIG`. The call fails only for null numbers, so it takes
+        // ownership of the two numbers that `into_raw` gives up.
         if unsafe { c::DSA_SIG_set0(signature.0.as_ptr(), r.into_raw(), s.into_raw()) } != 1 {
             return false;
         }
+
         let mut valid = 0;
-        // SAFETY: pointer and length belong together; key and signature are live, and the answer is ours.
-        let done = unsafe {
+        // SAFETY: `self` and `signature` own valid objects, `valid` is a local, and the pointer and the
+        // length come from `digest`.
+        let code = unsafe {
             c::DSA_do_check_signature(
                 &raw mut valid,
                 digest.as_ptr(),
@@ -89,30 +108,25 @@ impl Key {
                 self.key.as_ptr(),
             )
         };
-        if done != 1 || valid != 1 {
-            let _ = failed();
+        if code != 1 || valid != 1 {
+            take_error();
             return false;
         }
         true
     }
 
-    /// Returns the length of r, and of s, in bytes.
-    pub(crate) const fn half(&self) -> usize {
-        self.half
+    /// Returns the length of the order in bytes, which is also the length of r and of s in a signature.
+    pub(crate) const fn order_len(&self) -> usize {
+        self.order_len
     }
 }
 
-/// A signature of AWS-LC's.
+/// An owned `DSA_SIG`.
 struct Signature(NonNull<c::DSA_SIG>);
 
 impl Drop for Signature {
     fn drop(&mut self) {
-        // SAFETY: owned, and not used afterwards.
+        // SAFETY: `self` is the only owner of the `DSA_SIG`, and nothing uses the pointer after `drop`.
         unsafe { c::DSA_SIG_free(self.0.as_ptr()) }
     }
-}
-
-fn copied(number: &Number) -> Result<Number, Failed> {
-    // SAFETY: a live number.
-    unsafe { Number::copied(number.as_ptr()) }
 }

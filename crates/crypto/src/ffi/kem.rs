@@ -1,10 +1,10 @@
-//! Parsed keys of ML-KEM (FIPS 203), and their operations.
+//! ML-KEM keys (FIPS 203), with encapsulation and decapsulation.
 
 use std::ptr;
 
 use aws_lc_sys::{
-    EVP_PKEY_CTX_kem_set_params, EVP_PKEY_CTX_new_id, EVP_PKEY_KEM, EVP_PKEY_decapsulate,
-    EVP_PKEY_encapsulate, EVP_PKEY_kem_check_key, EVP_PKEY_kem_new_raw_key, EVP_PKEY_kem_new_raw_public_key,
+    EVP_PKEY_CTX_kem_set_params, EVP_PKEY_KEM, EVP_PKEY_decapsulate, EVP_PKEY_encapsulate,
+    EVP_PKEY_kem_check_key, EVP_PKEY_kem_new_raw_key, EVP_PKEY_kem_new_raw_public_key,
     EVP_PKEY_keygen_deterministic, EVP_PKEY_keygen_init, EVP_PKEY_public_check, NID_MLKEM512, NID_MLKEM768,
     NID_MLKEM1024,
 };
@@ -12,27 +12,27 @@ use strongroom_model::Blob;
 use strongroom_model::algorithm_sizes::ML_KEM_CIPHERTEXTS;
 
 use super::pkey::{Context, Pkey};
-use super::{Failed, check, failed, non_null};
+use super::{AwsLcError, check, take_error};
 
-/// A parameter set.
+/// An ML-KEM parameter set (FIPS 203 section 8).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kem {
+pub(crate) enum MlKemSet {
     MlKem512,
     MlKem768,
     MlKem1024,
 }
 
-/// Length of the seed (d and z, one after the other) in bytes.
-pub(crate) const SEED: usize = 64;
-/// Length of the shared secret in bytes.
-const SECRET: usize = 32;
-/// The length of a vector's element in an encoded key, in bytes.
-const ELEMENT: usize = 384;
-/// The length of the seed of the matrix, which follows the vector in an encapsulation key, in bytes.
-const MATRIX_SEED: usize = 32;
+/// The length of the key generation seed in bytes. The seed is d followed by z.
+pub(crate) const SEED_LEN: usize = 64;
+/// The length of the shared secret in bytes.
+const SECRET_LEN: usize = 32;
+/// The length of one encoded polynomial in bytes. A key contains a vector of `rank` polynomials.
+const POLYNOMIAL_LEN: usize = 384;
+/// The length of the matrix seed in bytes. In an encapsulation key, this seed follows the vector.
+const MATRIX_SEED_LEN: usize = 32;
 
-impl Kem {
-    /// Returns the number of elements of a vector (k in FIPS 203).
+impl MlKemSet {
+    /// Returns the number of polynomials in a vector, which FIPS 203 calls k.
     const fn rank(self) -> usize {
         match self {
             Self::MlKem512 => 2,
@@ -43,12 +43,13 @@ impl Kem {
 
     /// Returns the length of the encapsulation key in bytes.
     pub(crate) const fn public_len(self) -> usize {
-        ELEMENT * self.rank() + MATRIX_SEED
+        POLYNOMIAL_LEN * self.rank() + MATRIX_SEED_LEN
     }
 
-    /// Returns the length of the decapsulation key in bytes: vector, encapsulation key, its hash, and z.
+    /// Returns the length of the decapsulation key in bytes. The key consists of the secret vector, the
+    /// encapsulation key, the hash of the encapsulation key (32 bytes), and z (32 bytes).
     pub(crate) const fn private_len(self) -> usize {
-        ELEMENT * self.rank() + self.public_len() + 64
+        POLYNOMIAL_LEN * self.rank() + self.public_len() + 64
     }
 
     /// Returns the length of a ciphertext in bytes.
@@ -69,82 +70,96 @@ impl Kem {
     }
 }
 
-/// A public or private key. A private key also has its public key.
-pub(crate) struct KemKey {
+/// A public or private ML-KEM key. A private key includes its public key.
+pub(crate) struct MlKemKey {
     key: Pkey,
-    kem: Kem,
+    set: MlKemSet,
 }
 
-impl KemKey {
-    /// Generates the key of a seed (ML-KEM.KeyGen_internal).
-    pub(crate) fn from_seed(kem: Kem, seed: &[u8; SEED]) -> Result<Self, Failed> {
-        // SAFETY: no preconditions; AWS-LC has no implementation of its own to be given.
-        let context =
-            Context::owning(non_null(unsafe { EVP_PKEY_CTX_new_id(EVP_PKEY_KEM, ptr::null_mut()) })?);
-        let (mut key, mut len) = (ptr::null_mut(), seed.len());
-        // SAFETY: the context is live; the length is the seed's, and the key that comes out is ours.
+impl MlKemKey {
+    /// Derives a key pair from a seed, as `ML-KEM.KeyGen_internal` does.
+    pub(crate) fn from_seed(set: MlKemSet, seed: &[u8; SEED_LEN]) -> Result<Self, AwsLcError> {
+        let context = Context::for_key_type(EVP_PKEY_KEM)?;
+        let mut key = ptr::null_mut();
+        let mut len = seed.len();
+
+        // SAFETY: `context` owns a valid context, and `len` is the length of `seed`. On success, AWS-LC
+        // stores a new key in `key`, whose only reference passes to the `Pkey`.
         let key = unsafe {
             check(EVP_PKEY_keygen_init(context.as_ptr()))?;
-            check(EVP_PKEY_CTX_kem_set_params(context.as_ptr(), kem.nid()))?;
+            check(EVP_PKEY_CTX_kem_set_params(context.as_ptr(), set.nid()))?;
             check(EVP_PKEY_keygen_deterministic(
                 context.as_ptr(),
                 &raw mut key,
                 seed.as_ptr(),
                 &raw mut len,
             ))?;
-            Pkey::owning(key)?
+            Pkey::from_raw(key)?
         };
-        Ok(Self { key, kem })
+        Ok(Self { key, set })
     }
 
-    /// Reads a decapsulation key. Fails unless it passes the checks of FIPS 203 section 7.3.
-    pub(crate) fn from_private(kem: Kem, private: &[u8]) -> Result<Self, Failed> {
-        if private.len() != kem.private_len() {
-            return Err(failed());
+    /// Parses a decapsulation key. Fails unless the key passes the checks of FIPS 203 section 7.3.
+    pub(crate) fn from_private(set: MlKemSet, private: &[u8]) -> Result<Self, AwsLcError> {
+        if private.len() != set.private_len() {
+            return Err(take_error());
         }
-        let public = &private[ELEMENT * kem.rank()..][..kem.public_len()];
-        // SAFETY: pointers and lengths belong together; AWS-LC copies both and gives us the key.
+
+        let public = &private[POLYNOMIAL_LEN * set.rank()..][..set.public_len()];
+        // SAFETY: Each pointer is passed with the length of its slice. AWS-LC copies both slices, and returns
+        // null or a new key, whose only reference passes to the `Pkey`.
         let key = unsafe {
-            let (public, private) = ((public.as_ptr(), public.len()), (private.as_ptr(), private.len()));
-            Pkey::owning(EVP_PKEY_kem_new_raw_key(kem.nid(), public.0, public.1, private.0, private.1))?
+            Pkey::from_raw(EVP_PKEY_kem_new_raw_key(
+                set.nid(),
+                public.as_ptr(),
+                public.len(),
+                private.as_ptr(),
+                private.len(),
+            ))?
         };
-        // SAFETY: the key is live and has both halves.
+
+        // SAFETY: `key` owns a valid `EVP_PKEY` with a public and a private part.
         check(unsafe { EVP_PKEY_kem_check_key(key.as_ptr()) })?;
-        Ok(Self { key, kem })
+        Ok(Self { key, set })
     }
 
-    /// Reads an encapsulation key. Fails unless it passes the checks of FIPS 203 section 7.2.
-    pub(crate) fn from_public(kem: Kem, public: &[u8]) -> Result<Self, Failed> {
-        // SAFETY: pointer and length belong together; AWS-LC copies the bytes, checks their number, and gives us
-        // the key.
-        let key = Pkey::owning(unsafe {
-            EVP_PKEY_kem_new_raw_public_key(kem.nid(), public.as_ptr(), public.len())
-        })?;
-        // SAFETY: the context is live and has the key.
+    /// Parses an encapsulation key. Fails unless the key passes the checks of FIPS 203 section 7.2.
+    pub(crate) fn from_public(set: MlKemSet, public: &[u8]) -> Result<Self, AwsLcError> {
+        // SAFETY: The pointer and the length come from `public`. AWS-LC checks the length, copies the bytes,
+        // and returns null or a new key, whose only reference passes to the `Pkey`.
+        let key = unsafe {
+            Pkey::from_raw(EVP_PKEY_kem_new_raw_public_key(set.nid(), public.as_ptr(), public.len()))
+        }?;
+
+        // SAFETY: The temporary `Context` owns a valid context for the key until the end of the statement.
         check(unsafe { EVP_PKEY_public_check(key.context()?.as_ptr()) })?;
-        Ok(Self { key, kem })
+        Ok(Self { key, set })
     }
 
-    pub(crate) const fn kem(&self) -> Kem {
-        self.kem
+    pub(crate) const fn set(&self) -> MlKemSet {
+        self.set
     }
 
     /// Returns the encapsulation key.
-    pub(crate) fn public(&self) -> Result<Vec<u8>, Failed> {
-        self.key.raw_public(self.kem.public_len())
+    pub(crate) fn public(&self) -> Result<Vec<u8>, AwsLcError> {
+        self.key.raw_public(self.set.public_len())
     }
 
-    /// Returns the decapsulation key; fails for a public key.
-    pub(crate) fn private(&self) -> Result<Blob, Failed> {
-        self.key.raw_private(self.kem.private_len())
+    /// Returns the decapsulation key. Fails for a public key.
+    pub(crate) fn private(&self) -> Result<Blob, AwsLcError> {
+        self.key.raw_private(self.set.private_len())
     }
 
-    /// Generates a secret. Returns the ciphertext that encapsulates it, and the secret.
-    pub(crate) fn encapsulate(&self) -> Result<(Blob, Blob), Failed> {
-        let (mut ciphertext, mut secret) = (Blob::zeroed(self.kem.ciphertext_len()), Blob::zeroed(SECRET));
-        let (mut ciphertext_len, mut secret_len) = (ciphertext.len(), secret.len());
+    /// Generates a shared secret. Returns the ciphertext and the secret, in that order.
+    pub(crate) fn encapsulate(&self) -> Result<(Blob, Blob), AwsLcError> {
+        let mut ciphertext = Blob::zeroed(self.set.ciphertext_len());
+        let mut ciphertext_len = ciphertext.len();
+        let mut secret = Blob::zeroed(SECRET_LEN);
+        let mut secret_len = secret.len();
         let context = self.key.context()?;
-        // SAFETY: the context is live; the lengths are the buffers', and AWS-LC writes no more.
+
+        // SAFETY: `context` owns a valid context. Each length starts as the capacity of its buffer, and
+        // AWS-LC doesn't write beyond that.
         check(unsafe {
             EVP_PKEY_encapsulate(
                 context.as_ptr(),
@@ -154,20 +169,25 @@ impl KemKey {
                 &raw mut secret_len,
             )
         })?;
-        if (ciphertext_len, secret_len) == (ciphertext.len(), secret.len()) {
+
+        if ciphertext_len == ciphertext.len() && secret_len == secret.len() {
             Ok((ciphertext, secret))
         } else {
-            Err(failed())
+            Err(take_error())
         }
     }
 
-    /// Returns the secret that a ciphertext encapsulates. For an invalid ciphertext it returns another secret, always the same.
-    /// Fails for a ciphertext of another length, and for a public key.
-    pub(crate) fn decapsulate(&self, ciphertext: &[u8]) -> Result<Blob, Failed> {
-        let mut secret = Blob::zeroed(SECRET);
+    /// Returns the shared secret that a ciphertext encapsulates.
+    ///
+    /// An invalid ciphertext isn't an error: it yields an unrelated secret, which is the same on every call
+    /// (implicit rejection). Fails for a ciphertext of the wrong length, and for a public key.
+    pub(crate) fn decapsulate(&self, ciphertext: &[u8]) -> Result<Blob, AwsLcError> {
+        let mut secret = Blob::zeroed(SECRET_LEN);
         let mut len = secret.len();
         let context = self.key.context()?;
-        // SAFETY: the context is live; the lengths are the buffers', and AWS-LC writes no more.
+
+        // SAFETY: `context` owns a valid context. AWS-LC writes at most `len` bytes, the length of `secret`,
+        // and the input pointer and its length come from `ciphertext`.
         check(unsafe {
             EVP_PKEY_decapsulate(
                 context.as_ptr(),
@@ -177,6 +197,6 @@ impl KemKey {
                 ciphertext.len(),
             )
         })?;
-        if len == secret.len() { Ok(secret) } else { Err(failed()) }
+        if len == secret.len() { Ok(secret) } else { Err(take_error()) }
     }
 }

@@ -1,4 +1,4 @@
-//! Decrypts files with a password: PKCS#12 (RFC 7292), and encrypted PKCS#8 (RFC 5958).
+//! Decrypts password-protected key files: PKCS#12 (RFC 7292) and encrypted PKCS#8 (RFC 5958).
 
 use std::ffi::CStr;
 use std::mem::MaybeUninit;
@@ -14,17 +14,17 @@ use aws_lc_sys::{
 use strongroom_model::Blob;
 
 use super::pkey::Pkey;
-use super::{Failed, check, failed, non_null};
+use super::{AwsLcError, check, non_null, take_error};
 
-/// The reason why a file with a password can't be read.
+/// The reason why a password-protected file can't be decrypted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DecryptError {
     /// The MAC of a PKCS#12 file doesn't match.
     WrongPassword,
     /// A PKCS#12 file has more than one private key.
     SeveralKeys,
-    /// The file is damaged, or has an unsupported algorithm. PKCS#8 has no MAC, so a wrong password looks the
-    /// same there.
+    /// The file is corrupt, or uses an unsupported algorithm. PKCS#8 has no MAC, so a wrong password for a
+    /// PKCS#8 file also causes this error.
     Unreadable,
 }
 
@@ -32,29 +32,33 @@ pub enum DecryptError {
 ///
 /// # Errors
 ///
-/// [`DecryptError::Unreadable`].
+/// [`DecryptError::Unreadable`] for a wrong password, a corrupt file or an unsupported algorithm.
 pub fn decrypt_pkcs8(der: &[u8], password: &CStr) -> Result<Blob, DecryptError> {
     let mut input = CBS { data: der.as_ptr(), len: der.len() };
-    // SAFETY: `input` describes `der`, and the length is that of `password`. Both outlive the call.
+    // SAFETY: `input` describes `der`, the length comes from `password`, and both outlive the call. AWS-LC
+    // returns null or a new key, whose only reference passes to the `Pkey`.
     let key = unsafe {
-        PKCS8_parse_encrypted_private_key(&raw mut input, password.as_ptr(), password.count_bytes())
+        let key =
+            PKCS8_parse_encrypted_private_key(&raw mut input, password.as_ptr(), password.count_bytes());
+        Pkey::from_raw(key)?
     };
-    Ok(to_pkcs8(&Pkey::owning(key)?)?)
+    Ok(to_pkcs8(&key)?)
 }
 
-/// Decrypts a PKCS#12 file. Returns its private key in PKCS#8, if it has one, and its certificates in DER.
+/// Decrypts a PKCS#12 file. Returns the file's private key in PKCS#8, if there is one, followed by the file's
+/// certificates in DER.
 ///
 /// # Errors
 ///
-/// [`DecryptError`].
+/// Any variant of [`DecryptError`].
 pub fn decrypt_pkcs12(file: &[u8], password: &CStr) -> Result<Vec<Blob>, DecryptError> {
-    // SAFETY: the function has no preconditions.
+    // SAFETY: `OPENSSL_sk_new_null` has no preconditions.
     let certificates = Certificates(non_null(unsafe { OPENSSL_sk_new_null() })?);
     let mut input = CBS { data: file.as_ptr(), len: file.len() };
     let mut key = ptr::null_mut();
 
-    // SAFETY: `input` describes `file`, and the stack is live. After a success, the caller owns the key and
-    // the certificates. After a failure, AWS-LC has freed them.
+    // SAFETY: `input` describes `file`, and `certificates` owns a valid stack. On success, this function owns
+    // the key, and the stack owns the certificates. On failure, AWS-LC has freed both.
     let code = unsafe {
         PKCS12_get_key_and_certs(
             &raw mut key,
@@ -69,14 +73,21 @@ pub fn decrypt_pkcs12(file: &[u8], password: &CStr) -> Result<Vec<Blob>, Decrypt
 
     let mut objects = Vec::new();
     if !key.is_null() {
-        objects.push(to_pkcs8(&Pkey::owning(key)?)?);
+        // SAFETY: `PKCS12_get_key_and_certs` has returned a new key, whose only reference passes to the
+        // `Pkey`.
+        let key = unsafe { Pkey::from_raw(key) }?;
+        objects.push(to_pkcs8(&key)?);
     }
+
     for certificate in certificates.iter() {
         let mut der = ptr::null_mut();
-        // SAFETY: the stack keeps the certificate alive. With a null output, AWS-LC allocates the buffer.
-        let len = usize::try_from(unsafe { i2d_X509(certificate, &raw mut der) }).map_err(|_| failed())?;
+        // SAFETY: The stack keeps the certificate alive. `der` is null, so AWS-LC allocates the buffer.
+        let len =
+            usize::try_from(unsafe { i2d_X509(certificate, &raw mut der) }).map_err(|_| take_error())?;
         let der = non_null(der)?.as_ptr();
-        // SAFETY: AWS-LC has written `len` bytes to the buffer, which nothing uses after it's freed.
+
+        // SAFETY: `i2d_X509` has written `len` bytes to `der`. The bytes are copied before the buffer is
+        // freed.
         unsafe {
             objects.push(Blob::from(slice::from_raw_parts(der, len)));
             OPENSSL_free(der.cast());
@@ -85,20 +96,20 @@ pub fn decrypt_pkcs12(file: &[u8], password: &CStr) -> Result<Vec<Blob>, Decrypt
     Ok(objects)
 }
 
-impl From<Failed> for DecryptError {
-    fn from(_: Failed) -> Self {
+impl From<AwsLcError> for DecryptError {
+    fn from(_: AwsLcError) -> Self {
         Self::Unreadable
     }
 }
 
-/// A stack that owns its certificates.
+/// A `STACK_OF(X509)` that owns its certificates.
 struct Certificates(NonNull<OPENSSL_STACK>);
 
 impl Certificates {
     fn iter(&self) -> impl Iterator<Item = *mut X509> {
-        // SAFETY: the stack is live.
+        // SAFETY: `self` owns a valid stack.
         let count = unsafe { OPENSSL_sk_num(self.0.as_ptr()) };
-        // SAFETY: the stack is live while the iterator borrows it, and each index is below its count.
+        // SAFETY: The iterator borrows `self`, which keeps the stack alive, and `index` is below `count`.
         (0..count).map(|index| unsafe { OPENSSL_sk_value(self.0.as_ptr(), index) }.cast())
     }
 }
@@ -106,19 +117,19 @@ impl Certificates {
 impl Drop for Certificates {
     fn drop(&mut self) {
         for certificate in self.iter() {
-            // SAFETY: the stack owns each certificate, and no other code has a pointer to one.
+            // SAFETY: The stack owns each certificate, and no other code holds a pointer to a certificate.
             unsafe { X509_free(certificate) };
         }
-        // SAFETY: this value owns the stack. The function doesn't touch the freed elements.
+        // SAFETY: `self` is the only owner of the stack. `OPENSSL_sk_free` doesn't touch the freed elements.
         unsafe { OPENSSL_sk_free(self.0.as_ptr()) };
     }
 }
 
-/// Returns the reason for the failure of `PKCS12_get_key_and_certs`, and empties the error queue.
+/// Returns the reason why `PKCS12_get_key_and_certs` failed, and clears the error queue.
 fn take_reason() -> DecryptError {
-    // SAFETY: the function only reads this thread's error queue.
+    // SAFETY: `ERR_peek_error` has no preconditions, and only reads the calling thread's error queue.
     let reason = ERR_GET_REASON(unsafe { ERR_peek_error() });
-    failed();
+    take_error();
 
     match reason {
         PKCS8_R_INCORRECT_PASSWORD => DecryptError::WrongPassword,
@@ -127,12 +138,13 @@ fn take_reason() -> DecryptError {
     }
 }
 
-fn to_pkcs8(key: &Pkey) -> Result<Blob, Failed> {
+/// Encodes a private key as an unencrypted PKCS#8 PrivateKeyInfo.
+fn to_pkcs8(key: &Pkey) -> Result<Blob, AwsLcError> {
     let mut output = MaybeUninit::<CBB>::uninit();
     let output = output.as_mut_ptr();
 
-    // SAFETY: `CBB_init` initializes the builder, which stays in its place until `CBB_cleanup` wipes and
-    // frees its buffer. After a successful encoding, that buffer has `CBB_len` bytes.
+    // SAFETY: `CBB_init` initializes the builder, which isn't moved until `CBB_cleanup` wipes and frees its
+    // buffer. After a successful encoding, `CBB_data` points to `CBB_len` initialized bytes.
     unsafe {
         check(CBB_init(output, 1))?;
         let encoded = check(EVP_marshal_private_key(output, key.as_ptr()))

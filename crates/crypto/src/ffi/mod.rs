@@ -1,5 +1,7 @@
-//! A safe interface to AWS-LC. Its types free what they own, it checks each return code, and it leaves the error queue empty. All
-//! `unsafe` code of this crate is here.
+//! A safe interface to AWS-LC, and the only module of this crate with `unsafe` code.
+//!
+//! Each wrapper type owns the AWS-LC object that it points to, and frees the object when dropped. Every
+//! return code is checked, and a failed call leaves the thread's error queue empty.
 
 pub(crate) mod bignum;
 pub(crate) mod cipher;
@@ -26,14 +28,16 @@ use aws_lc_sys::{
 };
 use strongroom_model::{Error, Hash, ReturnCode};
 
-/// A call of AWS-LC failed. The caller knows what that means. AWS-LC's own reasons aren't returned, because some of them would
-/// help attackers.
+/// The error of a failed AWS-LC call.
+///
+/// The error deliberately omits AWS-LC's reason, because some reasons would help an attacker. The caller
+/// knows what a failure of its call means, and chooses the message.
 #[derive(Debug)]
-pub(crate) struct Failed;
+pub(crate) struct AwsLcError;
 
-impl From<Failed> for Error {
-    /// Converts the failure of a call that can only fail without memory.
-    fn from(_: Failed) -> Self {
+impl From<AwsLcError> for Error {
+    /// Converts the error of a call that can fail only when the system is out of memory.
+    fn from(_: AwsLcError) -> Self {
         Self::new(
             ReturnCode::FUNCTION_FAILED,
             "AWS-LC failed unexpectedly: check whether the system is out of memory",
@@ -41,26 +45,26 @@ impl From<Failed> for Error {
     }
 }
 
-/// Checks a return code that is 1 for success.
-pub(crate) fn check(code: i32) -> Result<(), Failed> {
-    if code == 1 { Ok(()) } else { Err(failed()) }
+/// Checks the return code of an AWS-LC function that returns 1 on success.
+pub(crate) fn check(code: i32) -> Result<(), AwsLcError> {
+    if code == 1 { Ok(()) } else { Err(take_error()) }
 }
 
-/// Checks a pointer that is null for failure.
-pub(crate) fn non_null<T>(pointer: *mut T) -> Result<ptr::NonNull<T>, Failed> {
-    ptr::NonNull::new(pointer).ok_or_else(failed)
+/// Checks the result of an AWS-LC function that returns null on failure.
+pub(crate) fn non_null<T>(pointer: *mut T) -> Result<ptr::NonNull<T>, AwsLcError> {
+    ptr::NonNull::new(pointer).ok_or_else(take_error)
 }
 
-/// Empties this thread's error queue, after a failed call.
-pub(crate) fn failed() -> Failed {
-    // SAFETY: takes no arguments, touches only this thread's queue.
+/// Clears this thread's AWS-LC error queue after a failed call, and returns the error for that call.
+pub(crate) fn take_error() -> AwsLcError {
+    // SAFETY: `ERR_clear_error` has no preconditions, and touches only the calling thread's error queue.
     unsafe { ERR_clear_error() };
-    Failed
+    AwsLcError
 }
 
-/// Returns AWS-LC's description of a hash function, which is never freed.
+/// Returns AWS-LC's static descriptor of a hash function.
 pub(crate) fn md(hash: Hash) -> *const EVP_MD {
-    // SAFETY: these return pointers to static data and have no preconditions.
+    // SAFETY: The `EVP_*` hash getters have no preconditions, and return pointers to static data.
     unsafe {
         match hash {
             Hash::Sha1 => EVP_sha1(),

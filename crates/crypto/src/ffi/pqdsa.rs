@@ -1,4 +1,5 @@
-//! Parsed keys of ML-DSA (FIPS 204), and signatures over mu, which represents the message.
+//! ML-DSA keys and signatures (FIPS 204). The functions take mu, the standard's message representative,
+//! instead of the message itself.
 
 use aws_lc_sys::{
     EVP_PKEY_pqdsa_new_raw_private_key, EVP_PKEY_pqdsa_new_raw_public_key, EVP_PKEY_sign, EVP_PKEY_sign_init,
@@ -8,20 +9,20 @@ use strongroom_model::Blob;
 use strongroom_model::algorithm_sizes::{ML_DSA_SIGNATURES, MU};
 
 use super::pkey::Pkey;
-use super::{Failed, check, failed};
+use super::{AwsLcError, check, take_error};
 
-/// A parameter set.
+/// An ML-DSA parameter set (FIPS 204 section 4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Dsa {
+pub(crate) enum MlDsaSet {
     MlDsa44,
     MlDsa65,
     MlDsa87,
 }
 
-/// Length of the seed (xi) in bytes.
-pub(crate) const SEED: usize = 32;
+/// The length of the key generation seed in bytes. FIPS 204 calls the seed xi.
+pub(crate) const SEED_LEN: usize = 32;
 
-impl Dsa {
+impl MlDsaSet {
     /// Returns the length of the public key in bytes.
     pub(crate) const fn public_len(self) -> usize {
         match self {
@@ -58,62 +59,69 @@ impl Dsa {
     }
 }
 
-/// A public or private key. A private key also has its public key.
-pub(crate) struct DsaKey {
+/// A public or private ML-DSA key. A private key includes its public key.
+pub(crate) struct MlDsaKey {
     key: Pkey,
-    dsa: Dsa,
+    set: MlDsaSet,
 }
 
-impl DsaKey {
-    /// Generates the key of a seed (ML-DSA.KeyGen_internal).
-    pub(crate) fn from_seed(dsa: Dsa, seed: &[u8; SEED]) -> Result<Self, Failed> {
-        Self::private_from(dsa, seed)
+impl MlDsaKey {
+    /// Derives a key pair from a seed, as `ML-DSA.KeyGen_internal` does.
+    pub(crate) fn from_seed(set: MlDsaSet, seed: &[u8; SEED_LEN]) -> Result<Self, AwsLcError> {
+        Self::from_seed_or_expanded(set, seed)
     }
 
-    /// Reads an expanded private key. Fails unless its parts are valid and belong together.
-    pub(crate) fn from_private(dsa: Dsa, private: &[u8]) -> Result<Self, Failed> {
-        // AWS-LC would also accept a seed.
-        if private.len() == dsa.private_len() { Self::private_from(dsa, private) } else { Err(failed()) }
+    /// Parses an expanded private key. Fails unless its components are valid and consistent.
+    pub(crate) fn from_private(set: MlDsaSet, private: &[u8]) -> Result<Self, AwsLcError> {
+        // Without this check, AWS-LC would treat a value of 32 bytes as a seed.
+        if private.len() != set.private_len() {
+            return Err(take_error());
+        }
+        Self::from_seed_or_expanded(set, private)
     }
 
-    fn private_from(dsa: Dsa, bytes: &[u8]) -> Result<Self, Failed> {
-        // SAFETY: pointer and length belong together; AWS-LC copies the bytes, checks them, and gives us the key.
-        let key = Pkey::owning(unsafe {
-            EVP_PKEY_pqdsa_new_raw_private_key(dsa.nid(), bytes.as_ptr(), bytes.len())
-        })?;
-        Ok(Self { key, dsa })
+    /// Creates a private key. AWS-LC distinguishes a seed from an expanded key by the length of `bytes`.
+    fn from_seed_or_expanded(set: MlDsaSet, bytes: &[u8]) -> Result<Self, AwsLcError> {
+        // SAFETY: The pointer and the length come from `bytes`. AWS-LC validates and copies the bytes, and
+        // returns null or a new key, whose only reference passes to the `Pkey`.
+        let key = unsafe {
+            Pkey::from_raw(EVP_PKEY_pqdsa_new_raw_private_key(set.nid(), bytes.as_ptr(), bytes.len()))
+        }?;
+        Ok(Self { key, set })
     }
 
-    /// Reads a public key. Every value of the right length is one.
-    pub(crate) fn from_public(dsa: Dsa, public: &[u8]) -> Result<Self, Failed> {
-        // SAFETY: pointer and length belong together; AWS-LC copies the bytes, checks their number, and gives us
-        // the key.
-        let key = Pkey::owning(unsafe {
-            EVP_PKEY_pqdsa_new_raw_public_key(dsa.nid(), public.as_ptr(), public.len())
-        })?;
-        Ok(Self { key, dsa })
+    /// Parses a public key. Every value of the correct length is a valid key.
+    pub(crate) fn from_public(set: MlDsaSet, public: &[u8]) -> Result<Self, AwsLcError> {
+        // SAFETY: The pointer and the length come from `public`. AWS-LC checks the length, copies the bytes,
+        // and returns null or a new key, whose only reference passes to the `Pkey`.
+        let key = unsafe {
+            Pkey::from_raw(EVP_PKEY_pqdsa_new_raw_public_key(set.nid(), public.as_ptr(), public.len()))
+        }?;
+        Ok(Self { key, set })
     }
 
-    pub(crate) const fn dsa(&self) -> Dsa {
-        self.dsa
+    pub(crate) const fn set(&self) -> MlDsaSet {
+        self.set
     }
 
-    /// Returns the public key.
-    pub(crate) fn public(&self) -> Result<Vec<u8>, Failed> {
-        self.key.raw_public(self.dsa.public_len())
+    /// Returns the encoded public key.
+    pub(crate) fn public(&self) -> Result<Vec<u8>, AwsLcError> {
+        self.key.raw_public(self.set.public_len())
     }
 
     /// Returns the expanded private key. Fails for a public key.
-    pub(crate) fn private(&self) -> Result<Blob, Failed> {
-        self.key.raw_private(self.dsa.private_len())
+    pub(crate) fn private(&self) -> Result<Blob, AwsLcError> {
+        self.key.raw_private(self.set.private_len())
     }
 
-    /// Creates a hedged signature. Fails for a public key.
-    pub(crate) fn sign(&self, mu: &[u8; MU]) -> Result<Blob, Failed> {
-        let mut signature = Blob::zeroed(self.dsa.signature_len());
+    /// Creates a hedged (randomized) signature of `mu`. Fails for a public key.
+    pub(crate) fn sign(&self, mu: &[u8; MU]) -> Result<Blob, AwsLcError> {
+        let mut signature = Blob::zeroed(self.set.signature_len());
         let mut len = signature.len();
         let context = self.key.context()?;
-        // SAFETY: the context is live; the lengths are the buffers', and AWS-LC writes no more.
+
+        // SAFETY: `context` owns a valid context. AWS-LC writes at most `len` bytes, the length of
+        // `signature`, and the input pointer and its length come from `mu`.
         unsafe {
             check(EVP_PKEY_sign_init(context.as_ptr()))?;
             check(EVP_PKEY_sign(
@@ -124,14 +132,15 @@ impl DsaKey {
                 mu.len(),
             ))?;
         }
-        if len == signature.len() { Ok(signature) } else { Err(failed()) }
+        if len == signature.len() { Ok(signature) } else { Err(take_error()) }
     }
 
-    /// Returns whether the signature is valid.
+    /// Returns whether `signature` is a valid signature of `mu`.
     pub(crate) fn verify(&self, mu: &[u8; MU], signature: &[u8]) -> bool {
         let Ok(context) = self.key.context() else { return false };
-        // SAFETY: the context is live; pointers and lengths belong together.
-        let verdict = unsafe {
+
+        // SAFETY: `context` owns a valid context, and each pointer is passed with the length of its slice.
+        let result = unsafe {
             check(EVP_PKEY_verify_init(context.as_ptr())).and_then(|()| {
                 check(EVP_PKEY_verify(
                     context.as_ptr(),
@@ -142,6 +151,6 @@ impl DsaKey {
                 ))
             })
         };
-        verdict.is_ok()
+        result.is_ok()
     }
 }

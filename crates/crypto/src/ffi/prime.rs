@@ -1,4 +1,4 @@
-//! Searches for primes that can be canceled.
+//! Prime generation that can be canceled, so that a long search doesn't delay the daemon's shutdown.
 
 use std::ffi::c_int;
 use std::ptr;
@@ -8,60 +8,76 @@ use aws_lc_sys as c;
 use strongroom_model::{Error, ReturnCode};
 
 use super::bignum::Number;
-use super::{Failed, check, non_null};
+use super::{AwsLcError, check, non_null};
 
-/// Decides whether a search goes on. It must not panic.
+/// A callback that returns whether a search should continue. It's called from C, so it must not panic.
 type Proceed<'a> = &'a mut dyn FnMut() -> bool;
 
-static ARE_STOPPED: AtomicBool = AtomicBool::new(false);
+static SEARCHES_STOPPED: AtomicBool = AtomicBool::new(false);
 
-/// What a prime must be like.
+/// The requirements for a new prime.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct PrimeSpec<'a> {
     pub(crate) bits: u32,
-    /// Whether (p - 1) / 2 must be prime, too.
+    /// Whether (p - 1) / 2 must also be prime.
     pub(crate) is_safe: bool,
-    /// A modulus, and the prime's remainder. Without them, the two highest bits are set.
-    pub(crate) residue: Option<(&'a Number, &'a Number)>,
+    /// A congruence that the prime must satisfy. Without one, AWS-LC sets the prime's two highest bits.
+    pub(crate) congruence: Option<Congruence<'a>>,
 }
 
-/// Makes all present and future searches of this process fail.
+/// The condition that p mod `modulus` equals `remainder`.
+#[derive(Clone, Copy)]
+pub(crate) struct Congruence<'a> {
+    pub(crate) modulus: &'a Number,
+    pub(crate) remainder: &'a Number,
+}
+
+/// Makes all running and future prime searches of this process fail.
 pub(crate) fn stop_searches() {
-    ARE_STOPPED.store(true, Ordering::Relaxed);
+    SEARCHES_STOPPED.store(true, Ordering::Relaxed);
 }
 
 /// Returns whether [`stop_prime_searches`](crate::stop_prime_searches) was called.
 pub(crate) fn are_prime_searches_stopped() -> bool {
-    ARE_STOPPED.load(Ordering::Relaxed)
+    SEARCHES_STOPPED.load(Ordering::Relaxed)
 }
 
-/// Returns the error of a search, if [`stop_prime_searches`](crate::stop_prime_searches) was called.
+/// Returns the error to report for a canceled prime search, or `None` if
+/// [`stop_prime_searches`](crate::stop_prime_searches) hasn't been called.
 pub fn prime_search_cancellation() -> Option<Error> {
+    if !are_prime_searches_stopped() {
+        return None;
+    }
+
     let message = "the daemon stopped before it found a prime: run `strongroom up`, and retry the call";
-    are_prime_searches_stopped().then(|| Error::new(ReturnCode::DEVICE_ERROR, message))
+    Some(Error::new(ReturnCode::DEVICE_ERROR, message))
 }
 
-/// Generates a prime. Fails as soon as `proceed` returns false, which is asked for each Miller-Rabin round.
-pub(crate) fn search(spec: PrimeSpec<'_>, proceed: Proceed<'_>) -> Result<Number, Failed> {
-    let prime = Number::from_u64(0)?;
-    let bits = i32::try_from(spec.bits).map_err(|_| Failed)?;
-    let (modulus, remainder) = match spec.residue {
-        Some((modulus, remainder)) => (modulus.as_ptr(), remainder.as_ptr()),
+/// Generates a prime. Calls `proceed` for each Miller-Rabin round, and fails as soon as it returns false.
+pub(crate) fn search(spec: PrimeSpec<'_>, proceed: Proceed<'_>) -> Result<Number, AwsLcError> {
+    let prime = Number::zero()?;
+    let bits = i32::try_from(spec.bits).map_err(|_| AwsLcError)?;
+    let (modulus, remainder) = match spec.congruence {
+        Some(Congruence { modulus, remainder }) => (modulus.as_ptr(), remainder.as_ptr()),
         None => (ptr::null_mut(), ptr::null_mut()),
     };
-    // SAFETY: The numbers are live or null, which means none. The callback is live.
+
+    // SAFETY: `prime` owns a valid, unshared `BIGNUM`. `modulus` and `remainder` are both null, which AWS-LC
+    // allows, or both borrowed from `spec`. `cancelable` keeps the callback alive during the call.
     cancelable(proceed, |callback| unsafe {
         c::BN_generate_prime_ex(prime.as_ptr(), bits, spec.is_safe.into(), modulus, remainder, callback)
     })?;
     Ok(prime)
 }
 
-/// Passes a callback to `generate` that cancels it when `proceed` returns false or all searches are stopped.
+/// Runs `generate` with an AWS-LC progress callback, and checks its return code. The callback cancels the
+/// generation once `proceed` returns false or all searches are stopped.
 pub(super) fn cancelable(
     mut proceed: Proceed<'_>,
     generate: impl FnOnce(*mut c::BN_GENCB) -> c_int,
-) -> Result<(), Failed> {
-    // SAFETY: The callback is freed before `proceed` ends.
+) -> Result<(), AwsLcError> {
+    // SAFETY: The callback isn't null, and its argument points to `proceed`, as `on_progress` requires. The
+    // callback is freed before `proceed` goes out of scope.
     check(unsafe {
         let callback = non_null(c::BN_GENCB_new())?.as_ptr();
         c::BN_GENCB_set(callback, Some(on_progress), (&raw mut proceed).cast());
@@ -71,8 +87,15 @@ pub(super) fn cancelable(
     })
 }
 
+/// Returns 1 if AWS-LC should continue the search, and 0 to cancel it.
+///
+/// # Safety
+///
+/// `callback` must be valid, and its argument must point to a `Proceed` that no other code uses during the
+/// call.
 unsafe extern "C" fn on_progress(_event: c_int, _count: c_int, callback: *mut c::BN_GENCB) -> c_int {
-    // SAFETY: AWS-LC passes the callback that `cancelable` has set up, on the same thread.
+    // SAFETY: AWS-LC passes the callback that `cancelable` has set up, on the same thread. Its argument
+    // points to the `Proceed` in the frame of `cancelable`, which is blocked until the search returns.
     let proceed = unsafe { &mut *c::BN_GENCB_get_arg(callback).cast::<Proceed<'_>>() };
     c_int::from(!are_prime_searches_stopped() && proceed())
 }

@@ -1,27 +1,28 @@
-//! Parsed RSA keys and their operations.
+//! RSA keys, with the raw, PKCS #1 v1.5, PSS and OAEP operations.
 
 use std::ffi::c_int;
-use std::ptr::{self, NonNull};
+use std::ptr::NonNull;
 
 use aws_lc_sys::{
-    EVP_PKEY, EVP_PKEY_CTX, EVP_PKEY_CTX_free, EVP_PKEY_CTX_new, EVP_PKEY_CTX_set_rsa_mgf1_md,
-    EVP_PKEY_CTX_set_rsa_oaep_md, EVP_PKEY_CTX_set_rsa_padding, EVP_PKEY_CTX_set0_rsa_oaep_label,
-    EVP_PKEY_decrypt, EVP_PKEY_decrypt_init, EVP_PKEY_encrypt, EVP_PKEY_encrypt_init, EVP_PKEY_free,
-    EVP_PKEY_new, EVP_PKEY_set1_RSA, OPENSSL_free, OPENSSL_memdup, RSA, RSA_NO_PADDING,
-    RSA_PKCS1_OAEP_PADDING, RSA_PKCS1_PADDING, RSA_encrypt, RSA_free, RSA_generate_key_ex, RSA_get0_d,
-    RSA_get0_dmp1, RSA_get0_dmq1, RSA_get0_e, RSA_get0_iqmp, RSA_get0_n, RSA_get0_p, RSA_get0_q, RSA_new,
-    RSA_new_private_key, RSA_new_public_key, RSA_sign_pss_mgf1, RSA_sign_raw, RSA_size, RSA_verify_pss_mgf1,
-    RSA_verify_raw,
+    EVP_PKEY_CTX_set_rsa_mgf1_md, EVP_PKEY_CTX_set_rsa_oaep_md, EVP_PKEY_CTX_set_rsa_padding,
+    EVP_PKEY_CTX_set0_rsa_oaep_label, EVP_PKEY_decrypt, EVP_PKEY_decrypt_init, EVP_PKEY_encrypt,
+    EVP_PKEY_encrypt_init, EVP_PKEY_new, EVP_PKEY_set1_RSA, OPENSSL_free, OPENSSL_memdup, RSA,
+    RSA_NO_PADDING, RSA_PKCS1_OAEP_PADDING, RSA_PKCS1_PADDING, RSA_encrypt, RSA_free, RSA_generate_key_ex,
+    RSA_get0_d, RSA_get0_dmp1, RSA_get0_dmq1, RSA_get0_e, RSA_get0_iqmp, RSA_get0_n, RSA_get0_p, RSA_get0_q,
+    RSA_new, RSA_new_private_key, RSA_new_public_key, RSA_sign_pss_mgf1, RSA_sign_raw, RSA_size,
+    RSA_verify_pss_mgf1, RSA_verify_raw,
 };
 use strongroom_model::{Blob, Hash};
 
 use super::bignum::Number;
-use super::{Failed, check, md, non_null, prime};
+use super::pkey::{Context, Pkey};
+use super::{AwsLcError, check, md, non_null, prime};
 
-/// AWS-LC's function type. Parameters: key, length of the output, output and its capacity, input and its length, padding.
+/// The signature that `RSA_sign_raw`, `RSA_verify_raw` and `RSA_encrypt` share. The parameters are the key,
+/// the output length, the output buffer and its capacity, the input and its length, and the padding mode.
 type Transform = unsafe extern "C" fn(*mut RSA, *mut usize, *mut u8, usize, *const u8, usize, c_int) -> c_int;
 
-/// The numbers of a private key, with the names of PKCS #1.
+/// The components of a private key, named as in PKCS #1.
 pub(crate) struct PrivateNumbers {
     pub(crate) n: Number,
     pub(crate) e: Number,
@@ -33,7 +34,7 @@ pub(crate) struct PrivateNumbers {
     pub(crate) qinv: Number,
 }
 
-/// The parameters of OAEP.
+/// The parameters of RSAES-OAEP.
 #[derive(Clone, Copy)]
 pub(crate) struct Oaep<'a> {
     pub(crate) hash: Hash,
@@ -41,54 +42,36 @@ pub(crate) struct Oaep<'a> {
     pub(crate) label: &'a [u8],
 }
 
-/// A key. AWS-LC caches its Montgomery forms and its blinding.
+/// A public or private RSA key. AWS-LC caches Montgomery forms and blinding factors in the key.
 pub(crate) struct RsaKey {
-    rsa: NonNull<RSA>,
-    /// Another reference to the same key, for OAEP.
-    pkey: NonNull<EVP_PKEY>,
+    /// A second reference to `rsa`, for OAEP, which AWS-LC configures through an `EVP_PKEY_CTX`.
+    pkey: Pkey,
+    rsa: OwnedRsa,
+    /// The length of the modulus in bytes.
     size: usize,
-}
-
-// SAFETY: AWS-LC locks what changes in a key that is in use (blinding, Montgomery forms); all else is read only
-// after construction, and nothing is tied to a thread.
-unsafe impl Send for RsaKey {}
-// SAFETY: as above.
-unsafe impl Sync for RsaKey {}
-
-impl Drop for RsaKey {
-    fn drop(&mut self) {
-        // SAFETY: both references are ours, and not used afterwards.
-        unsafe {
-            EVP_PKEY_free(self.pkey.as_ptr());
-            RSA_free(self.rsa.as_ptr());
-        }
-    }
 }
 
 impl RsaKey {
     /// Generates a key. AWS-LC rounds `bits` down to a multiple of 128. `e` must be odd and below 2^32.
-    pub(crate) fn generate(bits: u32, e: &Number) -> Result<Self, Failed> {
-        let bits = i32::try_from(bits).map_err(|_| Failed)?;
-        // SAFETY: The function has no preconditions.
-        let rsa = non_null(unsafe { RSA_new() })?.as_ptr();
+    pub(crate) fn generate(bits: u32, e: &Number) -> Result<Self, AwsLcError> {
+        let bits = i32::try_from(bits).map_err(|_| AwsLcError)?;
+        // SAFETY: `RSA_new` has no preconditions.
+        let rsa = OwnedRsa(non_null(unsafe { RSA_new() })?);
 
-        // SAFETY: Nobody else has the key, and the exponent and the callback are live.
-        let generated = prime::cancelable(&mut || true, |callback| unsafe {
-            RSA_generate_key_ex(rsa, bits, e.as_ptr(), callback)
-        });
-        if generated.is_err() {
-            // SAFETY: This is the only reference to the key.
-            unsafe { RSA_free(rsa) };
-            return Err(Failed);
-        }
-        Self::own(rsa)
+        // SAFETY: `rsa` owns a valid key that isn't shared yet, `e` owns a valid `BIGNUM`, and `cancelable`
+        // keeps the callback alive during the call.
+        prime::cancelable(&mut || true, |callback| unsafe {
+            RSA_generate_key_ex(rsa.as_ptr(), bits, e.as_ptr(), callback)
+        })?;
+        Self::new(rsa)
     }
 
-    /// Creates a private key. Fails if the numbers don't belong together or are out of AWS-LC's range (e odd, 3 to 33 bits).
-    pub(crate) fn from_private(numbers: &PrivateNumbers) -> Result<Self, Failed> {
+    /// Creates a private key. Fails if the components are inconsistent, or if AWS-LC doesn't support them: e
+    /// must be odd, at least 3, and at most 33 bits long.
+    pub(crate) fn from_private(numbers: &PrivateNumbers) -> Result<Self, AwsLcError> {
         let PrivateNumbers { n, e, d, p, q, dp, dq, qinv } = numbers;
-        // SAFETY: all are live; AWS-LC copies them.
-        Self::own(unsafe {
+        // SAFETY: Each `Number` owns a valid `BIGNUM`, which AWS-LC copies.
+        let rsa = non_null(unsafe {
             RSA_new_private_key(
                 n.as_ptr(),
                 e.as_ptr(),
@@ -99,13 +82,28 @@ impl RsaKey {
                 dq.as_ptr(),
                 qinv.as_ptr(),
             )
-        })
+        })?;
+        Self::new(OwnedRsa(rsa))
     }
 
-    /// Creates a public key. Fails if the numbers are out of AWS-LC's range (n odd, e odd, 3 to 33 bits).
-    pub(crate) fn from_public(n: &Number, e: &Number) -> Result<Self, Failed> {
-        // SAFETY: both are live; AWS-LC copies them.
-        Self::own(unsafe { RSA_new_public_key(n.as_ptr(), e.as_ptr()) })
+    /// Creates a public key. Fails if AWS-LC doesn't support the components: n and e must be odd, and e must
+    /// be at least 3 and at most 33 bits long.
+    pub(crate) fn from_public(n: &Number, e: &Number) -> Result<Self, AwsLcError> {
+        // SAFETY: Each `Number` owns a valid `BIGNUM`, which AWS-LC copies.
+        let rsa = non_null(unsafe { RSA_new_public_key(n.as_ptr(), e.as_ptr()) })?;
+        Self::new(OwnedRsa(rsa))
+    }
+
+    fn new(rsa: OwnedRsa) -> Result<Self, AwsLcError> {
+        // SAFETY: `EVP_PKEY_new` returns null or a new key, whose only reference passes to the `Pkey`.
+        let pkey = unsafe { Pkey::from_raw(EVP_PKEY_new()) }?;
+        // SAFETY: `rsa` owns a valid key, and each constructor has given that key a modulus.
+        let size = unsafe { RSA_size(rsa.as_ptr()) } as usize;
+
+        // SAFETY: `pkey` and `rsa` own valid objects that aren't shared yet. The `EVP_PKEY` takes its own
+        // reference to the `RSA`.
+        check(unsafe { EVP_PKEY_set1_RSA(pkey.as_ptr(), rsa.as_ptr()) })?;
+        Ok(Self { pkey, rsa, size })
     }
 
     /// Returns the length of the modulus in bytes.
@@ -113,52 +111,64 @@ impl RsaKey {
         self.size
     }
 
-    /// Returns a private key's numbers.
-    pub(crate) fn private_numbers(&self) -> Result<PrivateNumbers, Failed> {
+    /// Returns copies of the components of a private key. Fails for a public key.
+    pub(crate) fn private_numbers(&self) -> Result<PrivateNumbers, AwsLcError> {
         let rsa = self.rsa.as_ptr();
-        // SAFETY: the key is live, and so are its numbers while they're copied; one that it lacks is null.
+        // SAFETY: `self` owns the key, which keeps its components alive while they're copied. A missing
+        // component is null, which `copy_from_raw` allows.
         unsafe {
             Ok(PrivateNumbers {
-                n: Number::copied(RSA_get0_n(rsa))?,
-                e: Number::copied(RSA_get0_e(rsa))?,
-                d: Number::copied(RSA_get0_d(rsa))?,
-                p: Number::copied(RSA_get0_p(rsa))?,
-                q: Number::copied(RSA_get0_q(rsa))?,
-                dp: Number::copied(RSA_get0_dmp1(rsa))?,
-                dq: Number::copied(RSA_get0_dmq1(rsa))?,
-                qinv: Number::copied(RSA_get0_iqmp(rsa))?,
+                n: Number::copy_from_raw(RSA_get0_n(rsa))?,
+                e: Number::copy_from_raw(RSA_get0_e(rsa))?,
+                d: Number::copy_from_raw(RSA_get0_d(rsa))?,
+                p: Number::copy_from_raw(RSA_get0_p(rsa))?,
+                q: Number::copy_from_raw(RSA_get0_q(rsa))?,
+                dp: Number::copy_from_raw(RSA_get0_dmp1(rsa))?,
+                dq: Number::copy_from_raw(RSA_get0_dmq1(rsa))?,
+                qinv: Number::copy_from_raw(RSA_get0_iqmp(rsa))?,
             })
         }
     }
 
-    /// Applies the private operation without padding, with blinding and a check against faults. `input` must be as long as the
-    /// modulus and less than it. AWS-LC refuses 0, 1 and n-1.
-    pub(crate) fn private(&self, input: &[u8]) -> Result<Blob, Failed> {
+    /// Applies the private-key operation without padding. AWS-LC blinds the input, and verifies the result to
+    /// detect hardware faults.
+    ///
+    /// `input` must be as long as the modulus, and numerically smaller. AWS-LC rejects 0, 1 and n - 1.
+    pub(crate) fn private(&self, input: &[u8]) -> Result<Blob, AwsLcError> {
         self.transform(RSA_sign_raw, input, RSA_NO_PADDING)
     }
 
-    /// Signs bytes with PKCS #1 v1.5 padding, block type 1.
-    pub(crate) fn sign_pkcs1(&self, input: &[u8]) -> Result<Blob, Failed> {
+    /// Signs `input` with PKCS #1 v1.5 padding (block type 1). The caller builds any DigestInfo.
+    pub(crate) fn sign_pkcs1(&self, input: &[u8]) -> Result<Blob, AwsLcError> {
         self.transform(RSA_sign_raw, input, RSA_PKCS1_PADDING)
     }
 
-    /// Applies the public operation without padding. `input` must be as long as the modulus and less than it.
-    pub(crate) fn public(&self, input: &[u8]) -> Result<Blob, Failed> {
+    /// Applies the public-key operation without padding. `input` must be as long as the modulus, and
+    /// numerically smaller.
+    pub(crate) fn public(&self, input: &[u8]) -> Result<Blob, AwsLcError> {
         self.transform(RSA_verify_raw, input, RSA_NO_PADDING)
     }
 
-    /// Encrypts with PKCS #1 v1.5 padding, block type 2.
-    pub(crate) fn encrypt_pkcs1(&self, input: &[u8]) -> Result<Blob, Failed> {
+    /// Encrypts `input` with PKCS #1 v1.5 padding (block type 2).
+    pub(crate) fn encrypt_pkcs1(&self, input: &[u8]) -> Result<Blob, AwsLcError> {
         self.transform(RSA_encrypt, input, RSA_PKCS1_PADDING)
     }
 
-    /// Signs a digest of `hash` with RSASSA-PSS. The salt must fit.
-    pub(crate) fn sign_pss(&self, digest: &[u8], hash: Hash, mgf: Hash, salt: u32) -> Result<Blob, Failed> {
-        // Negative lengths have special meanings in AWS-LC.
-        let salt = i32::try_from(salt).map_err(|_| Failed)?;
+    /// Signs a digest with RSASSA-PSS. A salt of `salt_len` bytes must fit into the encoded message.
+    pub(crate) fn sign_pss(
+        &self,
+        digest: &[u8],
+        hash: Hash,
+        mgf: Hash,
+        salt_len: u32,
+    ) -> Result<Blob, AwsLcError> {
+        // A cast could turn a large length negative, and negative lengths have special meanings in AWS-LC.
+        let salt_len = i32::try_from(salt_len).map_err(|_| AwsLcError)?;
+
         let mut output = Blob::zeroed(self.size);
         let mut len = 0;
-        // SAFETY: the key is live; lengths belong to their buffers; hash descriptions are static.
+        // SAFETY: `self` owns a valid key, each pointer is passed with the length of its buffer, and `md`
+        // returns static descriptors.
         check(unsafe {
             RSA_sign_pss_mgf1(
                 self.rsa.as_ptr(),
@@ -169,74 +179,82 @@ impl RsaKey {
                 digest.len(),
                 md(hash),
                 md(mgf),
-                salt,
+                salt_len,
             )
         })?;
-        self.whole(output, len)
+        self.check_output_len(output, len)
     }
 
-    /// Returns whether `signature` is an RSASSA-PSS signature with exactly this length of salt.
+    /// Returns whether `signature` is a valid RSASSA-PSS signature with a salt of exactly `salt_len` bytes.
     pub(crate) fn verify_pss(
         &self,
         digest: &[u8],
         hash: Hash,
         mgf: Hash,
-        salt: u32,
+        salt_len: u32,
         signature: &[u8],
     ) -> bool {
-        let Ok(salt) = i32::try_from(salt) else { return false };
-        // SAFETY: the key is live; lengths belong to their buffers; hash descriptions are static.
-        check(unsafe {
+        let Ok(salt_len) = i32::try_from(salt_len) else { return false };
+
+        // SAFETY: `self` owns a valid key, each pointer is passed with the length of its slice, and `md`
+        // returns static descriptors.
+        let code = unsafe {
             RSA_verify_pss_mgf1(
                 self.rsa.as_ptr(),
                 digest.as_ptr(),
                 digest.len(),
                 md(hash),
                 md(mgf),
-                salt,
+                salt_len,
                 signature.as_ptr(),
                 signature.len(),
             )
-        })
-        .is_ok()
+        };
+        check(code).is_ok()
     }
 
-    pub(crate) fn encrypt_oaep(&self, input: &[u8], oaep: Oaep<'_>) -> Result<Blob, Failed> {
-        let context = Context::new(self)?;
-        // SAFETY: a live context.
-        check(unsafe { EVP_PKEY_encrypt_init(context.0.as_ptr()) })?;
-        context.set_oaep(oaep)?;
+    pub(crate) fn encrypt_oaep(&self, input: &[u8], oaep: Oaep<'_>) -> Result<Blob, AwsLcError> {
+        let context = self.pkey.context()?;
+        // SAFETY: `context` owns a valid context for this key.
+        check(unsafe { EVP_PKEY_encrypt_init(context.as_ptr()) })?;
+        oaep.configure(&context)?;
+
         let mut output = Blob::zeroed(self.size);
         let mut len = output.len();
-        // SAFETY: lengths belong to their buffers.
+        // SAFETY: `context` is initialized for encryption. AWS-LC writes at most `len` bytes, the length of
+        // `output`, and the input pointer and its length come from `input`.
         check(unsafe {
-            EVP_PKEY_encrypt(context.0.as_ptr(), output.as_mut_ptr(), &mut len, input.as_ptr(), input.len())
+            EVP_PKEY_encrypt(context.as_ptr(), output.as_mut_ptr(), &mut len, input.as_ptr(), input.len())
         })?;
-        self.whole(output, len)
+        self.check_output_len(output, len)
     }
 
-    /// Decrypts with OAEP. All failures look the same, and take the same time as far as AWS-LC ensures it.
-    pub(crate) fn decrypt_oaep(&self, input: &[u8], oaep: Oaep<'_>) -> Result<Blob, Failed> {
-        let context = Context::new(self)?;
-        // SAFETY: a live context.
-        check(unsafe { EVP_PKEY_decrypt_init(context.0.as_ptr()) })?;
-        context.set_oaep(oaep)?;
+    /// Decrypts with OAEP. All failures return the same error, and take the same time as far as AWS-LC
+    /// ensures that.
+    pub(crate) fn decrypt_oaep(&self, input: &[u8], oaep: Oaep<'_>) -> Result<Blob, AwsLcError> {
+        let context = self.pkey.context()?;
+        // SAFETY: `context` owns a valid context for this key.
+        check(unsafe { EVP_PKEY_decrypt_init(context.as_ptr()) })?;
+        oaep.configure(&context)?;
+
         let mut output = Blob::zeroed(self.size);
         let mut len = output.len();
-        // SAFETY: lengths belong to their buffers.
+        // SAFETY: `context` is initialized for decryption. AWS-LC writes at most `len` bytes, the length of
+        // `output`, and the input pointer and its length come from `input`.
         check(unsafe {
-            EVP_PKEY_decrypt(context.0.as_ptr(), output.as_mut_ptr(), &mut len, input.as_ptr(), input.len())
+            EVP_PKEY_decrypt(context.as_ptr(), output.as_mut_ptr(), &mut len, input.as_ptr(), input.len())
         })?;
         output.truncate(len);
         Ok(output)
     }
 
-    /// Calls one of AWS-LC's functions whose output is as long as the modulus.
-    fn transform(&self, operation: Transform, input: &[u8], padding: c_int) -> Result<Blob, Failed> {
+    /// Calls an AWS-LC function whose output is as long as the modulus.
+    fn transform(&self, operation: Transform, input: &[u8], padding: c_int) -> Result<Blob, AwsLcError> {
         let mut output = Blob::zeroed(self.size);
         let mut len = 0;
-        // SAFETY: the key is live; lengths belong to their buffers; nothing else is asked of a caller by any
-        // `Transform` of AWS-LC.
+
+        // SAFETY: `self` owns a valid key, and each pointer is passed with the length of its buffer. The
+        // three functions that callers pass as `operation` have no other preconditions.
         check(unsafe {
             operation(
                 self.rsa.as_ptr(),
@@ -248,71 +266,62 @@ impl RsaKey {
                 padding,
             )
         })?;
-        self.whole(output, len)
+        self.check_output_len(output, len)
     }
 
-    fn whole(&self, output: Blob, len: usize) -> Result<Blob, Failed> {
-        if len == self.size { Ok(output) } else { Err(Failed) }
-    }
-
-    fn own(rsa: *mut RSA) -> Result<Self, Failed> {
-        let rsa = non_null(rsa)?;
-        // SAFETY: no preconditions.
-        let pkey = match non_null(unsafe { EVP_PKEY_new() }) {
-            Ok(pkey) => pkey,
-            Err(failed) => {
-                // SAFETY: the key was ours.
-                unsafe { RSA_free(rsa.as_ptr()) };
-                return Err(failed);
-            }
-        };
-        // SAFETY: The key is live, and has a modulus.
-        let size = unsafe { RSA_size(rsa.as_ptr()) } as usize;
-        // From here on the key owns both.
-        let key = Self { rsa, pkey, size };
-        // SAFETY: both are live; the reference is counted.
-        check(unsafe { EVP_PKEY_set1_RSA(key.pkey.as_ptr(), key.rsa.as_ptr()) })?;
-        Ok(key)
+    /// Returns `output` if AWS-LC has written as many bytes to it as the modulus has.
+    fn check_output_len(&self, output: Blob, written: usize) -> Result<Blob, AwsLcError> {
+        if written == self.size { Ok(output) } else { Err(AwsLcError) }
     }
 }
 
-/// A context for one operation with OAEP.
-struct Context(NonNull<EVP_PKEY_CTX>);
-
-impl Context {
-    fn new(key: &RsaKey) -> Result<Self, Failed> {
-        // SAFETY: the key is live, and counted by the context.
-        non_null(unsafe { EVP_PKEY_CTX_new(key.pkey.as_ptr(), ptr::null_mut()) }).map(Self)
-    }
-
-    fn set_oaep(&self, oaep: Oaep<'_>) -> Result<(), Failed> {
-        let context = self.0.as_ptr();
-        // SAFETY: a live context that was initialised for encryption or decryption; hash descriptions are static.
+impl Oaep<'_> {
+    /// Sets OAEP padding with these parameters on a context that is initialized for encryption or decryption.
+    fn configure(self, context: &Context) -> Result<(), AwsLcError> {
+        let context = context.as_ptr();
+        // SAFETY: The borrowed `Context` owns a valid context, and `md` returns static descriptors.
         unsafe {
             check(EVP_PKEY_CTX_set_rsa_padding(context, RSA_PKCS1_OAEP_PADDING))?;
-            check(EVP_PKEY_CTX_set_rsa_oaep_md(context, md(oaep.hash)))?;
-            check(EVP_PKEY_CTX_set_rsa_mgf1_md(context, md(oaep.mgf)))?;
+            check(EVP_PKEY_CTX_set_rsa_oaep_md(context, md(self.hash)))?;
+            check(EVP_PKEY_CTX_set_rsa_mgf1_md(context, md(self.mgf)))?;
         }
-        if oaep.label.is_empty() {
+        if self.label.is_empty() {
             return Ok(());
         }
-        // SAFETY: pointer and length belong together.
-        let label = non_null(unsafe { OPENSSL_memdup(oaep.label.as_ptr().cast(), oaep.label.len()) })?;
-        // SAFETY: the label came from AWS-LC's allocator; on success it belongs to the context.
-        let set = check(unsafe {
-            EVP_PKEY_CTX_set0_rsa_oaep_label(context, label.as_ptr().cast(), oaep.label.len())
+
+        // SAFETY: The pointer and the length come from `self.label`.
+        let label = non_null(unsafe { OPENSSL_memdup(self.label.as_ptr().cast(), self.label.len()) })?;
+        // SAFETY: `label` has `self.label.len()` bytes, and comes from AWS-LC's allocator. That's required,
+        // because on success the context takes ownership of the label.
+        let result = check(unsafe {
+            EVP_PKEY_CTX_set0_rsa_oaep_label(context, label.as_ptr().cast(), self.label.len())
         });
-        if set.is_err() {
-            // SAFETY: it's still ours.
+        if result.is_err() {
+            // SAFETY: The context hasn't taken ownership of the label, so this is the only pointer to it.
             unsafe { OPENSSL_free(label.as_ptr()) };
         }
-        set
+        result
     }
 }
 
-impl Drop for Context {
+/// An owned reference to an `RSA`.
+struct OwnedRsa(NonNull<RSA>);
+
+// SAFETY: An `RSA` isn't tied to a thread, and AWS-LC counts its references atomically.
+unsafe impl Send for OwnedRsa {}
+// SAFETY: After `RsaKey` is constructed, only the cached blinding factors and Montgomery forms of the `RSA`
+// change, and AWS-LC guards those with its own lock.
+unsafe impl Sync for OwnedRsa {}
+
+impl OwnedRsa {
+    const fn as_ptr(&self) -> *mut RSA {
+        self.0.as_ptr()
+    }
+}
+
+impl Drop for OwnedRsa {
     fn drop(&mut self) {
-        // SAFETY: owned, and not used afterwards.
-        unsafe { EVP_PKEY_CTX_free(self.0.as_ptr()) }
+        // SAFETY: `self` owns one reference to the key, and nothing uses the pointer after `drop`.
+        unsafe { RSA_free(self.as_ptr()) }
     }
 }

@@ -1,86 +1,139 @@
-//! Key derivation functions that agreement mechanisms apply to the shared secret.
+//! Turns the shared secret of a key agreement into a key, with a KDF or by truncation.
+
+use std::ops::Range;
 
 use strongroom_model::{AgreementKdf, Blob, Error, Hash, Result, ReturnCode, limits};
 
-use super::counted;
+use super::counter_blocks;
 use crate::digest::digest_into;
+use crate::operations::family::bad_params;
 
-/// Derives `len` bytes from the shared secret `z` and `shared`.
+/// The length of the counter in an X9.42 `OtherInfo`, in bytes.
+const COUNTER_LEN: usize = 4;
+
+// The DER tags that occur in an `OtherInfo`.
+const SEQUENCE: u8 = 0x30;
+const OBJECT_IDENTIFIER: u8 = 0x06;
+const OCTET_STRING: u8 = 0x04;
+
+/// Derives `len` bytes from the shared secret `z` and the caller's `shared_info`.
 ///
 /// # Errors
 ///
-/// `KEY_SIZE_RANGE` unless `len` is 1 to [`limits::MAX_ATTRIBUTE`] bytes; `MECHANISM_PARAM_INVALID` for an `OtherInfo`
-/// without the place for a counter.
-pub(crate) fn agreed(kdf: AgreementKdf, z: &[u8], shared: &[u8], len: usize) -> Result<Blob> {
+/// - `TEMPLATE_INCOMPLETE` if `len` is `None`, because a KDF has no natural output length
+/// - `KEY_SIZE_RANGE` unless `len` is 1 to [`limits::MAX_ATTRIBUTE`]
+/// - `MECHANISM_PARAM_INVALID` for an X9.42 `OtherInfo` without a counter field
+pub(crate) fn from_shared_secret(
+    kdf: AgreementKdf,
+    z: &[u8],
+    shared_info: &[u8],
+    len: Option<usize>,
+) -> Result<Blob> {
+    let len = len.ok_or_else(|| {
+        Error::new(
+            ReturnCode::TEMPLATE_INCOMPLETE,
+            "with a KDF the new key's length must be given, by its type or by CKA_VALUE_LEN",
+        )
+    })?;
+
     match kdf {
-        AgreementKdf::X963(hash) => x963(hash, z, shared, len),
-        AgreementKdf::Sp800(hash) => sp800(hash, z, shared, len),
-        AgreementKdf::X942Asn1 => x942(z, shared, len),
+        AgreementKdf::X963(hash) => x963(hash, z, shared_info, len),
+        AgreementKdf::Sp800(hash) => sp800_56a(hash, z, shared_info, len),
+        AgreementKdf::X942Asn1 => x942(z, shared_info, len),
     }
 }
 
-/// Derives bytes by NIST SP 800-56A revision 3, section 5.8.2.1, option 1 (SP 800-56C section 4.1). The counter comes first.
-fn sp800(hash: Hash, z: &[u8], shared: &[u8], len: usize) -> Result<Blob> {
+/// Returns the last `len` bytes of the shared secret `z`, for a key agreement without a KDF. Returns `None`
+/// if `len` is 0 or exceeds the length of the secret.
+pub(crate) fn truncate_shared_secret(z: &[u8], len: usize) -> Option<Blob> {
+    if len == 0 || len > z.len() {
+        return None;
+    }
+    Some(Blob::from(&z[z.len() - len..]))
+}
+
+/// Derives `len` bytes from the shared secret `z` and `shared_info` with the KDF of ANSI X9.63 (also SEC 1
+/// section 3.6.1).
+///
+/// # Errors
+///
+/// `KEY_SIZE_RANGE` unless `len` is 1 to [`limits::MAX_ATTRIBUTE`], which is the maximum length of a key.
+pub fn x963(hash: Hash, z: &[u8], shared_info: &[u8], len: usize) -> Result<Blob> {
     check_len(len)?;
-    Ok(counted(hash.len(), len, |counter, block| {
-        digest_into(hash, &[&counter.to_be_bytes(), z, shared], block);
+    Ok(counter_blocks(hash.len(), len, |counter, block| {
+        digest_into(hash, &[z, &counter.to_be_bytes(), shared_info], block);
     }))
 }
 
-/// Derives bytes by RFC 2631 section 2.1.2 (ANSI X9.42), with SHA-1. `shared` is a DER-encoded `OtherInfo`. Its counter is the
-/// OCTET STRING of 4 bytes at the end of the `KeySpecificInfo`.
-fn x942(z: &[u8], shared: &[u8], len: usize) -> Result<Blob> {
+/// The one-step KDF of NIST SP 800-56A revision 3, section 5.8.2.1, option 1 (SP 800-56C section 4.1). Unlike
+/// [`x963`], it hashes the counter before the secret.
+fn sp800_56a(hash: Hash, z: &[u8], shared_info: &[u8], len: usize) -> Result<Blob> {
     check_len(len)?;
-    let at = counter_in(shared).ok_or_else(|| {
-        Error::new(
-            ReturnCode::MECHANISM_PARAM_INVALID,
+    Ok(counter_blocks(hash.len(), len, |counter, block| {
+        digest_into(hash, &[&counter.to_be_bytes(), z, shared_info], block);
+    }))
+}
+
+/// The KDF of ANSI X9.42 with SHA-1 (RFC 2631 section 2.1.2). For each block, the counter field of the
+/// DER-encoded `other_info` is replaced by the block's number.
+fn x942(z: &[u8], other_info: &[u8], len: usize) -> Result<Blob> {
+    check_len(len)?;
+    let offset = counter_offset(other_info).ok_or_else(|| {
+        bad_params(
             "the other info isn't one of X9.42: a SEQUENCE that begins with a SEQUENCE of an OID and 4 bytes",
         )
     })?;
-    let (before, after) = (&shared[..at], &shared[at + 4..]);
-    Ok(counted(Hash::Sha1.len(), len, |counter, block| {
+
+    let before = &other_info[..offset];
+    let after = &other_info[offset + COUNTER_LEN..];
+    Ok(counter_blocks(Hash::Sha1.len(), len, |counter, block| {
         digest_into(Hash::Sha1, &[z, before, &counter.to_be_bytes(), after], block);
     }))
 }
 
-/// Returns the position of the counter in an `OtherInfo`.
-fn counter_in(info: &[u8]) -> Option<usize> {
-    // Returns the lengths of a header and of its content, which is shorter than 64 KiB in X9.42.
-    let header = |at: usize, tag: u8| {
-        let (first, rest) = info.get(at..)?.split_first()?;
-        let (length, head) = match rest {
-            [short @ 0..=0x7f, ..] => (usize::from(*short), 2),
-            [0x81, length, ..] => (usize::from(*length), 3),
-            [0x82, high, low, ..] => (usize::from(u16::from_be_bytes([*high, *low])), 4),
-            _ => return None,
-        };
-        (*first == tag && info.len() - at >= head + length).then_some((at + head, length))
+/// Returns the offset of the counter in an `OtherInfo`, which has this structure:
+///
+/// ```text
+/// SEQUENCE { KeySpecificInfo SEQUENCE { algorithm OBJECT IDENTIFIER, counter OCTET STRING }, ... }
+/// ```
+fn counter_offset(der: &[u8]) -> Option<usize> {
+    let other_info = content_range(der, 0, SEQUENCE)?;
+    let key_info = content_range(der, other_info.start, SEQUENCE)?;
+    let algorithm = content_range(der, key_info.start, OBJECT_IDENTIFIER)?;
+    let counter = content_range(der, algorithm.end, OCTET_STRING)?;
+
+    if counter.len() != COUNTER_LEN || counter.end > key_info.end {
+        return None;
+    }
+    Some(counter.start)
+}
+
+/// Parses the header of the element at `offset`, and returns where its content is in `der`. Returns `None` if
+/// the element has another tag, is truncated, or has 64 KiB or more, which no `OtherInfo` does.
+fn content_range(der: &[u8], offset: usize, tag: u8) -> Option<Range<usize>> {
+    let (actual_tag, rest) = der.get(offset..)?.split_first()?;
+    let (header_len, content_len) = match rest {
+        [short @ 0..=0x7f, ..] => (2, usize::from(*short)),
+        [0x81, len, ..] => (3, usize::from(*len)),
+        [0x82, high, low, ..] => (4, usize::from(u16::from_be_bytes([*high, *low]))),
+        _ => return None,
     };
-    let (specific, _) = header(0, 0x30)?;
-    let (oid, specific_len) = header(specific, 0x30)?;
-    let (oid_content, oid_len) = header(oid, 0x06)?;
-    let (counter, counter_len) = header(oid_content + oid_len, 0x04)?;
-    (counter_len == 4 && counter + 4 <= oid + specific_len).then_some(counter)
+
+    let start = offset + header_len;
+    let end = start + content_len;
+    if *actual_tag != tag || end > der.len() {
+        return None;
+    }
+    Some(start..end)
 }
 
 fn check_len(len: usize) -> Result<()> {
     if (1..=limits::MAX_ATTRIBUTE).contains(&len) {
         return Ok(());
     }
+
     let message = format!("a derived key has 1 to {} bytes, not {len}", limits::MAX_ATTRIBUTE);
     Err(Error::new(ReturnCode::KEY_SIZE_RANGE, message))
-}
-
-/// Derives `len` bytes from the shared secret `z` and `shared_info` by ANSI X9.63 (also SEC 1 section 3.6.1).
-///
-/// # Errors
-///
-/// `KEY_SIZE_RANGE` unless `len` is 1 to [`limits::MAX_ATTRIBUTE`] bytes; no key is longer.
-pub fn x963(hash: Hash, z: &[u8], shared_info: &[u8], len: usize) -> Result<Blob> {
-    check_len(len)?;
-    Ok(counted(hash.len(), len, |counter, block| {
-        digest_into(hash, &[z, &counter.to_be_bytes(), shared_info], block);
-    }))
 }
 
 #[cfg(test)]

@@ -1,99 +1,139 @@
-//! The PRFs of IKE (RFC 2409, RFC 7296; PKCS#11 3.2 section 6.64).
+//! The key derivations of IKEv1 and IKEv2 (RFC 2409 and RFC 7296; PKCS#11 3.2 section 6.64).
 
 use strongroom_model::{Algorithm, Blob, Error, Ike, MechanismSpec, Prf, Result, ReturnCode, limits};
 
-use super::simple::guard;
-use super::{check_len, leading, no_len, other, prf, wrong_params};
-use crate::operations::family::Wanted;
+use super::simple::check_base_key_bytes;
+use super::{check_len, missing_len, other_key, prf, truncate_to};
+use crate::operations::family::{Wanted, wrong_params};
 use crate::symmetric::secret::SecretKey;
 
 pub(super) fn derive(
     spec: &MechanismSpec,
     base: &SecretKey,
     params: &Ike,
-    wanted: &Wanted<'_>,
+    request: &Wanted<'_>,
 ) -> Result<Blob> {
-    let key = &base.value;
     match (spec.algorithm, params) {
         (Algorithm::Ike2PrfPlus, Ike::PrfPlus { prf, seed_key, seed }) => {
             prf::check_key(*prf, base)?;
-            let first = if seed_key.is_some() { other(wanted, 0)? } else { &[] };
-            let len = longest(*prf, wanted.len)?;
-            repeated(*prf, key, len, |previous, number| joined(&[previous, first, seed, &[number]]))
+            let seed_key = if seed_key.is_some() { other_key(request, 0)? } else { &[] };
+            let len = check_output_len(*prf, request.len)?;
+            expand(*prf, &base.value, len, |previous, counter| {
+                concat(&[previous, seed_key, seed, &[counter]])
+            })
         }
         (Algorithm::IkePrf, Ike::Prf { prf, data_as_key, new_key, nonces }) => {
-            let out = match (data_as_key, new_key) {
-                (true, None) => once(*prf, nonces, &[key])?,
-                (true, Some(_)) => {
-                    return Err(Error::new(
-                        ReturnCode::ARGUMENTS_BAD,
-                        "nonces can't be the PRF's key when keys are renewed",
-                    ));
-                }
-                (false, new_key) => {
-                    prf::check_key(*prf, base)?;
-                    let new = if new_key.is_some() { other(wanted, 0)? } else { &[] };
-                    once(*prf, key, &[new, nonces])?
-                }
-            };
-            match wanted.len {
-                Some(len) if len != prf.len() => Err(Error::new(
-                    ReturnCode::KEY_SIZE_RANGE,
-                    format!("this gives {} bytes, not {len}", prf.len()),
-                )),
-                _ => Ok(out),
-            }
+            ike_prf(*prf, base, *data_as_key, new_key.is_some(), nonces, request)
         }
         (Algorithm::Ike1Prf, Ike::Ike1Prf { prf, previous, cookies, number, .. }) => {
             prf::check_key(*prf, base)?;
-            let (before, gxy) = match previous {
-                Some(_) => (other(wanted, 0)?, other(wanted, 1)?),
-                None => (&[][..], other(wanted, 0)?),
+            let (previous_key, gxy) = match previous {
+                Some(_) => (other_key(request, 0)?, other_key(request, 1)?),
+                None => (&[][..], other_key(request, 0)?),
             };
-            leading(once(*prf, key, &[before, gxy, cookies, &[*number]])?, wanted.len)
+            truncate_to(prf_block(*prf, &base.value, &[previous_key, gxy, cookies, &[*number]])?, request.len)
         }
         (Algorithm::Ike1Extended, Ike::Ike1Extended { prf, gxy, extra }) => {
-            prf::check_key(*prf, base)?;
-            let len = longest(*prf, wanted.len)?;
-            if len <= prf.len() && gxy.is_none() {
-                // RFC 2409 appendix B: the base key is long enough.
-                guard(wanted, len.min(key.len()), key.len())?;
-                return leading(key.clone(), Some(len));
-            }
-            let gxy = if gxy.is_some() { other(wanted, 0)? } else { &[] };
-            let alone = gxy.is_empty() && extra.is_empty();
-            repeated(*prf, key, len, |previous, number| {
-                if alone && number == 1 { Blob::from(&[0][..]) } else { joined(&[previous, gxy, extra]) }
-            })
+            ike1_extended(*prf, base, gxy.is_some(), extra, request)
         }
         _ => Err(wrong_params(spec.name)),
     }
 }
 
-fn longest(prf: Prf, len: Option<usize>) -> Result<usize> {
-    check_len(len.ok_or_else(no_len)?, (255 * prf.len()).min(limits::MAX_SECRET))
-}
-
-fn once(prf: Prf, key: &[u8], parts: &[&[u8]]) -> Result<Blob> {
-    let mut out = Blob::zeroed(prf.len());
-    prf::apply(prf, key, parts, &mut out)?;
-    Ok(out)
-}
-
-/// Derives blocks that each depend on the previous block and on their number.
-fn repeated(prf: Prf, key: &[u8], len: usize, data: impl Fn(&[u8], u8) -> Blob) -> Result<Blob> {
-    let mut output = Blob::zeroed(len.next_multiple_of(prf.len()));
-    for (number, at) in (1u8..=255).zip((0..len).step_by(prf.len())) {
-        let (before, block) = output.split_at_mut(at);
-        let previous = &before[at.saturating_sub(prf.len())..];
-        prf::apply(prf, key, &[&data(previous, number)], &mut block[..prf.len()])?;
+/// Implements `CKM_IKE_PRF_DERIVE`, which applies the PRF once. Either the nonces or the base key are the
+/// PRF's key. When rekeying, the new key from the parameters precedes the nonces in the PRF's input.
+fn ike_prf(
+    prf: Prf,
+    base: &SecretKey,
+    nonces_are_key: bool,
+    is_rekey: bool,
+    nonces: &[u8],
+    request: &Wanted<'_>,
+) -> Result<Blob> {
+    if nonces_are_key && is_rekey {
+        return Err(Error::new(
+            ReturnCode::ARGUMENTS_BAD,
+            "nonces can't be the PRF's key when keys are renewed",
+        ));
     }
+
+    let output = if nonces_are_key {
+        prf_block(prf, nonces, &[&base.value])?
+    } else {
+        prf::check_key(prf, base)?;
+        let new_key = if is_rekey { other_key(request, 0)? } else { &[] };
+        prf_block(prf, &base.value, &[new_key, nonces])?
+    };
+
+    if let Some(len) = request.len
+        && len != prf.len()
+    {
+        return Err(Error::new(
+            ReturnCode::KEY_SIZE_RANGE,
+            format!("this gives {} bytes, not {len}", prf.len()),
+        ));
+    }
+    Ok(output)
+}
+
+/// Implements `CKM_IKE1_EXTENDED_DERIVE`, which stretches the base key to any length. `has_gxy` is whether
+/// the parameters refer to a key with the Diffie-Hellman secret g^xy.
+fn ike1_extended(
+    prf: Prf,
+    base: &SecretKey,
+    has_gxy: bool,
+    extra: &[u8],
+    request: &Wanted<'_>,
+) -> Result<Blob> {
+    prf::check_key(prf, base)?;
+    let len = check_output_len(prf, request.len)?;
+    let key = &base.value;
+
+    // A short key needs no stretching, and is the leading bytes of the base key (RFC 2409 appendix B).
+    if len <= prf.len() && !has_gxy {
+        check_base_key_bytes(request, len.min(key.len()), key.len())?;
+        return truncate_to(key.clone(), Some(len));
+    }
+
+    // Without any other input, the first block is the PRF of a single zero byte.
+    let gxy = if has_gxy { other_key(request, 0)? } else { &[] };
+    let has_no_input = gxy.is_empty() && extra.is_empty();
+    expand(prf, key, len, |previous, counter| {
+        if has_no_input && counter == 1 { Blob::from(&[0][..]) } else { concat(&[previous, gxy, extra]) }
+    })
+}
+
+/// Returns the requested length, which must fit into a secret key and into 255 blocks of the PRF.
+fn check_output_len(prf: Prf, len: Option<usize>) -> Result<usize> {
+    check_len(len.ok_or_else(missing_len)?, (255 * prf.len()).min(limits::MAX_SECRET))
+}
+
+/// Applies the PRF once, to the concatenated parts.
+fn prf_block(prf: Prf, key: &[u8], parts: &[&[u8]]) -> Result<Blob> {
+    let mut block = Blob::zeroed(prf.len());
+    prf::apply(prf, key, parts, &mut block)?;
+    Ok(block)
+}
+
+/// Derives `len` bytes as a chain of PRF blocks. `input` builds the PRF's input from the previous block,
+/// which is empty at first, and from the number of the new block, which starts at 1.
+fn expand(prf: Prf, key: &[u8], len: usize, input: impl Fn(&[u8], u8) -> Blob) -> Result<Blob> {
+    let mut output = Blob::zeroed(len.next_multiple_of(prf.len()));
+    for (counter, offset) in (1u8..=255).zip((0..len).step_by(prf.len())) {
+        let (done, block) = output.split_at_mut(offset);
+        let previous = &done[offset.saturating_sub(prf.len())..];
+        prf::apply(prf, key, &[&input(previous, counter)], &mut block[..prf.len()])?;
+    }
+
     output.truncate(len);
     Ok(output)
 }
 
-fn joined(parts: &[&[u8]]) -> Blob {
-    let mut all = Blob::new();
-    parts.iter().for_each(|part| all.extend(part));
-    all
+/// Concatenates secret parts into a buffer that is wiped on drop.
+fn concat(parts: &[&[u8]]) -> Blob {
+    let mut joined = Blob::new();
+    for part in parts {
+        joined.extend(part);
+    }
+    joined
 }

@@ -1,162 +1,191 @@
-//! Derives keys by NIST SP 800-108r1 (PKCS#11 3.2 section 6.42).
+//! The key-based KDF of NIST SP 800-108r1 in counter, feedback and double-pipeline mode (PKCS#11 3.2 section
+//! 6.42).
 
 use strongroom_model::{Algorithm, Blob, Error, Kbkdf, KbkdfField, NumberFormat, Result, ReturnCode, limits};
 
-use super::{check_len, no_len, other, prf};
+use super::{check_len, missing_len, other_key, prf};
 use crate::operations::family::{Derived, Wanted};
 use crate::symmetric::secret::SecretKey;
 
-/// Derives the keys. Each has its own blocks.
+/// Derives the requested key and any additional keys. Each key starts at a new block of the PRF's output, so
+/// no two keys share a block.
 pub(super) fn derive(
     mode: Algorithm,
     base: &SecretKey,
     params: &Kbkdf,
-    wanted: &Wanted<'_>,
+    request: &Wanted<'_>,
 ) -> Result<Derived> {
     check_fields(mode, params)?;
     prf::check_key(params.prf, base)?;
-    let lens = std::iter::once(wanted.len.ok_or_else(no_len)?).chain(wanted.further.iter().copied());
-    let lens = lens.map(|len| check_len(len, limits::MAX_SECRET)).collect::<Result<Vec<_>>>()?;
-    let block = params.prf.len();
-    let blocks: usize = lens.iter().map(|len| len.div_ceil(block)).sum();
-    let data = Data::new(params, wanted, &lens, blocks)?;
-    let output = data.iterate(mode, &base.value, blocks)?;
-    let mut rest = &output[..];
-    let mut keys = Vec::with_capacity(lens.len());
-    for len in lens {
-        let (mine, others) = rest.split_at(len.next_multiple_of(block));
-        keys.push(Blob::from(&mine[..len]));
-        rest = others;
+
+    let first_len = request.len.ok_or_else(missing_len)?;
+    let key_lens = std::iter::once(first_len)
+        .chain(request.further.iter().copied())
+        .map(|len| check_len(len, limits::MAX_SECRET))
+        .collect::<Result<Vec<_>>>()?;
+    let block_len = params.prf.len();
+    let blocks: usize = key_lens.iter().map(|len| len.div_ceil(block_len)).sum();
+
+    let input = PrfInput::new(params, request, &key_lens, blocks)?;
+    let output = input.generate(mode, &base.value, blocks)?;
+
+    let mut remaining = &output[..];
+    let mut keys = Vec::with_capacity(key_lens.len());
+    for len in key_lens {
+        let (key_blocks, rest) = remaining.split_at(len.next_multiple_of(block_len));
+        keys.push(Blob::from(&key_blocks[..len]));
+        remaining = rest;
     }
     Ok(Derived { keys, written: Blob::new() })
 }
 
-/// Checks that a mode has its required fields once, and no other ones.
+/// Checks that the PRF's input has the fields that the mode requires, and that their widths are supported.
 fn check_fields(mode: Algorithm, params: &Kbkdf) -> Result<()> {
-    let count = |is: fn(&KbkdfField) -> bool| params.fields.iter().filter(|field| is(field)).count();
-    let iterations = count(|field| *field == KbkdfField::Iteration);
-    let counters = count(|field| matches!(field, KbkdfField::Counter(_)));
-    let lengths = count(|field| matches!(field, KbkdfField::Length { .. }));
-    let right = match mode {
+    let fields = &params.fields;
+    let iterations = fields.iter().filter(|field| matches!(field, KbkdfField::Iteration)).count();
+    let counters = fields.iter().filter(|field| matches!(field, KbkdfField::Counter(_))).count();
+    let lengths = fields.iter().filter(|field| matches!(field, KbkdfField::Length { .. })).count();
+
+    // In counter mode, the counter is the iteration variable.
+    let has_one_iteration_variable = match mode {
         Algorithm::KbkdfCounter => iterations == 0 && counters == 1,
         _ => iterations == 1 && counters <= 1,
     };
-    if !right || lengths > 1 {
-        return Err(refused(
+    if !has_one_iteration_variable || lengths > 1 {
+        return Err(invalid_params(
             "its iteration variable must be there once, a counter and a length at most once",
         ));
     }
+
     if mode != Algorithm::KbkdfFeedback && !params.iv.is_empty() {
-        return Err(refused("only the feedback mode has an initialization vector"));
+        return Err(invalid_params("only the feedback mode has an initialization vector"));
     }
-    let widths = params.fields.iter().all(|field| match field {
+    if !fields.iter().all(has_valid_width) {
+        return Err(invalid_params("a counter has 8 to 32 bits and a length 8 to 64, in steps of 8"));
+    }
+    Ok(())
+}
+
+fn has_valid_width(field: &KbkdfField) -> bool {
+    match field {
         KbkdfField::Counter(format) => matches!(format.bits, 8 | 16 | 24 | 32),
         KbkdfField::Length { format, .. } => format.bits.is_multiple_of(8) && (8..=64).contains(&format.bits),
         _ => true,
-    });
-    if widths {
-        Ok(())
-    } else {
-        Err(refused("a counter has 8 to 32 bits and a length 8 to 64, in steps of 8"))
     }
 }
 
-/// The data of the PRF, with its constant and its changing parts.
-struct Data<'a> {
+/// The layout of the PRF's input, with everything resolved that is the same for each block.
+struct PrfInput<'a> {
     params: &'a Kbkdf,
-    parts: Vec<PrfInput<'a>>,
+    parts: Vec<Part<'a>>,
 }
 
-enum PrfInput<'a> {
-    Stays(Blob),
-    Secret(&'a [u8]),
+enum Part<'a> {
+    /// The caller's bytes, or the encoded length of the output.
+    Fixed(Blob),
+    /// The value of another key.
+    Key(&'a [u8]),
+    /// The number of the block, starting at 1.
     Counter(NumberFormat),
+    /// The iteration variable of feedback or double-pipeline mode.
     Iteration,
 }
 
-impl<'a> Data<'a> {
-    fn new(params: &'a Kbkdf, wanted: &Wanted<'a>, lens: &[usize], blocks: usize) -> Result<Self> {
-        let mut keys = 0..;
-        let part = |field: &KbkdfField| {
-            Ok(match field {
-                KbkdfField::Iteration => PrfInput::Iteration,
+impl<'a> PrfInput<'a> {
+    /// Resolves the fields for an output of `blocks` blocks, which holds keys of `key_lens` bytes.
+    fn new(params: &'a Kbkdf, request: &Wanted<'a>, key_lens: &[usize], blocks: usize) -> Result<Self> {
+        let mut parts = Vec::with_capacity(params.fields.len());
+        let mut key_index = 0;
+
+        for field in &params.fields {
+            parts.push(match field {
+                KbkdfField::Iteration => Part::Iteration,
                 KbkdfField::Counter(format) => {
-                    encoded(*format, blocks as u64)
-                        .ok_or_else(|| too_much("the counter is too narrow for that much key"))?;
-                    PrfInput::Counter(*format)
+                    if encode_number(*format, blocks as u64).is_none() {
+                        return Err(output_too_long("the counter is too narrow for that much key"));
+                    }
+                    Part::Counter(*format)
                 }
                 KbkdfField::Length { of_segments, format } => {
-                    let bytes = if *of_segments { blocks * params.prf.len() } else { lens.iter().sum() };
-                    let bits = 8 * bytes as u64;
-                    PrfInput::Stays(
-                        encoded(*format, bits)
-                            .ok_or_else(|| too_much("the field for the length is too narrow"))?,
+                    let len = if *of_segments { blocks * params.prf.len() } else { key_lens.iter().sum() };
+                    let encoded = encode_number(*format, 8 * len as u64);
+                    Part::Fixed(
+                        encoded.ok_or_else(|| output_too_long("the field for the length is too narrow"))?,
                     )
                 }
-                KbkdfField::Bytes(bytes) => PrfInput::Stays(bytes.clone()),
-                KbkdfField::Key(_) => PrfInput::Secret(other(wanted, keys.next().unwrap_or(usize::MAX))?),
-            })
-        };
-        Ok(Self { params, parts: params.fields.iter().map(part).collect::<Result<_>>()? })
+                KbkdfField::Bytes(bytes) => Part::Fixed(bytes.clone()),
+                KbkdfField::Key(_) => {
+                    let value = other_key(request, key_index)?;
+                    key_index += 1;
+                    Part::Key(value)
+                }
+            });
+        }
+        Ok(Self { params, parts })
     }
 
-    /// Returns `blocks` blocks of output.
-    fn iterate(&self, mode: Algorithm, key: &[u8], blocks: usize) -> Result<Blob> {
+    /// Runs the KDF with the base key `key`, and returns `blocks` blocks of output.
+    fn generate(&self, mode: Algorithm, key: &[u8], blocks: usize) -> Result<Blob> {
         let prf = self.params.prf;
         let mut output = Blob::zeroed(blocks * prf.len());
-        let mut variable = match mode {
+        let mut iteration_variable = match mode {
             Algorithm::KbkdfFeedback => self.params.iv.clone(),
-            _ => self.fixed(),
+            _ => self.fixed_input(),
         };
+
         for (counter, block) in (1u64..).zip(output.chunks_exact_mut(prf.len())) {
             if mode == Algorithm::KbkdfDoublePipeline {
                 let mut next = Blob::zeroed(prf.len());
-                prf::apply(prf, key, &[&variable], &mut next)?;
-                variable = next;
+                prf::apply(prf, key, &[&iteration_variable], &mut next)?;
+                iteration_variable = next;
             }
-            prf::apply(prf, key, &[&self.with(counter, &variable)], block)?;
+
+            prf::apply(prf, key, &[&self.block_input(counter, &iteration_variable)], block)?;
+
             if mode == Algorithm::KbkdfFeedback {
-                variable = Blob::from(&*block);
+                iteration_variable = Blob::from(&*block);
             }
         }
         Ok(output)
     }
 
-    /// Returns the constant parts, which are A(0) of the double pipeline.
-    fn fixed(&self) -> Blob {
-        let mut data = Blob::new();
+    /// Concatenates the parts that are the same for each block. The result is A(0) of double-pipeline mode.
+    fn fixed_input(&self) -> Blob {
+        let mut input = Blob::new();
         for part in &self.parts {
             match part {
-                PrfInput::Stays(bytes) => data.extend(bytes),
-                PrfInput::Secret(bytes) => data.extend(bytes),
-                PrfInput::Counter(_) | PrfInput::Iteration => {}
+                Part::Fixed(bytes) => input.extend(bytes),
+                Part::Key(bytes) => input.extend(bytes),
+                Part::Counter(_) | Part::Iteration => {}
             }
         }
-        data
+        input
     }
 
-    fn with(&self, counter: u64, variable: &[u8]) -> Blob {
-        let mut data = Blob::new();
+    /// Concatenates all parts into the PRF's input for one block.
+    fn block_input(&self, counter: u64, iteration_variable: &[u8]) -> Blob {
+        let mut input = Blob::new();
         for part in &self.parts {
             match part {
-                PrfInput::Stays(bytes) => data.extend(bytes),
-                PrfInput::Secret(bytes) => data.extend(bytes),
-                PrfInput::Counter(format) => data.extend(
-                    &encoded(*format, counter).expect("`new` has checked that the last counter fits"),
+                Part::Fixed(bytes) => input.extend(bytes),
+                Part::Key(bytes) => input.extend(bytes),
+                Part::Counter(format) => input.extend(
+                    &encode_number(*format, counter).expect("`new` has checked that the last counter fits"),
                 ),
-                PrfInput::Iteration => data.extend(variable),
+                Part::Iteration => input.extend(iteration_variable),
             }
         }
-        data
+        input
     }
 }
 
-/// Encodes a number; `None` if it needs more bits.
-fn encoded(format: NumberFormat, number: u64) -> Option<Blob> {
-    let width = usize::from(format.bits / 8);
+/// Encodes a number with the width and the byte order of `format`. Returns `None` if the number doesn't fit.
+fn encode_number(format: NumberFormat, number: u64) -> Option<Blob> {
     if format.bits < 64 && number >> format.bits != 0 {
         return None;
     }
+
+    let width = usize::from(format.bits / 8);
     Some(if format.little_endian {
         Blob::from(&number.to_le_bytes()[..width])
     } else {
@@ -164,10 +193,10 @@ fn encoded(format: NumberFormat, number: u64) -> Option<Blob> {
     })
 }
 
-fn refused(why: &str) -> Error {
-    Error::new(ReturnCode::MECHANISM_PARAM_INVALID, format!("the derivation of SP 800-108: {why}"))
+fn invalid_params(problem: &str) -> Error {
+    Error::new(ReturnCode::MECHANISM_PARAM_INVALID, format!("the derivation of SP 800-108: {problem}"))
 }
 
-fn too_much(why: &str) -> Error {
-    Error::new(ReturnCode::KEY_SIZE_RANGE, format!("the derivation of SP 800-108: {why}"))
+fn output_too_long(problem: &str) -> Error {
+    Error::new(ReturnCode::KEY_SIZE_RANGE, format!("the derivation of SP 800-108: {problem}"))
 }

@@ -1,4 +1,5 @@
-//! Key derivation: from secret keys, passwords and shared secrets.
+//! Key derivation from secret keys, passwords and the shared secrets of key agreements. This file dispatches
+//! to a submodule for each kind of KDF, and has the helpers that the submodules share.
 
 mod agreement;
 mod hkdf;
@@ -11,106 +12,108 @@ mod tls;
 
 use strongroom_model::{Algorithm, Blob, Error, Params, Result, ReturnCode, limits};
 
-pub(crate) use agreement::agreed;
 pub use agreement::x963;
+pub(crate) use agreement::{from_shared_secret, truncate_shared_secret};
 
-use crate::operations::family::{AlgorithmFamily, Derived, Job, Order, Wanted, no_params};
+use crate::operations::family::{
+    AlgorithmFamily, Derived, KeyGeneration, Operation, Wanted, check_no_params, wrong_params,
+};
 use crate::operations::one_shot::Input;
-use crate::operations::stream::{self, Running, StreamKind};
+use crate::operations::stream::{self, Multipart, StreamKind};
 use crate::symmetric::secret::SecretKey;
-use crate::{Key, random};
+use crate::{Key, mac, random};
 
-/// Derivation of secret keys from secret keys, and generation from passwords.
+/// The family of mechanisms that derive secret keys from secret keys or passwords. It also has the MACs of
+/// SSL and TLS, which are built on the same PRFs.
 pub(crate) struct Kdf;
 
 impl AlgorithmFamily for Kdf {
-    fn derive_all(&self, job: &Job<'_>, wanted: &Wanted<'_>) -> Result<Derived> {
-        let base = base(job)?;
+    fn derive_all(&self, op: &Operation<'_>, request: &Wanted<'_>) -> Result<Derived> {
+        let base = base_key(op)?;
         let value = &base.value;
-        let key = match (job.spec.algorithm, job.params) {
+
+        let key = match (op.spec.algorithm, op.params) {
             (
                 Algorithm::KbkdfCounter | Algorithm::KbkdfFeedback | Algorithm::KbkdfDoublePipeline,
                 Params::Kbkdf(params),
             ) => {
-                return kbkdf::derive(job.spec.algorithm, base, params, wanted);
+                return kbkdf::derive(op.spec.algorithm, base, params, request);
             }
             (Algorithm::HkdfDerive, Params::Hkdf(params)) => {
-                hkdf::derive(value, params, wanted, limits::MAX_SECRET)?
+                hkdf::derive(value, params, request, limits::MAX_SECRET)?
             }
             (Algorithm::HkdfData, Params::Hkdf(params)) => {
-                hkdf::derive(value, params, wanted, limits::MAX_ATTRIBUTE)?
+                hkdf::derive(value, params, request, limits::MAX_ATTRIBUTE)?
             }
-            (Algorithm::ConcatenateKey, Params::Key(_)) => simple::base_and_key(value, wanted)?,
-            (Algorithm::ConcatenateData, Params::Data(data)) => simple::base_and_data(value, data, wanted)?,
-            (Algorithm::ConcatenateToData, Params::Data(data)) => simple::data_and_base(value, data, wanted)?,
-            (Algorithm::XorData, Params::Data(data)) => simple::xor(value, data, wanted)?,
-            (Algorithm::ExtractBits, Params::Position(bit)) => simple::extract(value, *bit, wanted)?,
-            (Algorithm::EncryptData, _) => simple::encrypt(job, wanted.len)?,
-            (Algorithm::HashDerive, Params::None) => simple::hash(job.spec, value, wanted.len)?,
+            (Algorithm::ConcatenateKey, Params::Key(_)) => simple::base_and_key(value, request)?,
+            (Algorithm::ConcatenateData, Params::Data(data)) => simple::base_and_data(value, data, request)?,
+            (Algorithm::ConcatenateToData, Params::Data(data)) => {
+                simple::data_and_base(value, data, request)?
+            }
+            (Algorithm::XorData, Params::Data(data)) => simple::xor(value, data, request)?,
+            (Algorithm::ExtractBits, Params::Position(bit)) => simple::extract(value, *bit, request)?,
+            (Algorithm::EncryptData, _) => simple::encrypt(op, request.len)?,
+            (Algorithm::HashDerive, Params::None) => simple::hash(op.spec, value, request.len)?,
             (Algorithm::Shake128Derive | Algorithm::Shake256Derive, Params::None) => {
-                simple::shake(job.spec, value, wanted.len)?
+                simple::shake(op.spec, value, request.len)?
             }
-            (_, Params::Tls(params)) => return tls::derive(job.spec, value, params, wanted),
-            (_, Params::Ike(params)) => ike::derive(job.spec, base, params, wanted)?,
-            _ => return Err(wrong_params(job.spec.name)),
+            (_, Params::Tls(params)) => return tls::derive(op.spec, value, params, request),
+            (_, Params::Ike(params)) => ike::derive(op.spec, base, params, request)?,
+            _ => return Err(wrong_params(op.spec.name)),
         };
-        Ok(Derived::of(key))
+        Ok(Derived::from_key(key))
     }
 
-    fn generate_all(&self, order: &Order<'_>, len: Option<usize>) -> Result<Derived> {
-        match (order.spec.algorithm, order.params) {
+    fn generate_all(&self, keygen: &KeyGeneration<'_>, len: Option<usize>) -> Result<Derived> {
+        match (keygen.spec.algorithm, keygen.params) {
             (Algorithm::HkdfKeyGen, params) => {
-                no_params(params)?;
-                let len = len.ok_or_else(no_len)?;
-                order.check_len(len, (1..=limits::MAX_SECRET).contains(&len))?;
-                Ok(Derived::of(random::blob(len)))
+                check_no_params(params)?;
+                let len = required_secret_len(keygen, len)?;
+                Ok(Derived::from_key(random::blob(len)))
             }
             (Algorithm::Pbkdf2, Params::PasswordBased(params)) => {
-                let len = len.ok_or_else(no_len)?;
-                order.check_len(len, (1..=limits::MAX_SECRET).contains(&len))?;
-                Ok(Derived::of(password::pbkdf2(params, len)?))
+                let len = required_secret_len(keygen, len)?;
+                Ok(Derived::from_key(password::pbkdf2(params, len)?))
             }
-            (Algorithm::Pkcs12Pbe, Params::PasswordBased(params)) => password::pkcs12(order, params, len),
-            (Algorithm::TlsPreMasterGen, Params::Tls(params)) => tls::pre_master(order, params, len),
-            _ => Err(wrong_params(order.spec.name)),
+            (Algorithm::Pkcs12Pbe, Params::PasswordBased(params)) => password::pkcs12(keygen, params, len),
+            (Algorithm::TlsPreMasterGen, Params::Tls(params)) => tls::pre_master(keygen, params, len),
+            _ => Err(wrong_params(keygen.spec.name)),
         }
     }
 
-    fn sign(&self, job: &Job<'_>, input: Input<'_>) -> Result<Blob> {
-        let key = job.secret()?;
-        let Input::Message(data) = input else {
-            return Err(Error::new(ReturnCode::ARGUMENTS_BAD, "a MAC needs the message, not its digest"));
-        };
-        tls::mac(job.spec, &key.value, job.params, data)
+    fn sign(&self, op: &Operation<'_>, input: Input<'_>) -> Result<Blob> {
+        let key = op.secret()?;
+        tls::mac(op.spec, &key.value, op.params, input.mac_message()?)
     }
 
-    fn verify(&self, job: &Job<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
-        crate::mac::compare(&self.sign(job, input)?, signature)
+    fn verify(&self, op: &Operation<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
+        mac::compare(&self.sign(op, input)?, signature)
     }
 
-    fn check(&self, _kind: StreamKind, job: &Job<'_>) -> Result<()> {
-        job.secret()?;
-        tls::mac_params(job.spec, job.params).map(|_| ())
+    fn check(&self, _kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+        op.secret()?;
+        tls::mac_params(op.spec, op.params).map(|_| ())
     }
 
-    /// These MACs don't only hash the message, so all data is kept.
-    fn open(&self, kind: StreamKind, job: &Job<'_>) -> Result<Box<dyn Running>> {
-        self.check(kind, job)?;
-        Ok(stream::gathered(kind, job, self.most(job.spec)))
+    /// Buffers all data. The default would pass on a plain digest, from which these MACs can't be computed.
+    fn open(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
+        self.check(kind, op)?;
+        Ok(stream::buffered(kind, op, self.max_buffered_len(op.spec)))
     }
 }
 
-/// Returns the base key.
-fn base<'a>(job: &Job<'a>) -> Result<&'a SecretKey> {
-    match job.key {
-        Key::Secret(key) if job.spec.takes(key.key_type) => Ok(key),
-        _ => Err(job.wrong_key()),
+/// Returns the key from which an operation derives, if the mechanism accepts the key's type.
+fn base_key<'a>(op: &Operation<'a>) -> Result<&'a SecretKey> {
+    match op.key {
+        Key::Secret(key) if op.spec.takes(key.key_type) => Ok(key),
+        _ => Err(op.wrong_key()),
     }
 }
 
-/// Returns the value of another key that the parameters name, by its position.
-fn other<'a>(wanted: &Wanted<'a>, at: usize) -> Result<&'a [u8]> {
-    match wanted.others.get(at).map(|key| &**key) {
+/// Returns the value of a key that the mechanism's parameters refer to. `index` counts only those keys, not
+/// the base key.
+fn other_key<'a>(request: &Wanted<'a>, index: usize) -> Result<&'a [u8]> {
+    match request.others.get(index).map(|key| &**key) {
         Some(Key::Secret(key)) => Ok(&key.value),
         Some(key) => Err(Error::new(
             ReturnCode::KEY_TYPE_INCONSISTENT,
@@ -120,40 +123,47 @@ fn other<'a>(wanted: &Wanted<'a>, at: usize) -> Result<&'a [u8]> {
     }
 }
 
-/// Fills `len` bytes with numbered blocks, beginning with 1.
-fn counted(block: usize, len: usize, mut fill: impl FnMut(u32, &mut [u8])) -> Blob {
-    let mut key = Blob::zeroed(len.next_multiple_of(block));
-    for (counter, block) in (1u32..).zip(key.chunks_exact_mut(block)) {
+/// Returns the template's length for a generated secret, and fails if that length is missing or out of range.
+fn required_secret_len(keygen: &KeyGeneration<'_>, len: Option<usize>) -> Result<usize> {
+    let len = len.ok_or_else(missing_len)?;
+    keygen.check_len(len, (1..=limits::MAX_SECRET).contains(&len))?;
+    Ok(len)
+}
+
+/// Builds a key of `len` bytes from blocks of `block_len` bytes. `fill` computes each block from its number,
+/// which starts at 1.
+fn counter_blocks(block_len: usize, len: usize, mut fill: impl FnMut(u32, &mut [u8])) -> Blob {
+    let mut key = Blob::zeroed(len.next_multiple_of(block_len));
+    for (counter, block) in (1u32..).zip(key.chunks_exact_mut(block_len)) {
         fill(counter, block);
     }
+
     key.truncate(len);
     key
 }
 
-/// Checks that a secret key can have a length.
-fn check_len(len: usize, longest: usize) -> Result<usize> {
-    if (1..=longest).contains(&len) {
-        return Ok(len);
-    }
-    Err(Error::new(ReturnCode::KEY_SIZE_RANGE, format!("this gives 1 to {longest} bytes, not {len}")))
+/// Returns `len` if it's in the range 1 to `max_len`.
+fn check_len(len: usize, max_len: usize) -> Result<usize> {
+    if (1..=max_len).contains(&len) { Ok(len) } else { Err(len_out_of_range(len, max_len)) }
 }
 
-/// Returns the first `len` bytes, or all without a length.
-fn leading(mut all: Blob, len: Option<usize>) -> Result<Blob> {
-    let len = check_len(len.unwrap_or(all.len()), all.len().min(limits::MAX_SECRET))?;
-    all.truncate(len);
-    Ok(all)
+/// Keeps the first `len` bytes of a derived value, or all bytes if `len` is `None`. Fails if the value is too
+/// short, or if the result would be empty or too long for a secret key.
+fn truncate_to(mut value: Blob, len: Option<usize>) -> Result<Blob> {
+    let len = check_len(len.unwrap_or(value.len()), value.len().min(limits::MAX_SECRET))?;
+    value.truncate(len);
+    Ok(value)
 }
 
-fn no_len() -> Error {
+fn len_out_of_range(len: usize, max_len: usize) -> Error {
+    Error::new(ReturnCode::KEY_SIZE_RANGE, format!("this gives 1 to {max_len} bytes, not {len}"))
+}
+
+fn missing_len() -> Error {
     Error::new(
         ReturnCode::TEMPLATE_INCOMPLETE,
         "the new key's length must be given, by its type or by CKA_VALUE_LEN",
     )
-}
-
-fn wrong_params(name: &str) -> Error {
-    Error::new(ReturnCode::MECHANISM_PARAM_INVALID, format!("{name} takes other parameters"))
 }
 
 #[cfg(test)]

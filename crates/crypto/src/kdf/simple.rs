@@ -1,72 +1,101 @@
-//! Derivations that concatenate, truncate, hash or encrypt (PKCS#11 3.2 sections 6.17, 6.21, 6.43).
+//! The simple derivations, which concatenate, XOR, extract, encrypt or hash (PKCS#11 3.2 sections 6.17, 6.21
+//! and 6.43).
 
 use strongroom_model::{
     Algorithm, Blob, Error, Mechanism, MechanismSpec, MechanismType, Params, Result, ReturnCode, ck, limits,
 };
 
-use super::{check_len, leading, no_len, other, wrong_params};
+use super::{check_len, missing_len, other_key, truncate_to};
 use crate::digest::digest_into;
-use crate::ffi::derive as ffi;
-use crate::operations::family::{Job, Wanted};
+use crate::ffi::shake::Shake;
+use crate::operations::family::{Operation, Wanted, bad_params, wrong_params};
 
-pub(super) fn base_and_key(base: &[u8], wanted: &Wanted<'_>) -> Result<Blob> {
-    let other = other(wanted, 0)?;
-    let joined = base_and_data(base, other, wanted)?;
-    let of_other = joined.len().saturating_sub(base.len());
-    // Without bytes of the other key nothing is revealed.
-    if of_other > 0 && wanted.protects(1) {
-        must_keep(of_other, other.len())?;
+/// Implements `CKM_CONCATENATE_BASE_AND_KEY`.
+pub(super) fn base_and_key(base: &[u8], request: &Wanted<'_>) -> Result<Blob> {
+    let second_key = other_key(request, 0)?;
+    let key = base_and_data(base, second_key, request)?;
+
+    // A result that is truncated before the second key reveals nothing about that key.
+    let kept = key.len().saturating_sub(base.len());
+    if kept > 0 && request.protects(1) {
+        check_kept_bytes(kept, second_key.len())?;
     }
-    Ok(joined)
-}
-
-pub(super) fn base_and_data(base: &[u8], data: &[u8], wanted: &Wanted<'_>) -> Result<Blob> {
-    let joined = joined(base, data, wanted.len)?;
-    guard(wanted, joined.len().min(base.len()), base.len())?;
-    Ok(joined)
-}
-
-pub(super) fn data_and_base(base: &[u8], data: &[u8], wanted: &Wanted<'_>) -> Result<Blob> {
-    let joined = joined(data, base, wanted.len)?;
-    guard(wanted, joined.len().saturating_sub(data.len()), base.len())?;
-    Ok(joined)
-}
-
-pub(super) fn xor(base: &[u8], data: &[u8], wanted: &Wanted<'_>) -> Result<Blob> {
-    let mut key = Blob::from(&base[..base.len().min(data.len())]);
-    key.iter_mut().zip(data).for_each(|(byte, other)| *byte ^= other);
-    let key = leading(key, wanted.len)?;
-    guard(wanted, key.len(), base.len())?;
     Ok(key)
 }
 
-/// Extracts bits, beginning with `first`, counted from the most significant bit of the first byte. The first bit follows the last
-/// one.
-pub(super) fn extract(base: &[u8], first: u64, wanted: &Wanted<'_>) -> Result<Blob> {
-    let bits = 8 * base.len() as u64;
-    if first >= bits {
-        return Err(Error::new(
-            ReturnCode::MECHANISM_PARAM_INVALID,
-            format!("the key has {bits} bits, so that none can begin at {first}"),
-        ));
+/// Implements `CKM_CONCATENATE_BASE_AND_DATA`.
+pub(super) fn base_and_data(base: &[u8], data: &[u8], request: &Wanted<'_>) -> Result<Blob> {
+    let key = concat(base, data, request.len)?;
+    check_base_key_bytes(request, key.len().min(base.len()), base.len())?;
+    Ok(key)
+}
+
+/// Implements `CKM_CONCATENATE_DATA_AND_BASE`.
+pub(super) fn data_and_base(base: &[u8], data: &[u8], request: &Wanted<'_>) -> Result<Blob> {
+    let key = concat(data, base, request.len)?;
+    check_base_key_bytes(request, key.len().saturating_sub(data.len()), base.len())?;
+    Ok(key)
+}
+
+/// Implements `CKM_XOR_BASE_AND_DATA`. The result is at most as long as the shorter input.
+pub(super) fn xor(base: &[u8], data: &[u8], request: &Wanted<'_>) -> Result<Blob> {
+    let mut key = Blob::from(&base[..base.len().min(data.len())]);
+    for (byte, mask) in key.iter_mut().zip(data) {
+        *byte ^= mask;
     }
-    let len = check_len(wanted.len.ok_or_else(no_len)?, base.len())?;
-    guard(wanted, len, base.len())?;
-    let (start, shift) = ((first / 8) as usize, (first % 8) as u32);
+
+    let key = truncate_to(key, request.len)?;
+    check_base_key_bytes(request, key.len(), base.len())?;
+    Ok(key)
+}
+
+/// Implements `CKM_EXTRACT_KEY_FROM_KEY`. Bit 0 is the most significant bit of the first byte, and the
+/// extraction wraps around at the end of the base key.
+pub(super) fn extract(base: &[u8], first_bit: u64, request: &Wanted<'_>) -> Result<Blob> {
+    let bits = 8 * base.len() as u64;
+    if first_bit >= bits {
+        return Err(bad_params(format!("the key has {bits} bits, so that none can begin at {first_bit}")));
+    }
+    let len = check_len(request.len.ok_or_else(missing_len)?, base.len())?;
+    check_base_key_bytes(request, len, base.len())?;
+
+    let start = (first_bit / 8) as usize;
+    let shift = (first_bit % 8) as u32;
     let mut key = Blob::zeroed(len);
-    for (at, byte) in key.iter_mut().enumerate() {
-        let pair = [base[(start + at) % base.len()], base[(start + at + 1) % base.len()]];
+    for (index, byte) in key.iter_mut().enumerate() {
+        let pair = [base[(start + index) % base.len()], base[(start + index + 1) % base.len()]];
         *byte = (u16::from_be_bytes(pair) >> (8 - shift)) as u8;
     }
     Ok(key)
 }
 
-/// Derives a key by encrypting data in ECB or CBC mode. Keeps the leading bytes.
+/// Derives a key from the leading bytes of the caller's data, encrypted with the base key in ECB or CBC mode.
 ///
 /// # Errors
-/// `DATA_LEN_RANGE` if the data is shorter than the key (PKCS#11 3.2 section 6.17).
-pub(super) fn encrypt(job: &Job<'_>, len: Option<usize>) -> Result<Blob> {
-    let (cbc, cipher) = match job.spec.kind.0 {
+/// `DATA_LEN_RANGE` if the data is shorter than the new key (PKCS#11 3.2 section 6.17).
+pub(super) fn encrypt(op: &Operation<'_>, len: Option<usize>) -> Result<Blob> {
+    let (mechanism, data) = encryption_inputs(op)?;
+
+    // The data is part of the derivation's parameters, so a partial block is an invalid parameter.
+    let encrypted = crate::encrypt(op.key, &mechanism, data).map_err(|error| match error.code {
+        ReturnCode::DATA_LEN_RANGE => Error { code: ReturnCode::MECHANISM_PARAM_INVALID, ..error },
+        _ => error,
+    })?;
+
+    if let Some(len) = len
+        && len > encrypted.len()
+    {
+        return Err(Error::new(
+            ReturnCode::DATA_LEN_RANGE,
+            format!("a key of {len} bytes needs as much data, not {} bytes", encrypted.len()),
+        ));
+    }
+    truncate_to(encrypted, len)
+}
+
+/// Returns the encryption mechanism that a `CKM_*_ENCRYPT_DATA` derivation uses, and the data to encrypt.
+fn encryption_inputs<'a>(op: &Operation<'a>) -> Result<(Mechanism, &'a [u8])> {
+    let (is_cbc, cipher) = match op.spec.kind.0 {
         ck::CKM_AES_ECB_ENCRYPT_DATA => (false, ck::CKM_AES_ECB),
         ck::CKM_AES_CBC_ENCRYPT_DATA => (true, ck::CKM_AES_CBC),
         ck::CKM_DES_ECB_ENCRYPT_DATA => (false, ck::CKM_DES_ECB),
@@ -75,67 +104,65 @@ pub(super) fn encrypt(job: &Job<'_>, len: Option<usize>) -> Result<Blob> {
         ck::CKM_DES3_CBC_ENCRYPT_DATA => (true, ck::CKM_DES3_CBC),
         _ => return Err(ReturnCode::MECHANISM_INVALID.into()),
     };
-    let (params, data) = match job.params {
-        Params::Data(data) if !cbc => (Params::None, data),
-        Params::IvAndData { iv, data } if cbc => (Params::Iv(iv.clone()), data),
-        _ => return Err(wrong_params(job.spec.name)),
+
+    let (params, data) = match op.params {
+        Params::Data(data) if !is_cbc => (Params::None, data),
+        Params::IvAndData { iv, data } if is_cbc => (Params::Iv(iv.clone()), data),
+        _ => return Err(wrong_params(op.spec.name)),
     };
     if data.is_empty() {
-        return Err(wrong_params(job.spec.name));
+        return Err(wrong_params(op.spec.name));
     }
-    let mechanism = Mechanism { kind: MechanismType(cipher), params };
-    let encrypted = crate::encrypt(job.key, &mechanism, data).map_err(|error| match error.code {
-        ReturnCode::DATA_LEN_RANGE => Error { code: ReturnCode::MECHANISM_PARAM_INVALID, ..error },
-        _ => error,
-    })?;
-    if let Some(len) = len.filter(|len| *len > encrypted.len()) {
-        return Err(Error::new(
-            ReturnCode::DATA_LEN_RANGE,
-            format!("a key of {len} bytes needs as much data, not {} bytes", encrypted.len()),
-        ));
-    }
-    leading(encrypted, len)
+    Ok((Mechanism { kind: MechanismType(cipher), params }, data))
 }
 
+/// Derives a key from the leading bytes of the base key's digest.
 pub(super) fn hash(spec: &MechanismSpec, base: &[u8], len: Option<usize>) -> Result<Blob> {
     let hash = spec.hash.ok_or(ReturnCode::MECHANISM_INVALID)?;
     let mut key = Blob::zeroed(hash.len());
     digest_into(hash, &[base], &mut key);
-    leading(key, len)
+    truncate_to(key, len)
 }
 
-/// Derives a key with SHAKE. Without a length, SHAKE128 returns 32 bytes and SHAKE256 64 (PKCS#11 3.2 table 142).
+/// Derives a key by hashing the base key with SHAKE. The default length is 32 bytes for SHAKE128, and 64
+/// bytes for SHAKE256 (PKCS#11 3.2 table 142).
 pub(super) fn shake(spec: &MechanismSpec, base: &[u8], len: Option<usize>) -> Result<Blob> {
-    let long = spec.algorithm == Algorithm::Shake256Derive;
-    let usual = if long { 64 } else { 32 };
-    let mut key = Blob::zeroed(check_len(len.unwrap_or(usual), limits::MAX_SECRET)?);
-    ffi::shake(long, base, &mut key)?;
+    let (shake, default_len) = match spec.algorithm {
+        Algorithm::Shake256Derive => (Shake::Shake256, 64),
+        _ => (Shake::Shake128, 32),
+    };
+
+    let mut key = Blob::zeroed(check_len(len.unwrap_or(default_len), limits::MAX_SECRET)?);
+    shake.hash_into(&[base], &mut key)?;
     Ok(key)
 }
 
-/// Checks with [`must_keep`] how much a derived key has of the base key, unless anybody may read that.
-pub(super) fn guard(wanted: &Wanted<'_>, kept: usize, all: usize) -> Result<()> {
-    if wanted.protects(0) { must_keep(kept, all) } else { Ok(()) }
+/// Applies [`check_kept_bytes`] to the base key, unless the base key's value can be read anyway.
+pub(super) fn check_base_key_bytes(request: &Wanted<'_>, kept: usize, total: usize) -> Result<()> {
+    if request.protects(0) { check_kept_bytes(kept, total) } else { Ok(()) }
 }
 
-/// Checks that a derived key doesn't contain only a few bytes of another one. Guessing them would reveal the other key piece by
-/// piece (docs/reference/attacks.md, A13). `kept` and `all` are in bytes.
-fn must_keep(kept: usize, all: usize) -> Result<()> {
-    let least = limits::MIN_CUT_KEY.min(all);
-    if kept >= least {
+/// Rejects a derived key that contains only a few (`kept`) of an input key's `total` bytes. An attacker could
+/// find so few bytes by brute force, and recover the input key piece by piece (docs/reference/attacks.md,
+/// A13).
+fn check_kept_bytes(kept: usize, total: usize) -> Result<()> {
+    let min_kept = limits::MIN_CUT_KEY.min(total);
+    if kept >= min_kept {
         return Ok(());
     }
+
     Err(Error::new(
         ReturnCode::KEY_SIZE_RANGE,
         format!(
-            "the new key would have {kept} of {all} bytes that depend on the base key, so they could be found by \
-             brute force: at least {least} are needed"
+            "the new key would have {kept} of {total} bytes that depend on the base key, so they could be found by \
+             brute force: at least {min_kept} are needed"
         ),
     ))
 }
 
-fn joined(first: &[u8], second: &[u8], len: Option<usize>) -> Result<Blob> {
-    let mut all = Blob::from(first);
-    all.extend(second);
-    leading(all, len)
+/// Concatenates two values, and keeps the first `len` bytes of the result.
+fn concat(first: &[u8], second: &[u8], len: Option<usize>) -> Result<Blob> {
+    let mut joined = Blob::from(first);
+    joined.extend(second);
+    truncate_to(joined, len)
 }

@@ -1,4 +1,5 @@
-//! Known answers. Other tests compare the mechanisms with a second implementation through the module, on random inputs.
+//! Known answers. Other tests compare the mechanisms with a second implementation through the module, on
+//! random inputs.
 
 use std::sync::Arc;
 
@@ -268,9 +269,9 @@ fn x942_answers_as_its_rfc() {
     let z: Vec<u8> = (0..20).collect();
     let info = unhex("301d3013060b2a864886f70d0109100306040400000001a2060404000000c0");
     let expected = "a09661392376f7044d9052a397883246b67f5f1ef63eb5fb";
-    assert_eq!(hex(&agreed(AgreementKdf::X942Asn1, &z, &info, 24).unwrap()), expected);
+    assert_eq!(hex(&from_shared_secret(AgreementKdf::X942Asn1, &z, &info, Some(24)).unwrap()), expected);
     for wrong in [&info[..20], &[], b"\x30\x00", &z] {
-        let error = agreed(AgreementKdf::X942Asn1, &z, wrong, 24).unwrap_err();
+        let error = from_shared_secret(AgreementKdf::X942Asn1, &z, wrong, Some(24)).unwrap_err();
         assert_eq!(error.code, ReturnCode::MECHANISM_PARAM_INVALID);
     }
 }

@@ -1,5 +1,6 @@
-//! Public keys of approvers, which verify the signatures of quorum tokens and challenges. As on AWS CloudHSM, they're RSA-2048 keys
-//! (AWS CloudHSM User Guide, "Set up MFA for CloudHSM CLI":
+//! The public keys that verify approvers' signatures on quorum tokens and challenges.
+//!
+//! As on AWS CloudHSM, an approver's key is RSA-2048 (AWS CloudHSM User Guide, "Set up MFA for CloudHSM CLI":
 //! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/set-up-mfa-for-cloudhsm-cli.html>).
 
 use std::fmt;
@@ -24,47 +25,52 @@ impl ApproverKey {
     /// Parses a SubjectPublicKeyInfo in DER.
     ///
     /// # Errors
-    /// `ARGUMENTS_BAD` for other data, and for keys that aren't RSA, don't have [`Self::BITS`], or have a public exponent that is
-    /// even or below 65,537 (NIST SP 800-56B rev. 2 section 6.2).
+    /// `ARGUMENTS_BAD` if the data is malformed, if the key isn't an RSA key of [`Self::BITS`] bits, or if
+    /// its public exponent is even or below 65,537 (NIST SP 800-56B rev. 2 section 6.2).
     pub fn from_spki(der: &[u8]) -> Result<Self> {
-        let refused = |why: &str| Error::new(ReturnCode::ARGUMENTS_BAD, format!("the public key {why}"));
-        let malformed = |_: der::Error| refused("isn't a SubjectPublicKeyInfo in DER");
         let info = SubjectPublicKeyInfoRef::from_der(der).map_err(malformed)?;
         if info.algorithm.oid != pkcs1::ALGORITHM_OID {
-            return Err(refused("isn't an RSA key: generate one with `openssl genrsa 2048`"));
+            return Err(invalid_key("isn't an RSA key: generate one with `openssl genrsa 2048`"));
         }
         if info.algorithm.parameters.is_some_and(|parameters| parameters != AnyRef::NULL) {
-            return Err(refused("has algorithm parameters, which RSA keys don't have"));
+            return Err(invalid_key("has algorithm parameters, which RSA keys don't have"));
         }
-        let bits =
-            info.subject_public_key.as_bytes().ok_or_else(|| refused("isn't a whole number of bytes"))?;
-        let numbers = pkcs1::RsaPublicKeyRef::from_der(bits).map_err(malformed)?;
-        let (modulus, exponent) = (numbers.modulus.as_bytes(), numbers.public_exponent.as_bytes());
+
+        let key_bytes =
+            info.subject_public_key.as_bytes().ok_or_else(|| invalid_key("isn't a whole number of bytes"))?;
+        let numbers = pkcs1::RsaPublicKeyRef::from_der(key_bytes).map_err(malformed)?;
+        let modulus = numbers.modulus.as_bytes();
+        let exponent = numbers.public_exponent.as_bytes();
+
+        // Both numbers are big-endian without leading zeros, and 65,537 is [1, 0, 1].
         if modulus.len() * 8 != Self::BITS as usize || modulus[0] & 0x80 == 0 {
-            return Err(refused("must have 2048 bits: generate one with `openssl genrsa 2048`"));
+            return Err(invalid_key("must have 2048 bits: generate one with `openssl genrsa 2048`"));
         }
-        let large = exponent.len() > 3 || (exponent.len() == 3 && exponent >= &[1, 0, 1][..]);
-        if !large {
-            return Err(refused("must have a public exponent of at least 65537"));
+        let is_large_enough = exponent.len() > 3 || (exponent.len() == 3 && exponent >= &[1, 0, 1][..]);
+        if !is_large_enough {
+            return Err(invalid_key("must have a public exponent of at least 65537"));
         }
+
         let attributes = Attributes::new()
             .with(AttributeType::MODULUS, modulus)
             .with(AttributeType::PUBLIC_EXPONENT, exponent);
         let key = RsaPublic::from_attributes(&attributes)
-            .map_err(|error| refused(&format!("can't be used: {}", error.message)))?;
+            .map_err(|error| invalid_key(&format!("can't be used: {}", error.message)))?;
         Ok(Self(key))
     }
 
-    /// Returns the key as SubjectPublicKeyInfo in DER. The same key always has the same bytes.
+    /// Returns the key as a DER SubjectPublicKeyInfo. The encoding is canonical, so equal keys have equal
+    /// bytes.
     ///
     /// # Errors
-    /// `FUNCTION_FAILED` if it can't be encoded, which never happens for a parsed key.
+    /// `FUNCTION_FAILED` if the key can't be encoded, which never happens for a parsed key.
     pub fn to_spki(&self) -> Result<Vec<u8>> {
-        spki::rsa(&self.0)
+        spki::encode_rsa(&self.0).map_err(spki::unencodable)
     }
 
-    /// Returns whether this key signed a message whose SHA-256 is `digest`. `openssl pkeyutl -sign -pkeyopt digest:sha256`
-    /// creates such a signature from a file with the digest.
+    /// Returns whether `signature` is this key's signature of a message whose SHA-256 is `digest`.
+    ///
+    /// `openssl pkeyutl -sign -pkeyopt digest:sha256` creates such a signature from a file with the digest.
     pub fn verifies(&self, digest: &[u8; 32], signature: &[u8]) -> bool {
         self.0.verifies_digest(Hash::Sha256, digest, signature)
     }
@@ -74,6 +80,14 @@ impl fmt::Display for ApproverKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "RSA-{}", Self::BITS)
     }
+}
+
+fn invalid_key(problem: &str) -> Error {
+    Error::new(ReturnCode::ARGUMENTS_BAD, format!("the public key {problem}"))
+}
+
+fn malformed(_: der::Error) -> Error {
+    invalid_key("isn't a SubjectPublicKeyInfo in DER")
 }
 
 #[cfg(test)]

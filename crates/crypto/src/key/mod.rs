@@ -1,17 +1,15 @@
-//! Parsed keys.
+//! [`Key`], a parsed key of any algorithm, and the functions that interpret the attributes of a key.
 
 pub(crate) mod approver;
 
-use strongroom_model::{
-    AttributeType, Attributes, Error, Hash, KeyType, ObjectClass, Result, ReturnCode, Value,
-};
+use strongroom_model::{AttributeType, Attributes, Error, KeyType, ObjectClass, Result, ReturnCode};
 
-use crate::curves::byte_curve::{ByteCurve, Form};
+use crate::curves::byte_curve::{ByteCurve, CurveForm};
 use crate::curves::ec::{self, Curve, EcPrivate, EcPublic};
 use crate::curves::edwards::{EdwardsPrivate, EdwardsPublic};
 use crate::curves::montgomery::{MontgomeryPrivate, MontgomeryPublic};
 use crate::dh::{DhPrivate, DhPublic};
-use crate::digest;
+use crate::digest::sha1_check_value;
 use crate::dsa::{DsaPrivate, DsaPublic};
 use crate::encoding::spki;
 use crate::post_quantum::hashbased::HashBasedPublic;
@@ -20,21 +18,21 @@ use crate::post_quantum::mlkem::{MlKemPrivate, MlKemPublic};
 use crate::post_quantum::parameter_set::{self, ParameterSet};
 use crate::post_quantum::slhdsa::{SlhDsaPrivate, SlhDsaPublic};
 use crate::rsa::{self, RsaPrivate, RsaPublic};
-use crate::symmetric::secret::{SecretKey, first_three};
+use crate::symmetric::secret::SecretKey;
 
 /// A parsed key, which any number of threads can use at the same time.
 ///
-/// Parse a key once and keep it, because parsing takes as long as signing. Clones share the parsed key. `Debug` shows type and
-/// size, but no key material.
+/// Parse a key once and keep it, because parsing takes as long as signing. Clones share the parsed key. The
+/// `Debug` output shows the type and the size, but no key material.
 #[derive(Clone, Debug)]
 pub enum Key {
     /// An RSA private key.
     RsaPrivate(RsaPrivate),
     /// An RSA public key.
     RsaPublic(RsaPublic),
-    /// A private key on an elliptic curve.
+    /// A private key on a Weierstrass curve, for ECDSA and ECDH.
     EcPrivate(EcPrivate),
-    /// A public key on an elliptic curve.
+    /// A public key on a Weierstrass curve, for ECDSA and ECDH.
     EcPublic(EcPublic),
     /// A private key on an Edwards curve.
     EdwardsPrivate(EdwardsPrivate),
@@ -44,138 +42,135 @@ pub enum Key {
     MontgomeryPrivate(MontgomeryPrivate),
     /// A public key on a Montgomery curve.
     MontgomeryPublic(MontgomeryPublic),
-    /// A decapsulation key of ML-KEM.
+    /// An ML-KEM decapsulation key.
     MlKemPrivate(MlKemPrivate),
-    /// An encapsulation key of ML-KEM.
+    /// An ML-KEM encapsulation key.
     MlKemPublic(MlKemPublic),
-    /// A private key of ML-DSA.
+    /// An ML-DSA private key.
     MlDsaPrivate(MlDsaPrivate),
-    /// A public key of ML-DSA.
+    /// An ML-DSA public key.
     MlDsaPublic(MlDsaPublic),
-    /// A private key of SLH-DSA.
+    /// An SLH-DSA private key.
     SlhDsaPrivate(SlhDsaPrivate),
-    /// A public key of SLH-DSA.
+    /// An SLH-DSA public key.
     SlhDsaPublic(SlhDsaPublic),
-    /// A public key of HSS, XMSS or XMSS^MT.
+    /// An HSS, XMSS or XMSS^MT public key.
     HashBasedPublic(HashBasedPublic),
-    /// A private key of Diffie-Hellman.
+    /// A Diffie-Hellman private key.
     DhPrivate(DhPrivate),
-    /// A public key of Diffie-Hellman.
+    /// A Diffie-Hellman public key.
     DhPublic(DhPublic),
-    /// A private key of DSA.
+    /// A DSA private key.
     DsaPrivate(DsaPrivate),
-    /// A public key of DSA.
+    /// A DSA public key.
     DsaPublic(DsaPublic),
-    /// A secret key.
+    /// A symmetric key or a generic secret.
     Secret(SecretKey),
 }
 
 impl Key {
-    /// Parses a key from its PKCS#11 attributes. It ignores all attributes except these:
+    /// Parses a key from its PKCS#11 attributes. Only these attributes are read:
     ///
-    /// | key | needed | used if there |
+    /// | key | required | optional |
     /// |---|---|---|
-    /// | RSA private | `MODULUS`, `PRIVATE_EXPONENT` | `PUBLIC_EXPONENT`, `PRIME_1` to `COEFFICIENT`; what is missing is worked out |
+    /// | RSA private | `MODULUS`, `PRIVATE_EXPONENT` | `PUBLIC_EXPONENT`, `PRIME_1` to `COEFFICIENT` |
     /// | RSA public | `MODULUS`, `PUBLIC_EXPONENT` | |
     /// | EC private | `EC_PARAMS`, `VALUE` | |
     /// | EC public | `EC_PARAMS`, `EC_POINT` (a DER OCTET STRING; raw is accepted) | |
     /// | Edwards, Montgomery private | `EC_PARAMS`, `VALUE` (raw; a DER OCTET STRING is accepted) | |
     /// | Edwards, Montgomery public | `EC_PARAMS`, `EC_POINT` (raw, or a DER OCTET STRING or BIT STRING) | |
-    /// | ML-KEM, ML-DSA private | `PARAMETER_SET`, `SEED` or `VALUE` | the other of these, which must agree |
+    /// | ML-KEM, ML-DSA private | `PARAMETER_SET`, and `SEED` or `VALUE` | both, if they match |
     /// | SLH-DSA private; ML-KEM, ML-DSA, SLH-DSA public | `PARAMETER_SET`, `VALUE` | |
     /// | HSS, XMSS, XMSS^MT public | `VALUE` | |
     /// | Diffie-Hellman | `PRIME`, `BASE`, `VALUE`; X9.42: `SUBPRIME` | |
     /// | DSA | `PRIME`, `SUBPRIME`, `BASE`, `VALUE` | |
     /// | secret | `VALUE` | `VALUE_LEN` |
     ///
-    /// RSA: 1,024 to 8,192 bits, public exponent odd and from 3 to below 2^33. `EC_PARAMS` names the
-    /// curve by OID or by a PrintableString.
+    /// An RSA key has 1,024 to 8,192 bits, and an odd public exponent from 3 to below 2^33. Its optional
+    /// components are computed if they're missing. `EC_PARAMS` names the curve by OID or by a
+    /// PrintableString.
     ///
     /// # Errors
-    /// `TEMPLATE_INCOMPLETE`; `ATTRIBUTE_VALUE_INVALID` for parts that don't belong together or are out
-    /// of range and for points off the curve; `CURVE_NOT_SUPPORTED`; `DOMAIN_PARAMS_INVALID`;
-    /// `PARAMETER_SET_NOT_SUPPORTED`; `KEY_SIZE_RANGE`; `TEMPLATE_INCONSISTENT` if the class can't have keys of the type.
+    /// - `ATTRIBUTE_VALUE_INVALID` for components that are inconsistent or out of range, and for points that
+    ///   aren't on the curve
+    /// - `TEMPLATE_INCONSISTENT` if the class has no keys of this type
+    /// - `TEMPLATE_INCOMPLETE`, `KEY_SIZE_RANGE`, `CURVE_NOT_SUPPORTED`, `DOMAIN_PARAMS_INVALID` or
+    ///   `PARAMETER_SET_NOT_SUPPORTED`
     pub fn from_attributes(class: ObjectClass, key_type: KeyType, attributes: &Attributes) -> Result<Self> {
-        match (class, key_type) {
-            (ObjectClass::PrivateKey, KeyType::Rsa) => {
-                Ok(Self::RsaPrivate(RsaPrivate::from_attributes(attributes)?))
-            }
-            (ObjectClass::PublicKey, KeyType::Rsa) => {
-                Ok(Self::RsaPublic(RsaPublic::from_attributes(attributes)?))
-            }
-            (ObjectClass::PrivateKey, KeyType::Ec) => {
-                Ok(Self::EcPrivate(EcPrivate::from_attributes(attributes)?))
-            }
-            (ObjectClass::PublicKey, KeyType::Ec) => {
-                Ok(Self::EcPublic(EcPublic::from_attributes(attributes)?))
-            }
-            (ObjectClass::PrivateKey, KeyType::EcEdwards) => {
-                Ok(Self::EdwardsPrivate(EdwardsPrivate::from_attributes(attributes)?))
-            }
-            (ObjectClass::PublicKey, KeyType::EcEdwards) => {
-                Ok(Self::EdwardsPublic(EdwardsPublic::from_attributes(attributes)?))
-            }
-            (ObjectClass::PrivateKey, KeyType::EcMontgomery) => {
-                Ok(Self::MontgomeryPrivate(MontgomeryPrivate::from_attributes(attributes)?))
-            }
-            (ObjectClass::PublicKey, KeyType::EcMontgomery) => {
-                Ok(Self::MontgomeryPublic(MontgomeryPublic::from_attributes(attributes)?))
-            }
-            (ObjectClass::PrivateKey, KeyType::MlKem) => {
-                Ok(Self::MlKemPrivate(MlKemPrivate::from_attributes(attributes)?))
-            }
-            (ObjectClass::PublicKey, KeyType::MlKem) => {
-                Ok(Self::MlKemPublic(MlKemPublic::from_attributes(attributes)?))
-            }
-            (ObjectClass::PrivateKey, KeyType::MlDsa) => {
-                Ok(Self::MlDsaPrivate(MlDsaPrivate::from_attributes(attributes)?))
-            }
-            (ObjectClass::PublicKey, KeyType::MlDsa) => {
-                Ok(Self::MlDsaPublic(MlDsaPublic::from_attributes(attributes)?))
-            }
-            (ObjectClass::PrivateKey, KeyType::SlhDsa) => {
-                Ok(Self::SlhDsaPrivate(SlhDsaPrivate::from_attributes(attributes)?))
-            }
-            (ObjectClass::PublicKey, KeyType::SlhDsa) => {
-                Ok(Self::SlhDsaPublic(SlhDsaPublic::from_attributes(attributes)?))
-            }
-            (ObjectClass::PublicKey, KeyType::Hss | KeyType::Xmss | KeyType::XmssMt) => {
-                Ok(Self::HashBasedPublic(HashBasedPublic::from_attributes(key_type, attributes)?))
-            }
-            (ObjectClass::PrivateKey, KeyType::Dh | KeyType::X942Dh) => {
-                Ok(Self::DhPrivate(DhPrivate::from_attributes(key_type, attributes)?))
-            }
-            (ObjectClass::PublicKey, KeyType::Dh | KeyType::X942Dh) => {
-                Ok(Self::DhPublic(DhPublic::from_attributes(key_type, attributes)?))
-            }
-            (ObjectClass::PrivateKey, KeyType::Dsa) => {
-                Ok(Self::DsaPrivate(DsaPrivate::from_attributes(attributes)?))
-            }
-            (ObjectClass::PublicKey, KeyType::Dsa) => {
-                Ok(Self::DsaPublic(DsaPublic::from_attributes(attributes)?))
-            }
-            (
-                ObjectClass::SecretKey,
-                KeyType::Aes
-                | KeyType::AesXts
-                | KeyType::Des
-                | KeyType::Des2
-                | KeyType::Des3
-                | KeyType::ChaCha20
-                | KeyType::Poly1305
-                | KeyType::Hkdf
-                | KeyType::GenericSecret
-                | KeyType::Hmac(_),
-            ) => Ok(Self::Secret(SecretKey::from_attributes(key_type, attributes)?)),
-            _ => Err(Error::new(
-                ReturnCode::TEMPLATE_INCONSISTENT,
-                format!("an object of class {class:?} can't be a key of type {key_type:?}"),
-            )),
+        match class {
+            ObjectClass::PrivateKey => Self::parse_private(key_type, attributes),
+            ObjectClass::PublicKey => Self::parse_public(key_type, attributes),
+            ObjectClass::SecretKey => Self::parse_secret(key_type, attributes),
+            _ => Err(class_mismatch(class, key_type)),
         }
     }
 
-    /// Returns the key's size: bits of the modulus (RSA), of the prime (Diffie-Hellman, DSA), of the order (EC) or of the field
-    /// (Edwards, Montgomery), or bytes (secret keys). For keys with a parameter set it returns the number of the set.
+    fn parse_private(key_type: KeyType, attributes: &Attributes) -> Result<Self> {
+        match key_type {
+            KeyType::Rsa => RsaPrivate::from_attributes(attributes).map(Self::RsaPrivate),
+            KeyType::Ec => EcPrivate::from_attributes(attributes).map(Self::EcPrivate),
+            KeyType::EcEdwards => EdwardsPrivate::from_attributes(attributes).map(Self::EdwardsPrivate),
+            KeyType::EcMontgomery => {
+                MontgomeryPrivate::from_attributes(attributes).map(Self::MontgomeryPrivate)
+            }
+            KeyType::MlKem => MlKemPrivate::from_attributes(attributes).map(Self::MlKemPrivate),
+            KeyType::MlDsa => MlDsaPrivate::from_attributes(attributes).map(Self::MlDsaPrivate),
+            KeyType::SlhDsa => SlhDsaPrivate::from_attributes(attributes).map(Self::SlhDsaPrivate),
+            KeyType::Dh | KeyType::X942Dh => {
+                DhPrivate::from_attributes(key_type, attributes).map(Self::DhPrivate)
+            }
+            KeyType::Dsa => DsaPrivate::from_attributes(attributes).map(Self::DsaPrivate),
+            _ => Err(class_mismatch(ObjectClass::PrivateKey, key_type)),
+        }
+    }
+
+    fn parse_public(key_type: KeyType, attributes: &Attributes) -> Result<Self> {
+        match key_type {
+            KeyType::Rsa => RsaPublic::from_attributes(attributes).map(Self::RsaPublic),
+            KeyType::Ec => EcPublic::from_attributes(attributes).map(Self::EcPublic),
+            KeyType::EcEdwards => EdwardsPublic::from_attributes(attributes).map(Self::EdwardsPublic),
+            KeyType::EcMontgomery => {
+                MontgomeryPublic::from_attributes(attributes).map(Self::MontgomeryPublic)
+            }
+            KeyType::MlKem => MlKemPublic::from_attributes(attributes).map(Self::MlKemPublic),
+            KeyType::MlDsa => MlDsaPublic::from_attributes(attributes).map(Self::MlDsaPublic),
+            KeyType::SlhDsa => SlhDsaPublic::from_attributes(attributes).map(Self::SlhDsaPublic),
+            KeyType::Hss | KeyType::Xmss | KeyType::XmssMt => {
+                HashBasedPublic::from_attributes(key_type, attributes).map(Self::HashBasedPublic)
+            }
+            KeyType::Dh | KeyType::X942Dh => {
+                DhPublic::from_attributes(key_type, attributes).map(Self::DhPublic)
+            }
+            KeyType::Dsa => DsaPublic::from_attributes(attributes).map(Self::DsaPublic),
+            _ => Err(class_mismatch(ObjectClass::PublicKey, key_type)),
+        }
+    }
+
+    fn parse_secret(key_type: KeyType, attributes: &Attributes) -> Result<Self> {
+        match key_type {
+            KeyType::Aes
+            | KeyType::AesXts
+            | KeyType::Des
+            | KeyType::Des2
+            | KeyType::Des3
+            | KeyType::ChaCha20
+            | KeyType::Poly1305
+            | KeyType::Hkdf
+            | KeyType::GenericSecret
+            | KeyType::Hmac(_) => SecretKey::from_attributes(key_type, attributes).map(Self::Secret),
+            _ => Err(class_mismatch(ObjectClass::SecretKey, key_type)),
+        }
+    }
+
+    /// Returns the size of the key, whose unit depends on the algorithm:
+    ///
+    /// - RSA: bits of the modulus
+    /// - Diffie-Hellman and DSA: bits of the prime
+    /// - Weierstrass curves: bits of the order
+    /// - Edwards and Montgomery curves: bits of the field
+    /// - ML-KEM, ML-DSA and SLH-DSA: the `CKP_*` number of the parameter set
+    /// - HSS and XMSS: always 0
+    /// - secret keys: bytes of the value
     pub fn size(&self) -> u32 {
         match self {
             Self::RsaPrivate(key) => key.bits(),
@@ -201,14 +196,18 @@ impl Key {
         }
     }
 
-    /// Returns `CKA_CHECK_VALUE` (PKCS#11 3.2 section 4.11): for an AES key the first bytes of the encrypted zero block, for
-    /// other secrets of the value's SHA-1. For public and private keys the standard has none. There it's the start of the SHA-1
-    /// of the modulus, of the uncompressed point or of the public value, so that both keys of a pair have the same.
+    /// Returns `CKA_CHECK_VALUE` (PKCS#11 3.2 section 4.11).
+    ///
+    /// For an AES or DES key, the check value is the start of an encrypted block of zeros. For other secret
+    /// keys, it's the start of the SHA-1 of the value.
+    ///
+    /// The standard defines no check value for public and private keys. Strongroom uses the SHA-1 of the
+    /// modulus, the uncompressed point or the public value, so both keys of a pair have the same check value.
     pub fn check_value(&self) -> Result<[u8; 3]> {
         let material = match self {
             Self::Secret(key) => return key.check_value(),
-            Self::DhPrivate(key) => number_of(&key.public()?.attributes(), AttributeType::VALUE).to_vec(),
-            Self::DhPublic(key) => number_of(&key.attributes(), AttributeType::VALUE).to_vec(),
+            Self::DhPrivate(key) => key_number(&key.public()?.attributes(), AttributeType::VALUE).to_vec(),
+            Self::DhPublic(key) => key_number(&key.attributes(), AttributeType::VALUE).to_vec(),
             Self::DsaPrivate(key) => key.public_value().to_vec(),
             Self::DsaPublic(key) => key.value().to_vec(),
             Self::RsaPrivate(key) => key.public().modulus().to_vec(),
@@ -227,51 +226,68 @@ impl Key {
             Self::SlhDsaPublic(key) => key.value().to_vec(),
             Self::HashBasedPublic(key) => key.value().to_vec(),
         };
-        Ok(first_three(&digest::digest(Hash::Sha1, &[&material])))
+        Ok(sha1_check_value(&material))
     }
 
-    /// Returns the DER SubjectPublicKeyInfo of a public key, or of a private key's public key.
+    /// Returns the public key, or the public half of a private key, as a DER SubjectPublicKeyInfo.
     ///
     /// # Errors
     /// `KEY_TYPE_INCONSISTENT` for a secret key.
     pub fn public_key_info(&self) -> Result<Vec<u8>> {
-        match self {
-            Self::DhPrivate(key) => spki::dh(&key.public()?),
-            Self::DhPublic(key) => spki::dh(key),
-            Self::DsaPrivate(key) => spki::dsa(&key.attributes(), &key.public_value()),
-            Self::DsaPublic(key) => spki::dsa(&key.attributes(), &key.value()),
-            Self::RsaPrivate(key) => spki::rsa(key.public()),
-            Self::RsaPublic(key) => spki::rsa(key),
-            Self::EcPrivate(key) => spki::ec(key.curve(), &key.public_point()?),
-            Self::EcPublic(key) => spki::ec(key.curve(), &key.public_point()?),
-            Self::EdwardsPrivate(key) => spki::of_bytes(key.curve(), &key.public_bytes()),
-            Self::EdwardsPublic(key) => spki::of_bytes(key.curve(), key.bytes()),
-            Self::MontgomeryPrivate(key) => spki::of_bytes(key.curve(), key.public_bytes()),
-            Self::MontgomeryPublic(key) => spki::of_bytes(key.curve(), key.bytes()),
-            Self::MlKemPrivate(key) => spki::of_set(key.set(), &key.public_value()?),
-            Self::MlKemPublic(key) => spki::of_set(key.set(), &key.value()?),
-            Self::MlDsaPrivate(key) => spki::of_set(key.set(), &key.public_value()?),
-            Self::MlDsaPublic(key) => spki::of_set(key.set(), &key.value()?),
-            Self::SlhDsaPrivate(key) => spki::of_set(key.set(), key.public_value()),
-            Self::SlhDsaPublic(key) => spki::of_set(key.set(), key.value()),
-            Self::HashBasedPublic(key) => spki::plain(key.oid(), key.value()),
+        let encoded = match self {
+            Self::DhPrivate(key) => spki::encode_dh(&key.public()?),
+            Self::DhPublic(key) => spki::encode_dh(key),
+            Self::DsaPrivate(key) => spki::encode_dsa(&key.attributes(), &key.public_value()),
+            Self::DsaPublic(key) => spki::encode_dsa(&key.attributes(), &key.value()),
+            Self::RsaPrivate(key) => spki::encode_rsa(key.public()),
+            Self::RsaPublic(key) => spki::encode_rsa(key),
+            Self::EcPrivate(key) => spki::encode_ec(key.curve(), &key.public_point()?),
+            Self::EcPublic(key) => spki::encode_ec(key.curve(), &key.public_point()?),
+            Self::EdwardsPrivate(key) => spki::encode_rfc8410(key.curve(), &key.public_bytes()),
+            Self::EdwardsPublic(key) => spki::encode_rfc8410(key.curve(), key.bytes()),
+            Self::MontgomeryPrivate(key) => spki::encode_rfc8410(key.curve(), key.public_bytes()),
+            Self::MontgomeryPublic(key) => spki::encode_rfc8410(key.curve(), key.bytes()),
+            Self::MlKemPrivate(key) => spki::encode_raw(key.set().oid(), &key.public_value()?),
+            Self::MlKemPublic(key) => spki::encode_raw(key.set().oid(), &key.value()?),
+            Self::MlDsaPrivate(key) => spki::encode_raw(key.set().oid(), &key.public_value()?),
+            Self::MlDsaPublic(key) => spki::encode_raw(key.set().oid(), &key.value()?),
+            Self::SlhDsaPrivate(key) => spki::encode_raw(key.set().oid(), key.public_value()),
+            Self::SlhDsaPublic(key) => spki::encode_raw(key.set().oid(), key.value()),
+            Self::HashBasedPublic(key) => spki::encode_raw(key.oid(), key.value()),
             Self::Secret(_) => {
-                Err(Error::new(ReturnCode::KEY_TYPE_INCONSISTENT, "a secret key has no public key"))
+                return Err(Error::new(ReturnCode::KEY_TYPE_INCONSISTENT, "a secret key has no public key"));
             }
-        }
+        };
+        encoded.map_err(spki::unencodable)
     }
 }
 
-/// Returns the attributes that an imported key lacks, and those that it has in an unusual form. The caller sets them over the
-/// imported ones.
+fn class_mismatch(class: ObjectClass, key_type: KeyType) -> Error {
+    Error::new(
+        ReturnCode::TEMPLATE_INCONSISTENT,
+        format!("an object of class {class:?} can't be a key of type {key_type:?}"),
+    )
+}
+
+/// Returns the attributes that are missing from an imported key or aren't in their canonical form. The caller
+/// merges the result into the imported attributes.
 ///
-/// RSA private: primes, CRT parts and public exponent; RSA public: `MODULUS_BITS`; big integers without
-/// leading zeros. EC private: `VALUE` as long as the order; EC public: `EC_POINT` as DER OCTET STRING of
-/// the uncompressed point, or of the public key's bytes (Edwards, Montgomery). ML-KEM, ML-DSA private: `VALUE`.
-/// HSS: its types; XMSS: `PARAMETER_SET`. Secret keys: `VALUE_LEN`.
+/// | key | completed attributes |
+/// |---|---|
+/// | RSA private | the primes, the CRT components and the public exponent |
+/// | RSA public | `MODULUS_BITS` |
+/// | EC private | `VALUE`, padded to the length of the order |
+/// | EC public | `EC_POINT`, as a DER OCTET STRING of the uncompressed point |
+/// | Edwards, Montgomery public | `EC_POINT`, as a DER OCTET STRING of the raw key |
+/// | ML-KEM, ML-DSA private | `VALUE` |
+/// | HSS public | the number of levels, and the LMS and LM-OTS types |
+/// | XMSS public | `PARAMETER_SET` |
+/// | secret | `VALUE_LEN` |
+///
+/// Big integers lose their leading zeros.
 ///
 /// # Errors
-/// As [`Key::from_attributes`], which accepts all attributes that this function accepts.
+/// The errors of [`Key::from_attributes`]. If this function succeeds, so does parsing the same attributes.
 pub fn complete_import(class: ObjectClass, key_type: KeyType, attributes: &Attributes) -> Result<Attributes> {
     let complete = match Key::from_attributes(class, key_type, attributes)? {
         Key::DhPrivate(key) => key.attributes(),
@@ -301,24 +317,29 @@ pub fn complete_import(class: ObjectClass, key_type: KeyType, attributes: &Attri
         Key::MlKemPublic(_) | Key::MlDsaPublic(_) | Key::SlhDsaPublic(_) => Attributes::new(),
         Key::Secret(key) => Attributes::new().with(AttributeType::VALUE_LEN, key.value.len() as u64),
     };
-    let differs = |(attribute, value): &(AttributeType, Value)| attributes.get(*attribute) != Some(value);
-    Ok(complete.into_iter().filter(differs).collect())
+
+    let changed = complete.into_iter().filter(|(attribute, value)| attributes.get(*attribute) != Some(value));
+    Ok(changed.collect())
 }
 
-/// Returns the size of a key on an elliptic curve as in [`Key::size`], from `CKA_EC_PARAMS` alone; 0 for other keys.
+/// Returns the [`Key::size`] of an elliptic-curve key from its `CKA_EC_PARAMS` alone. Returns 0 for other key
+/// types and for unknown curves.
 pub fn curve_bits(key_type: KeyType, attributes: &Attributes) -> u32 {
     let bits = match key_type {
         KeyType::Ec => Curve::from_attributes(attributes).map(|curve| curve.bits),
-        KeyType::EcEdwards => ByteCurve::from_attributes(Form::Edwards, attributes).map(|curve| curve.bits),
+        KeyType::EcEdwards => {
+            ByteCurve::from_attributes(CurveForm::Edwards, attributes).map(|curve| curve.bits)
+        }
         KeyType::EcMontgomery => {
-            ByteCurve::from_attributes(Form::Montgomery, attributes).map(|curve| curve.bits)
+            ByteCurve::from_attributes(CurveForm::Montgomery, attributes).map(|curve| curve.bits)
         }
         _ => Ok(0),
     };
     bits.unwrap_or(0)
 }
 
-/// Returns the type that fits a key's curve. SoftHSM has keys on Montgomery curves as Edwards keys.
+/// Returns the key type that matches a key's curve. The result differs from `stated` only for a Montgomery
+/// curve with the Edwards key type, which is how SoftHSM stores such keys.
 pub fn real_key_type(stated: KeyType, attributes: &Attributes) -> KeyType {
     if stated == KeyType::EcEdwards && curve_bits(KeyType::EcMontgomery, attributes) > 0 {
         KeyType::EcMontgomery
@@ -327,12 +348,17 @@ pub fn real_key_type(stated: KeyType, attributes: &Attributes) -> KeyType {
     }
 }
 
-/// Returns a number from the attributes that a parsed key has returned. Templates and other input must not come here.
-pub(crate) fn number_of(attributes: &Attributes, attribute: AttributeType) -> &[u8] {
+/// Returns a big integer from the attributes that a parsed key has produced.
+///
+/// # Panics
+///
+/// If the attribute is missing. Never pass a template or other external input.
+pub(crate) fn key_number(attributes: &Attributes, attribute: AttributeType) -> &[u8] {
     attributes.bytes(attribute).expect("a parsed key returns all its numbers")
 }
 
-/// Returns the key type, the size in bits and `CKA_EC_PARAMS` of a curve of any form, by one of its names.
+/// Looks up a Weierstrass, Edwards or Montgomery curve by any of its names. Returns the key type, the size in
+/// bits, and the value for `CKA_EC_PARAMS`.
 pub fn named_curve(name: &str) -> Option<(KeyType, u32, Vec<u8>)> {
     if let Ok(curve) = Curve::from_name(name) {
         return Some((KeyType::Ec, curve.bits, curve.params()));

@@ -1,103 +1,114 @@
-//! CBC-MAC, plain (FIPS 113) and XCBC (RFC 3566).
+//! Plain CBC-MAC (FIPS 113) and AES-XCBC-MAC (RFC 3566).
 
 use strongroom_model::Result;
 use zeroize::Zeroizing;
 
-use super::library_failed;
-use crate::ffi::Failed;
-use crate::ffi::cipher::{BLOCK, BlockCipher, Cipher, Mode};
+use super::library_error;
+use crate::ffi::AwsLcError;
+use crate::ffi::cipher::{BLOCK_LEN, BlockCipher, Cipher, Mode};
 
-/// The length of the parts that are processed at once, in bytes.
-const CHUNK: usize = 4096;
+/// The number of bytes to encrypt at a time, which bounds the stack buffer for the discarded ciphertext.
+const CHUNK_LEN: usize = 4096;
 
-/// A running MAC: the last block of a CBC encryption with a zero IV.
+/// An incremental CBC-MAC. The MAC is the last block of a CBC encryption with an IV of zeros.
 pub(super) struct CbcMac {
     cbc: Cipher,
-    /// The last block of the output.
-    last: Zeroizing<[u8; BLOCK]>,
-    /// Whether there was any data.
-    begun: bool,
-    /// The masks of XCBC, and the data that waits.
-    masks: Option<Masks>,
+    /// The most recent block of ciphertext.
+    last_block: Zeroizing<[u8; BLOCK_LEN]>,
+    has_data: bool,
+    /// The additional state of XCBC, or `None` for a plain CBC-MAC.
+    xcbc: Option<Xcbc>,
 }
 
-struct Masks {
-    /// The mask for a complete last block.
-    whole: Zeroizing<[u8; BLOCK]>,
-    /// The mask for a padded last block.
-    padded: Zeroizing<[u8; BLOCK]>,
-    /// The last block so far, which can be incomplete.
+/// The state that XCBC needs to mask the last block of the message.
+struct Xcbc {
+    /// The mask for a complete last block, which RFC 3566 calls K2.
+    complete_mask: Zeroizing<[u8; BLOCK_LEN]>,
+    /// The mask for a padded last block, which RFC 3566 calls K3.
+    padded_mask: Zeroizing<[u8; BLOCK_LEN]>,
+    /// The last block of the data so far, which may be incomplete and isn't encrypted yet.
     held: Zeroizing<Vec<u8>>,
 }
 
 impl CbcMac {
-    /// Begins a CBC-MAC. An incomplete last block is padded with zeros, and an empty message becomes a block of zeros.
+    /// Starts a plain CBC-MAC. An incomplete last block is padded with zeros, and an empty message is treated
+    /// as one block of zeros.
     pub(super) fn new(mode: Mode, key: &[u8]) -> Result<Self> {
-        let cbc = Cipher::new(mode, true, key, &[0; BLOCK][..mode.block()]).map_err(|_| library_failed())?;
-        Ok(Self { cbc, last: Zeroizing::default(), begun: false, masks: None })
+        let cbc = Cipher::new(mode, true, key, &[0; BLOCK_LEN][..mode.block_len()]).map_err(library_error)?;
+        Ok(Self { cbc, last_block: Zeroizing::default(), has_data: false, xcbc: None })
     }
 
-    /// Begins an XCBC-MAC.
+    /// Starts an AES-XCBC-MAC.
     pub(super) fn xcbc(key: &[u8]) -> Result<Self> {
-        let cipher = BlockCipher::new(true, key).map_err(|_| library_failed())?;
-        let [first, whole, padded] = [1, 2, 3].map(|byte| {
-            let mut derived = Zeroizing::new([byte; BLOCK]);
-            cipher.apply(&mut derived);
-            derived
+        // The subkeys K1 to K3 are the encryptions of blocks that repeat the bytes 1 to 3.
+        let cipher = BlockCipher::new(true, key).map_err(library_error)?;
+        let [cbc_key, complete_mask, padded_mask] = [1, 2, 3].map(|byte| {
+            let mut subkey = Zeroizing::new([byte; BLOCK_LEN]);
+            cipher.apply(&mut subkey);
+            subkey
         });
-        let mut mac = Self::new(Mode::Cbc, &first[..])?;
-        mac.masks = Some(Masks { whole, padded, held: Zeroizing::new(Vec::with_capacity(BLOCK)) });
+
+        let mut mac = Self::new(Mode::Cbc, &cbc_key[..])?;
+        mac.xcbc =
+            Some(Xcbc { complete_mask, padded_mask, held: Zeroizing::new(Vec::with_capacity(BLOCK_LEN)) });
         Ok(mac)
     }
 
-    pub(super) fn update(&mut self, data: &[u8]) -> std::result::Result<(), Failed> {
-        let Some(masks) = &mut self.masks else { return self.process(data) };
-        // The last block is masked before it's encrypted, so one block is kept until more data arrives.
-        let (now, later) = data.split_at(data.len().min(BLOCK - masks.held.len()));
-        masks.held.extend_from_slice(now);
-        if later.is_empty() {
+    pub(super) fn update(&mut self, data: &[u8]) -> std::result::Result<(), AwsLcError> {
+        let Some(xcbc) = &mut self.xcbc else { return self.process(data) };
+
+        // XCBC masks the last block before encrypting it, so a block is held back until more data follows it.
+        let (head, rest) = data.split_at(data.len().min(BLOCK_LEN - xcbc.held.len()));
+        xcbc.held.extend_from_slice(head);
+        if rest.is_empty() {
             return Ok(());
         }
-        let ready = (later.len() - 1) / BLOCK * BLOCK;
-        let block = Zeroizing::new(masks.held.to_vec());
-        masks.held.clear();
-        masks.held.extend_from_slice(&later[ready..]);
-        self.process(&block)?;
-        self.process(&later[..ready])
+
+        let (ready, last) = rest.split_at((rest.len() - 1) / BLOCK_LEN * BLOCK_LEN);
+        let previously_held = Zeroizing::new(xcbc.held.to_vec());
+        xcbc.held.clear();
+        xcbc.held.extend_from_slice(last);
+
+        self.process(&previously_held)?;
+        self.process(ready)
     }
 
-    /// Returns the last block. That of DES has 8 bytes.
-    pub(super) fn finish(mut self) -> std::result::Result<Zeroizing<[u8; BLOCK]>, Failed> {
-        if let Some(Masks { whole, padded, held }) = self.masks.take() {
-            let mut block = Zeroizing::new([0; BLOCK]);
+    /// Pads the message, and returns the last block of ciphertext. With DES, only the first 8 bytes are used.
+    pub(super) fn finish(mut self) -> std::result::Result<Zeroizing<[u8; BLOCK_LEN]>, AwsLcError> {
+        if let Some(Xcbc { complete_mask, padded_mask, held }) = self.xcbc.take() {
+            let mut block = Zeroizing::new([0; BLOCK_LEN]);
             block[..held.len()].copy_from_slice(&held);
-            let mask = if held.len() == BLOCK {
-                whole
+            let mask = if held.len() == BLOCK_LEN {
+                complete_mask
             } else {
                 block[held.len()] = 0x80;
-                padded
+                padded_mask
             };
+
             for (byte, mask) in block.iter_mut().zip(mask.iter()) {
                 *byte ^= mask;
             }
             self.process(&block[..])?;
-            return Ok(self.last);
+            return Ok(self.last_block);
         }
-        let block = self.cbc.block();
-        let missing = (block - self.cbc.pending()) % block;
-        let zeros = if self.begun { missing } else { block };
-        self.process(&[0; BLOCK][..zeros])?;
-        Ok(self.last)
+
+        let block_len = self.cbc.block_len();
+        let padding_len =
+            if self.has_data { (block_len - self.cbc.pending()) % block_len } else { block_len };
+        self.process(&[0; BLOCK_LEN][..padding_len])?;
+        Ok(self.last_block)
     }
 
-    fn process(&mut self, data: &[u8]) -> std::result::Result<(), Failed> {
-        self.begun |= !data.is_empty();
-        let block = self.cbc.block();
-        let mut out = Zeroizing::new([0; CHUNK + BLOCK]);
-        for chunk in data.chunks(CHUNK) {
-            let written = self.cbc.update(chunk, &mut out[..])?;
+    /// Encrypts `data`, and keeps only the last complete block of ciphertext.
+    fn process(&mut self, data: &[u8]) -> std::result::Result<(), AwsLcError> {
+        self.has_data |= !data.is_empty();
+
+        let block_len = self.cbc.block_len();
+        let mut ciphertext = Zeroizing::new([0; CHUNK_LEN + BLOCK_LEN]);
+        for chunk in data.chunks(CHUNK_LEN) {
+            let written = self.cbc.update(chunk, &mut ciphertext[..])?;
             if written > 0 {
-                self.last[..block].copy_from_slice(&out[written - block..written]);
+                self.last_block[..block_len].copy_from_slice(&ciphertext[written - block_len..written]);
             }
         }
         Ok(())

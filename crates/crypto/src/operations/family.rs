@@ -1,4 +1,5 @@
-//! Families of algorithms, and the operations that they support.
+//! The interface between the entry points and the algorithms: the [`AlgorithmFamily`] trait, the types of its
+//! arguments and results, and the dispatch from a mechanism to its family.
 
 use std::sync::Arc;
 
@@ -7,17 +8,19 @@ use strongroom_model::{
 };
 
 use crate::curves::{ec, edwards, montgomery};
-use crate::operations::stream::{self, Running, StreamKind};
+use crate::operations::stream::{self, Multipart, StreamKind};
 use crate::post_quantum::{hashbased, mldsa, mlkem, slhdsa};
 use crate::symmetric::secret::{SecretKey, Secrets};
 use crate::symmetric::{aes, chacha, des};
 use crate::{Input, Key, KeyPair, dh, dsa, kdf, mac, rsa};
 
-/// Returns the implementation of a mechanism's family, if the mechanism has the purpose (`CKF_*`).
+/// Returns the family that implements a mechanism, or `None` if the mechanism doesn't support `purpose`,
+/// which is a `CKF_*` flag.
 fn family_for(spec: &MechanismSpec, purpose: u64) -> Option<&'static dyn AlgorithmFamily> {
     if !spec.purposes.contains(purpose) {
         return None;
     }
+
     Some(match spec.algorithm.family() {
         Family::Rsa => &rsa::Rsa,
         Family::Ec => &ec::Ec,
@@ -39,115 +42,120 @@ fn family_for(spec: &MechanismSpec, purpose: u64) -> Option<&'static dyn Algorit
     })
 }
 
-/// The operations of a family, which overrides those that it supports. The mechanism table has the purposes of each mechanism, so
-/// the other ones aren't called.
+/// A group of related mechanisms, such as all RSA mechanisms.
+///
+/// A family overrides the operations that it supports. The others are never called, because the entry points
+/// first check the mechanism's purposes in the mechanism table.
 pub(crate) trait AlgorithmFamily: Sync {
-    /// Signs, or computes a MAC.
-    fn sign(&self, job: &Job<'_>, _input: Input<'_>) -> Result<Blob> {
-        Err(job.wrong_key())
+    /// Creates a signature or a MAC.
+    fn sign(&self, op: &Operation<'_>, _input: Input<'_>) -> Result<Blob> {
+        Err(op.wrong_key())
     }
 
     /// Verifies a signature or a MAC.
-    fn verify(&self, job: &Job<'_>, _input: Input<'_>, _signature: &[u8]) -> Result<()> {
-        Err(job.wrong_key())
+    fn verify(&self, op: &Operation<'_>, _input: Input<'_>, _signature: &[u8]) -> Result<()> {
+        Err(op.wrong_key())
     }
 
-    /// Returns the signed data from a signature with recovery.
-    fn recover(&self, job: &Job<'_>, _signature: &[u8]) -> Result<Blob> {
-        Err(job.wrong_key())
+    /// Verifies a signature with message recovery, and returns the signed data.
+    fn recover(&self, op: &Operation<'_>, _signature: &[u8]) -> Result<Blob> {
+        Err(op.wrong_key())
     }
 
-    /// Encrypts.
-    fn encrypt(&self, job: &Job<'_>, _data: &[u8]) -> Result<Blob> {
-        Err(job.wrong_key())
+    /// Encrypts all data in a single part.
+    fn encrypt(&self, op: &Operation<'_>, _data: &[u8]) -> Result<Blob> {
+        Err(op.wrong_key())
     }
 
-    /// Decrypts.
-    fn decrypt(&self, job: &Job<'_>, _data: &[u8]) -> Result<Blob> {
-        Err(job.wrong_key())
+    /// Decrypts all data in a single part.
+    fn decrypt(&self, op: &Operation<'_>, _data: &[u8]) -> Result<Blob> {
+        Err(op.wrong_key())
     }
 
-    /// Encrypts, and may reuse the buffer.
-    fn encrypt_owned(&self, job: &Job<'_>, data: Blob) -> Result<Blob> {
-        self.encrypt(job, &data)
+    /// Encrypts like [`Self::encrypt`], but may reuse the buffer of `data` for the result.
+    fn encrypt_owned(&self, op: &Operation<'_>, data: Blob) -> Result<Blob> {
+        self.encrypt(op, &data)
     }
 
-    /// Decrypts, and may reuse the buffer.
-    fn decrypt_owned(&self, job: &Job<'_>, data: Blob) -> Result<Blob> {
-        self.decrypt(job, &data)
+    /// Decrypts like [`Self::decrypt`], but may reuse the buffer of `data` for the result.
+    fn decrypt_owned(&self, op: &Operation<'_>, data: Blob) -> Result<Blob> {
+        self.decrypt(op, &data)
     }
 
     /// Wraps the value of a secret key or the encoding of a private key.
-    fn wrap(&self, job: &Job<'_>, _plain: &[u8]) -> Result<Blob> {
-        Err(job.wrong_key())
+    fn wrap(&self, op: &Operation<'_>, _plain: &[u8]) -> Result<Blob> {
+        Err(op.wrong_key())
     }
 
-    /// Unwraps a key. `lengths` has the possible lengths of the key; if it's empty, all are possible.
-    fn unwrap(&self, job: &Job<'_>, _wrapped: &[u8], _lengths: &[usize]) -> Result<Blob> {
-        Err(job.wrong_key())
+    /// Unwraps a key. `lengths` lists the lengths in bytes that the key may have, and is empty if any length
+    /// is allowed.
+    fn unwrap(&self, op: &Operation<'_>, _wrapped: &[u8], _lengths: &[usize]) -> Result<Blob> {
+        Err(op.wrong_key())
     }
 
-    /// Derives a secret of `len` bytes, or of all bytes that the mechanism returns.
-    fn derive(&self, job: &Job<'_>, _len: Option<usize>) -> Result<Blob> {
-        Err(job.wrong_key())
+    /// Derives a secret of `len` bytes, or of the mechanism's full output length if `len` is `None`.
+    fn derive(&self, op: &Operation<'_>, _len: Option<usize>) -> Result<Blob> {
+        Err(op.wrong_key())
     }
 
-    /// Derives all results of a mechanism. By default that's one secret.
-    fn derive_all(&self, job: &Job<'_>, wanted: &Wanted<'_>) -> Result<Derived> {
-        self.derive(job, wanted.len).map(Derived::of)
+    /// Derives all outputs of a mechanism. By default, the only output is the secret of [`Self::derive`].
+    fn derive_all(&self, op: &Operation<'_>, request: &Wanted<'_>) -> Result<Derived> {
+        self.derive(op, request.len).map(Derived::from_key)
     }
 
-    /// Generates a secret, and encapsulates it in a ciphertext.
-    fn encapsulate(&self, job: &Job<'_>) -> Result<Encapsulated> {
-        Err(job.wrong_key())
+    /// Generates a shared secret, and encapsulates it in a ciphertext.
+    fn encapsulate(&self, op: &Operation<'_>) -> Result<Encapsulated> {
+        Err(op.wrong_key())
     }
 
     /// Returns the secret that a ciphertext encapsulates.
-    fn decapsulate(&self, job: &Job<'_>, _ciphertext: &[u8]) -> Result<Blob> {
-        Err(job.wrong_key())
+    fn decapsulate(&self, op: &Operation<'_>, _ciphertext: &[u8]) -> Result<Blob> {
+        Err(op.wrong_key())
     }
 
-    /// Generates a key pair.
-    fn generate_pair(&self, order: &Order<'_>, _public_template: &Attributes) -> Result<KeyPair> {
-        Err(order.makes_none())
+    /// Generates a key pair with the size or the domain parameters of the public key's template.
+    fn generate_pair(&self, keygen: &KeyGeneration<'_>, _public_template: &Attributes) -> Result<KeyPair> {
+        Err(cannot_generate(keygen.spec))
     }
 
     /// Generates the value of a secret key.
-    fn generate_secret(&self, order: &Order<'_>, _value_len: usize) -> Result<Blob> {
-        Err(order.makes_none())
+    fn generate_secret(&self, keygen: &KeyGeneration<'_>, _value_len: usize) -> Result<Blob> {
+        Err(cannot_generate(keygen.spec))
     }
 
-    /// Generates the value of a secret key and the mechanism's other results. Some mechanisms determine the length.
-    fn generate_all(&self, order: &Order<'_>, len: Option<usize>) -> Result<Derived> {
+    /// Generates the value of a secret key, along with any other outputs of the mechanism. `len` may be
+    /// `None` only for mechanisms that determine the length themselves.
+    fn generate_all(&self, keygen: &KeyGeneration<'_>, len: Option<usize>) -> Result<Derived> {
         let len = len.ok_or_else(|| {
             Error::new(ReturnCode::TEMPLATE_INCOMPLETE, "CKA_VALUE_LEN is missing from the template")
         })?;
-        self.generate_secret(order, len).map(Derived::of)
+        self.generate_secret(keygen, len).map(Derived::from_key)
     }
 
-    /// Generates domain parameters.
-    fn generate_parameters(&self, order: &Order<'_>, _template: &Attributes) -> Result<Parameters> {
-        Err(order.makes_none())
+    /// Generates domain parameters with the sizes of the template.
+    fn generate_parameters(&self, keygen: &KeyGeneration<'_>, _template: &Attributes) -> Result<Parameters> {
+        Err(cannot_generate(keygen.spec))
     }
 
-    /// Checks the key and the parameters of an operation before there's data.
-    fn check(&self, _kind: StreamKind, job: &Job<'_>) -> Result<()> {
-        Err(job.wrong_key())
+    /// Validates the key and the parameters of a multi-part operation, before any data arrives.
+    fn check(&self, _kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+        Err(op.wrong_key())
     }
 
-    /// Begins an operation with data in parts. By default the data is hashed if the mechanism has a hash, or else kept until the
-    /// end.
-    fn open(&self, kind: StreamKind, job: &Job<'_>) -> Result<Box<dyn Running>> {
-        self.check(kind, job)?;
-        Ok(match (kind, job.spec.hash) {
-            (StreamKind::Sign | StreamKind::Verify, Some(hash)) => stream::hashed(job, hash),
-            _ => stream::gathered(kind, job, self.most(job.spec)),
+    /// Starts a multi-part operation. By default, a signature mechanism with a hash hashes each part as it
+    /// arrives, and any other mechanism buffers the parts until the operation finishes.
+    fn open(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
+        self.check(kind, op)?;
+
+        Ok(match (kind, op.spec.hash) {
+            (StreamKind::Sign | StreamKind::Verify, Some(hash)) => stream::hashing(op, hash),
+            _ => stream::buffered(kind, op, self.max_buffered_len(op.spec)),
         })
     }
 
-    /// Returns how many bytes of data are kept for a mechanism that needs all data at once.
-    fn most(&self, _spec: &MechanismSpec) -> usize {
-        stream::MAX_GATHERED
+    /// Returns how many bytes a multi-part operation may buffer, for a mechanism that needs all data at once.
+    fn max_buffered_len(&self, _spec: &MechanismSpec) -> usize {
+        stream::MAX_BUFFERED_LEN
     }
 }
 
@@ -159,73 +167,77 @@ pub struct Encapsulated {
     pub secret: Blob,
 }
 
-/// The requested results of a derivation.
+/// The inputs of a key derivation, apart from the base key and the mechanism.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Wanted<'a> {
-    /// The new key's length in bytes; `None` for as many as the mechanism returns.
+    /// The length of the new key in bytes, or `None` for the mechanism's full output length.
     pub len: Option<usize>,
-    /// The keys that the parameters name ([`Params::keys`]), in that order.
+    /// The keys that the mechanism's parameters refer to, in the order of [`Params::keys`].
     pub others: &'a [Arc<Key>],
-    /// The lengths of further keys (NIST SP 800-108).
+    /// The lengths in bytes of the additional keys that a derivation of NIST SP 800-108 creates.
     pub further: &'a [usize],
-    /// Whether anybody may read each key: first the base key, then those in `others`. Keys with `false`, and keys without a value
-    /// here, are protected from being guessed piece by piece (docs/reference/attacks.md, A13).
+    /// Whether the value of each input key can be read anyway: first the base key, then the keys in `others`.
+    ///
+    /// A key whose entry is `false` or missing is protected: no derived key may contain so few of its bytes
+    /// that an attacker could guess the key piece by piece (docs/reference/attacks.md, A13).
     pub readable: &'a [bool],
 }
 
 impl Wanted<'_> {
-    /// Returns whether the key at this place is protected from being guessed: 0 is the base key.
-    pub(crate) fn protects(&self, place: usize) -> bool {
-        self.readable.get(place) != Some(&true)
+    /// Returns whether an input key must be protected from piecewise guessing. Index 0 is the base key.
+    pub(crate) fn protects(&self, index: usize) -> bool {
+        self.readable.get(index) != Some(&true)
     }
 }
 
-/// The results of a derivation or a generation.
+/// The outputs of a key derivation or of a secret key generation.
 #[derive(Debug, Default)]
 pub struct Derived {
-    /// The values of the new keys, in the mechanism's order. Empty if the mechanism only returns `written`.
+    /// The values of the new keys, in the order that the mechanism defines. Empty if the mechanism creates no
+    /// key.
     pub keys: Vec<Blob>,
-    /// Data that the caller gets: a version, initialisation vectors, or a PRF's output.
+    /// The data to return to the application: a protocol version, initialization vectors, or a PRF's output.
     pub written: Blob,
 }
 
 impl Derived {
-    pub(crate) fn of(key: Blob) -> Self {
+    /// Returns the result of a mechanism whose only output is one key.
+    pub(crate) fn from_key(key: Blob) -> Self {
         Self { keys: vec![key], written: Blob::new() }
     }
 }
 
-/// Domain parameters.
+/// Generated domain parameters for Diffie-Hellman or DSA.
 #[derive(Debug)]
 pub struct Parameters {
-    /// `PRIME`, `BASE`, and for X9.42 and DSA `SUBPRIME`.
+    /// `PRIME` and `BASE`, and for X9.42 and DSA also `SUBPRIME`.
     pub attributes: Attributes,
-    /// The seed that they were generated from, if any. It isn't secret.
+    /// The public seed from which the primes were generated, or empty if the mechanism uses no seed.
     pub seed: Blob,
 }
 
-/// An operation with a key.
-pub(crate) struct Job<'a> {
+/// The key and the mechanism of one operation, with the family that implements the mechanism.
+pub(crate) struct Operation<'a> {
     pub(crate) key: &'a Key,
     pub(crate) spec: &'static MechanismSpec,
     pub(crate) params: &'a Params,
     pub(crate) family: &'static dyn AlgorithmFamily,
 }
 
-impl<'a> Job<'a> {
-    /// Creates an operation for one of the mechanism's purposes (`CKF_*`).
+impl<'a> Operation<'a> {
+    /// Looks up a mechanism for `purpose`, which is a `CKF_*` flag.
     ///
     /// # Errors
-    /// `MECHANISM_INVALID` if the mechanism doesn't have the purpose.
+    /// `MECHANISM_INVALID` if the mechanism is unknown or doesn't support the purpose.
     pub(crate) fn new(key: &'a Key, mechanism: &'a Mechanism, purpose: u64) -> Result<Self> {
-        let spec = spec(mechanism)?;
+        let spec = find_spec(mechanism)?;
         let family = family_for(spec, purpose).ok_or_else(|| {
             Error::new(ReturnCode::MECHANISM_INVALID, format!("{} doesn't support this operation", spec.name))
         })?;
         Ok(Self { key, spec, params: &mechanism.params, family })
     }
 
-    /// Returns the key, if it's a secret key that the mechanism accepts.
+    /// Returns the key as a secret key. Fails unless it's a secret key of a type that the mechanism accepts.
     pub(crate) fn secret(&self) -> Result<&'a SecretKey> {
         match self.key {
             Key::Secret(key) if key.serves(self.spec) => Ok(key),
@@ -233,12 +245,12 @@ impl<'a> Job<'a> {
         }
     }
 
-    /// Checks that there are no parameters.
-    pub(crate) fn no_params(&self) -> Result<()> {
-        no_params(self.params)
+    /// Checks that the caller has passed no mechanism parameters.
+    pub(crate) fn check_no_params(&self) -> Result<()> {
+        check_no_params(self.params)
     }
 
-    /// Returns a copy of the mechanism.
+    /// Returns an owned copy of the mechanism and its parameters, for a multi-part operation to keep.
     pub(crate) fn mechanism(&self) -> Mechanism {
         Mechanism { kind: self.spec.kind, params: self.params.clone() }
     }
@@ -250,30 +262,28 @@ impl<'a> Job<'a> {
     }
 }
 
-/// A key that will be generated.
-pub(crate) struct Order<'a> {
+/// The mechanism of one key or parameter generation, with the family that implements the mechanism.
+pub(crate) struct KeyGeneration<'a> {
     pub(crate) spec: &'static MechanismSpec,
     pub(crate) params: &'a Params,
     pub(crate) family: &'static dyn AlgorithmFamily,
 }
 
-impl<'a> Order<'a> {
-    /// Checks that the mechanism has the purpose.
+impl<'a> KeyGeneration<'a> {
+    /// Looks up a mechanism for `purpose`, which is a `CKF_*` flag.
+    ///
+    /// # Errors
+    /// `MECHANISM_INVALID` if the mechanism is unknown or doesn't support the purpose.
     pub(crate) fn new(mechanism: &'a Mechanism, purpose: u64) -> Result<Self> {
-        let spec = spec(mechanism)?;
-        let family = family_for(spec, purpose).ok_or_else(|| {
-            Error::new(ReturnCode::MECHANISM_INVALID, format!("{} doesn't generate such keys", spec.name))
-        })?;
+        let spec = find_spec(mechanism)?;
+        let family = family_for(spec, purpose).ok_or_else(|| cannot_generate(spec))?;
         Ok(Self { spec, params: &mechanism.params, family })
     }
 
-    fn makes_none(&self) -> Error {
-        Error::new(ReturnCode::MECHANISM_INVALID, format!("{} doesn't generate such keys", self.spec.name))
-    }
-
-    /// Checks that the mechanism's row allows a length.
-    pub(crate) fn check_len(&self, value_len: usize, fits: bool) -> Result<()> {
-        if fits {
+    /// Fails with `KEY_SIZE_RANGE` for a key of `value_len` bytes, unless the family has found that this
+    /// length `is_supported`.
+    pub(crate) fn check_len(&self, value_len: usize, is_supported: bool) -> Result<()> {
+        if is_supported {
             return Ok(());
         }
         Err(Error::new(
@@ -281,18 +291,39 @@ impl<'a> Order<'a> {
             format!("{} doesn't generate keys of {value_len} bytes", self.spec.name),
         ))
     }
+
+    /// Checks that `value_len` is within the key sizes that the mechanism table lists for the mechanism.
+    pub(crate) fn check_len_in_table(&self, value_len: usize) -> Result<()> {
+        let sizes = self.spec.min_key..=self.spec.max_key;
+        self.check_len(value_len, sizes.contains(&(value_len as u64)))
+    }
 }
 
-/// Returns the mechanism's row.
-fn spec(mechanism: &Mechanism) -> Result<&'static MechanismSpec> {
-    let unknown =
-        || Error::new(ReturnCode::MECHANISM_INVALID, format!("unknown mechanism {}", mechanism.kind));
-    mechanism.kind.spec().ok_or_else(unknown)
+/// Returns the mechanism's row of the mechanism table.
+fn find_spec(mechanism: &Mechanism) -> Result<&'static MechanismSpec> {
+    mechanism.kind.spec().ok_or_else(|| {
+        Error::new(ReturnCode::MECHANISM_INVALID, format!("unknown mechanism {}", mechanism.kind))
+    })
 }
 
-pub(crate) fn no_params(params: &Params) -> Result<()> {
+fn cannot_generate(spec: &MechanismSpec) -> Error {
+    Error::new(ReturnCode::MECHANISM_INVALID, format!("{} doesn't generate such keys", spec.name))
+}
+
+/// Checks that the caller has passed no mechanism parameters.
+pub(crate) fn check_no_params(params: &Params) -> Result<()> {
     if *params == Params::None {
         return Ok(());
     }
-    Err(Error::new(ReturnCode::MECHANISM_PARAM_INVALID, "the mechanism takes no parameters"))
+    Err(bad_params("the mechanism takes no parameters"))
+}
+
+/// Returns a `MECHANISM_PARAM_INVALID` error.
+pub(crate) fn bad_params(message: impl Into<String>) -> Error {
+    Error::new(ReturnCode::MECHANISM_PARAM_INVALID, message)
+}
+
+/// Returns the error for parameters that the mechanism called `name` doesn't accept.
+pub(crate) fn wrong_params(name: &str) -> Error {
+    bad_params(format!("{name} takes other parameters"))
 }

@@ -1,63 +1,78 @@
-//! Generates keys.
+//! The entry points for generating key pairs, secret keys and domain parameters.
 
 use strongroom_model::{Attributes, Blob, Mechanism, Purposes, Result};
 
 use crate::Key;
-use crate::operations::family::{Derived, Order, Parameters};
+use crate::operations::family::{Derived, KeyGeneration, Parameters};
 
-/// A new key pair: the attributes of the key material, and the parsed keys.
+/// A new key pair, both as PKCS#11 attributes and as parsed keys.
 #[derive(Debug)]
 pub struct KeyPair {
-    /// RSA: `MODULUS`, `MODULUS_BITS`, `PUBLIC_EXPONENT`. EC: `EC_PARAMS`, `EC_POINT`. ML-KEM, ML-DSA,
-    /// SLH-DSA: `PARAMETER_SET`, `VALUE`.
+    /// The key material of the public key:
+    ///
+    /// - RSA: `MODULUS`, `MODULUS_BITS` and `PUBLIC_EXPONENT`
+    /// - elliptic curves: `EC_PARAMS` and `EC_POINT`
+    /// - ML-KEM, ML-DSA and SLH-DSA: `PARAMETER_SET` and `VALUE`
     pub public: Attributes,
-    /// RSA: `MODULUS`, `PUBLIC_EXPONENT`, `PRIVATE_EXPONENT`, `PRIME_1` to `COEFFICIENT`. EC: `EC_PARAMS`, `VALUE`.
-    /// ML-KEM, ML-DSA: `PARAMETER_SET`, `SEED`, `VALUE`. SLH-DSA: `PARAMETER_SET`, `VALUE`.
+    /// The key material of the private key:
+    ///
+    /// - RSA: `MODULUS`, both exponents, and `PRIME_1` to `COEFFICIENT`
+    /// - elliptic curves: `EC_PARAMS` and `VALUE`
+    /// - ML-KEM and ML-DSA: `PARAMETER_SET`, `SEED` and `VALUE`
+    /// - SLH-DSA: `PARAMETER_SET` and `VALUE`
     pub private: Attributes,
-    /// The private key.
+    /// The parsed private key.
     pub key: Key,
-    /// The public key.
+    /// The parsed public key.
     pub public_key: Key,
 }
 
-/// Generates a key pair. RSA uses `MODULUS_BITS` (1,024 to 8,192, even) and `PUBLIC_EXPONENT` (odd, 3 to 2^32 - 1;
-/// 65,537 by default) of the template, EC uses `EC_PARAMS`, and ML-KEM, ML-DSA and SLH-DSA use `PARAMETER_SET`.
+/// Generates a key pair from these attributes of the public key's template:
 ///
-/// RSA takes long: 50 ms for 2,048 bits, seconds for 8,192.
+/// - RSA: `MODULUS_BITS` (even, 1,024 to 8,192) and `PUBLIC_EXPONENT` (odd, 3 to 2^32 - 1, by default 65,537)
+/// - elliptic curves: `EC_PARAMS`
+/// - ML-KEM, ML-DSA and SLH-DSA: `PARAMETER_SET`
+///
+/// RSA is slow: a key of 2,048 bits takes about 50 ms, and a key of 8,192 bits takes seconds.
 ///
 /// # Errors
-/// `TEMPLATE_INCOMPLETE`, `KEY_SIZE_RANGE`, `ATTRIBUTE_VALUE_INVALID` (an exponent that can't be one),
-/// `TEMPLATE_INCONSISTENT` (one that's too large), `CURVE_NOT_SUPPORTED`, `DOMAIN_PARAMS_INVALID`,
-/// `MECHANISM_INVALID`, `MECHANISM_PARAM_INVALID`.
+/// - `ATTRIBUTE_VALUE_INVALID` for an invalid RSA exponent, and `TEMPLATE_INCONSISTENT` for an exponent that
+///   is too large
+/// - `TEMPLATE_INCOMPLETE`, `KEY_SIZE_RANGE`, `CURVE_NOT_SUPPORTED` or `DOMAIN_PARAMS_INVALID` for other
+///   problems with the template
+/// - `MECHANISM_INVALID` or `MECHANISM_PARAM_INVALID`
 pub fn generate_pair(mechanism: &Mechanism, public_template: &Attributes) -> Result<KeyPair> {
-    let order = Order::new(mechanism, Purposes::GENERATE_PAIR)?;
-    order.family.generate_pair(&order, public_template)
+    let keygen = KeyGeneration::new(mechanism, Purposes::GENERATE_PAIR)?;
+    keygen.family.generate_pair(&keygen, public_template)
 }
 
-/// Generates the value of a secret key of `value_len` bytes: 16, 24 or 32 for AES, 1 to 4,096 for a generic secret.
+/// Generates the value of a secret key of `value_len` bytes. An AES key has 16, 24 or 32 bytes, and a generic
+/// secret has 1 to 4,096.
 ///
 /// # Errors
-/// `KEY_SIZE_RANGE`, `MECHANISM_INVALID`, `MECHANISM_PARAM_INVALID`.
+/// `KEY_SIZE_RANGE` for an unsupported length, `MECHANISM_INVALID` or `MECHANISM_PARAM_INVALID`.
 pub fn generate_secret(mechanism: &Mechanism, value_len: usize) -> Result<Blob> {
-    let order = Order::new(mechanism, Purposes::GENERATE)?;
-    order.family.generate_secret(&order, value_len)
+    let keygen = KeyGeneration::new(mechanism, Purposes::GENERATE)?;
+    keygen.family.generate_secret(&keygen, value_len)
 }
 
-/// Generates the value of a secret key, and the mechanism's other results. The value is random, or derived from a password with
-/// PBKDF2 and PKCS #12. `len` is in bytes; some mechanisms determine it.
+/// Generates the value of a secret key, along with any other outputs of the mechanism.
+///
+/// The value is random, except that PBKDF2 and PKCS #12 derive it from a password. `len` is in bytes, and may
+/// be `None` for mechanisms that determine the length themselves.
 ///
 /// # Errors
-/// As [`generate_secret`]; `TEMPLATE_INCOMPLETE` if the length is missing.
+/// The errors of [`generate_secret`], and `TEMPLATE_INCOMPLETE` if the mechanism needs a length.
 pub fn generate_key(mechanism: &Mechanism, len: Option<usize>) -> Result<Derived> {
-    let order = Order::new(mechanism, Purposes::GENERATE)?;
-    order.family.generate_all(&order, len)
+    let keygen = KeyGeneration::new(mechanism, Purposes::GENERATE)?;
+    keygen.family.generate_all(&keygen, len)
 }
 
-/// Generates domain parameters: `PRIME`, `BASE` and, for X9.42 and DSA, `SUBPRIME`, from `PRIME_BITS` and `SUBPRIME_BITS`.
+/// Generates domain parameters with the sizes in the template's `PRIME_BITS` and `SUBPRIME_BITS`.
 ///
 /// # Errors
-/// `TEMPLATE_INCOMPLETE`, `ATTRIBUTE_VALUE_INVALID` (sizes that aren't supported), `MECHANISM_INVALID`.
+/// `TEMPLATE_INCOMPLETE`, `ATTRIBUTE_VALUE_INVALID` for unsupported sizes, or `MECHANISM_INVALID`.
 pub fn generate_parameters(mechanism: &Mechanism, template: &Attributes) -> Result<Parameters> {
-    let order = Order::new(mechanism, Purposes::GENERATE)?;
-    order.family.generate_parameters(&order, template)
+    let keygen = KeyGeneration::new(mechanism, Purposes::GENERATE)?;
+    keygen.family.generate_parameters(&keygen, template)
 }

@@ -1,17 +1,20 @@
-//! Operations with a key on all data at once. The family of the mechanism carries them out (`family.rs`).
+//! The entry points for single-part operations, which receive all data at once. Each function dispatches to
+//! the algorithm family of its mechanism.
 
-use strongroom_model::{Blob, Error, Mechanism, Purposes, Result, ReturnCode};
+use std::borrow::Cow;
 
-use crate::Key;
-use crate::operations::family::{Derived, Encapsulated, Job, Wanted};
+use strongroom_model::{Blob, Error, Hash, Mechanism, Purposes, Result, ReturnCode};
 
-/// The data of a signature.
+use crate::operations::family::{Derived, Encapsulated, Operation, Wanted};
+use crate::{Key, digest};
+
+/// The data to sign or verify.
 #[derive(Clone, Copy)]
 pub enum Input<'a> {
-    /// The message. A mechanism with a hash hashes it.
+    /// The message itself, which is hashed first if the mechanism includes a hash.
     Message(&'a [u8]),
-    /// The message's digest, which the caller computed with the mechanism's hash. For a signature mechanism without a hash it's
-    /// the same as `Message`.
+    /// The digest of the message, which the caller has computed with the mechanism's hash. A signature
+    /// mechanism without a hash treats this variant like `Message`.
     Digest(&'a [u8]),
 }
 
@@ -21,121 +24,155 @@ impl<'a> Input<'a> {
             Self::Message(bytes) | Self::Digest(bytes) => bytes,
         }
     }
+
+    /// Hashes a message, or checks that a precomputed digest has the length of `hash`.
+    pub(crate) fn to_digest(self, hash: Hash) -> Result<Cow<'a, [u8]>> {
+        match self {
+            Self::Message(message) => Ok(digest::digest(hash, &[message]).into()),
+            Self::Digest(digest) if digest.len() == hash.len() => Ok(digest.into()),
+            Self::Digest(digest) => Err(Error::new(
+                ReturnCode::DATA_LEN_RANGE,
+                format!("a digest by {hash:?} has {} bytes, not {}", hash.len(), digest.len()),
+            )),
+        }
+    }
+
+    /// Returns the message for a MAC. Fails for a digest, from which no MAC can be computed.
+    pub(crate) fn mac_message(self) -> Result<&'a [u8]> {
+        match self {
+            Self::Message(message) => Ok(message),
+            Self::Digest(_) => {
+                Err(Error::new(ReturnCode::ARGUMENTS_BAD, "a MAC needs the message, not its digest"))
+            }
+        }
+    }
 }
 
-/// Signs, or computes a MAC.
+/// Creates a signature or a MAC.
 ///
 /// # Errors
-/// `KEY_TYPE_INCONSISTENT`, `MECHANISM_INVALID` (the mechanism doesn't sign), `MECHANISM_PARAM_INVALID`,
-/// `DATA_LEN_RANGE`, `DATA_INVALID` (raw RSA over a number that isn't less than the modulus),
-/// `ARGUMENTS_BAD` (a digest for a MAC).
+/// - `MECHANISM_INVALID` if the mechanism doesn't sign
+/// - `DATA_INVALID` if the input of raw RSA isn't less than the modulus
+/// - `ARGUMENTS_BAD` if the input of a MAC is a digest
+/// - `KEY_TYPE_INCONSISTENT`, `MECHANISM_PARAM_INVALID` or `DATA_LEN_RANGE`
 pub fn sign(key: &Key, mechanism: &Mechanism, input: Input<'_>) -> Result<Blob> {
-    let job = Job::new(key, mechanism, Purposes::SIGN)?;
-    job.family.sign(&job, input)
+    let op = Operation::new(key, mechanism, Purposes::SIGN)?;
+    op.family.sign(&op, input)
 }
 
 /// Verifies a signature or a MAC.
 ///
 /// # Errors
-/// `SIGNATURE_INVALID`, `SIGNATURE_LEN_RANGE`, and those of [`sign`].
+/// `SIGNATURE_INVALID`, `SIGNATURE_LEN_RANGE`, and the errors of [`sign`].
 pub fn verify(key: &Key, mechanism: &Mechanism, input: Input<'_>, signature: &[u8]) -> Result<()> {
-    let job = Job::new(key, mechanism, Purposes::VERIFY)?;
-    job.family.verify(&job, input, signature)
+    let op = Operation::new(key, mechanism, Purposes::VERIFY)?;
+    op.family.verify(&op, input, signature)
 }
 
-/// Creates a signature with recovery.
+/// Creates a signature from which [`verify_recover`] can recover the data.
 ///
 /// # Errors
-/// As [`sign`].
+/// The errors of [`sign`].
 pub fn sign_recover(key: &Key, mechanism: &Mechanism, data: &[u8]) -> Result<Blob> {
-    let job = Job::new(key, mechanism, Purposes::SIGN_RECOVER)?;
-    job.family.sign(&job, Input::Message(data))
+    let op = Operation::new(key, mechanism, Purposes::SIGN_RECOVER)?;
+    op.family.sign(&op, Input::Message(data))
 }
 
-/// Returns the signed data from a signature of [`sign_recover`].
+/// Verifies a signature that [`sign_recover`] has created, and returns the signed data.
 ///
 /// # Errors
-/// As [`verify`].
+/// The errors of [`verify`].
 pub fn verify_recover(key: &Key, mechanism: &Mechanism, signature: &[u8]) -> Result<Blob> {
-    let job = Job::new(key, mechanism, Purposes::VERIFY_RECOVER)?;
-    job.family.recover(&job, signature)
+    let op = Operation::new(key, mechanism, Purposes::VERIFY_RECOVER)?;
+    op.family.recover(&op, signature)
 }
 
-/// Encrypts.
+/// Encrypts `data` with a secret key or a public key.
 ///
 /// # Errors
-/// `KEY_TYPE_INCONSISTENT`, `MECHANISM_INVALID` (the mechanism doesn't encrypt), `MECHANISM_PARAM_INVALID`,
-/// `DATA_LEN_RANGE`, `DATA_INVALID`, `KEY_SIZE_RANGE` (an RSA key too small for OAEP with that hash).
+/// - `MECHANISM_INVALID` if the mechanism doesn't encrypt
+/// - `KEY_SIZE_RANGE` if an RSA key is too small for OAEP with the chosen hash
+/// - `KEY_TYPE_INCONSISTENT`, `MECHANISM_PARAM_INVALID`, `DATA_LEN_RANGE` or `DATA_INVALID`
 pub fn encrypt(key: &Key, mechanism: &Mechanism, data: &[u8]) -> Result<Blob> {
-    let job = Job::new(key, mechanism, Purposes::ENCRYPT)?;
-    job.family.encrypt(&job, data)
+    let op = Operation::new(key, mechanism, Purposes::ENCRYPT)?;
+    op.family.encrypt(&op, data)
 }
 
-/// Decrypts. A PKCS #1 v1.5 ciphertext with wrong padding isn't refused. It gives a pseudo-random message, always the same for
-/// the same key and ciphertext (draft-irtf-cfrg-rsa-guidance).
+/// Decrypts `data` with a secret key or a private key.
+///
+/// Invalid PKCS #1 v1.5 padding isn't an error. Such a ciphertext decrypts to a pseudorandom message, which
+/// is always the same for the same key and ciphertext (implicit rejection, draft-irtf-cfrg-rsa-guidance).
 ///
 /// # Errors
-/// `ENCRYPTED_DATA_INVALID`, `ENCRYPTED_DATA_LEN_RANGE`, and those of [`encrypt`].
+/// `ENCRYPTED_DATA_INVALID`, `ENCRYPTED_DATA_LEN_RANGE`, and the errors of [`encrypt`].
 pub fn decrypt(key: &Key, mechanism: &Mechanism, data: &[u8]) -> Result<Blob> {
-    let job = Job::new(key, mechanism, Purposes::DECRYPT)?;
-    job.family.decrypt(&job, data)
+    let op = Operation::new(key, mechanism, Purposes::DECRYPT)?;
+    op.family.decrypt(&op, data)
 }
 
-/// Does the same as [`encrypt`], but may reuse the buffer.
+/// Encrypts like [`encrypt`], but may reuse the buffer of `data` for the result.
 ///
 /// # Errors
-/// As [`encrypt`].
+/// The errors of [`encrypt`].
 pub fn encrypt_owned(key: &Key, mechanism: &Mechanism, data: Blob) -> Result<Blob> {
-    let job = Job::new(key, mechanism, Purposes::ENCRYPT)?;
-    job.family.encrypt_owned(&job, data)
+    let op = Operation::new(key, mechanism, Purposes::ENCRYPT)?;
+    op.family.encrypt_owned(&op, data)
 }
 
-/// Does the same as [`decrypt`], but may reuse the buffer.
+/// Decrypts like [`decrypt`], but may reuse the buffer of `data` for the result.
 ///
 /// # Errors
-/// As [`decrypt`].
+/// The errors of [`decrypt`].
 pub fn decrypt_owned(key: &Key, mechanism: &Mechanism, data: Blob) -> Result<Blob> {
-    let job = Job::new(key, mechanism, Purposes::DECRYPT)?;
-    job.family.decrypt_owned(&job, data)
+    let op = Operation::new(key, mechanism, Purposes::DECRYPT)?;
+    op.family.decrypt_owned(&op, data)
 }
 
-/// Derives the value of a secret key of `len` bytes, or of as many as the mechanism returns. ECDH without KDF returns the end of
-/// the shared secret (PKCS#11 3.2 section 6.3, "Elliptic Curve Diffie-Hellman key derivation").
+/// Derives the value of a secret key of `len` bytes, or of the mechanism's full output length if `len` is
+/// `None`.
+///
+/// ECDH without a KDF returns the trailing bytes of the shared secret (PKCS#11 3.2 section 6.3, "Elliptic
+/// Curve Diffie-Hellman key derivation").
 ///
 /// # Errors
-/// `KEY_TYPE_INCONSISTENT`, `MECHANISM_INVALID`, `MECHANISM_PARAM_INVALID` (also for an invalid public point),
-/// `TEMPLATE_INCOMPLETE` (a KDF without length), `KEY_SIZE_RANGE` (a key that is too long).
+/// - `MECHANISM_PARAM_INVALID` for invalid parameters, including an invalid public point
+/// - `TEMPLATE_INCOMPLETE` if a KDF needs a length
+/// - `KEY_SIZE_RANGE` if the mechanism can't produce `len` bytes
+/// - `KEY_TYPE_INCONSISTENT` or `MECHANISM_INVALID`
 pub fn derive(key: &Key, mechanism: &Mechanism, len: Option<usize>) -> Result<Blob> {
-    let job = Job::new(key, mechanism, Purposes::DERIVE)?;
-    job.family.derive(&job, len)
+    let op = Operation::new(key, mechanism, Purposes::DERIVE)?;
+    op.family.derive(&op, len)
 }
 
-/// Derives all results of a mechanism: one key, several keys, or data for the caller.
+/// Derives all outputs of a mechanism: one key, several keys, or data for the application.
 ///
 /// # Errors
-/// As [`derive()`]; `KEY_SIZE_RANGE` also for a key with so few bytes of another one that they can be guessed (docs/reference/attacks.md, A13).
-pub fn derive_all(key: &Key, mechanism: &Mechanism, wanted: &Wanted<'_>) -> Result<Derived> {
-    let job = Job::new(key, mechanism, Purposes::DERIVE)?;
-    job.family.derive_all(&job, wanted)
+/// The errors of [`derive()`]. `KEY_SIZE_RANGE` also means that the new key would contain so few bytes of an
+/// input key that an attacker could guess them (docs/reference/attacks.md, A13).
+pub fn derive_all(key: &Key, mechanism: &Mechanism, request: &Wanted<'_>) -> Result<Derived> {
+    let op = Operation::new(key, mechanism, Purposes::DERIVE)?;
+    op.family.derive_all(&op, request)
 }
 
-/// Wraps a key: the value of a secret key, or the PKCS#8 encoding of a private key.
+/// Wraps a key. `plain` is the value of a secret key, or the PKCS#8 encoding of a private key.
 ///
 /// # Errors
-/// `WRAPPING_KEY_TYPE_INCONSISTENT`, `MECHANISM_INVALID`, `MECHANISM_PARAM_INVALID`,
-/// `WRAPPING_KEY_SIZE_RANGE` (the wrapping key can't be used with the mechanism), `KEY_SIZE_RANGE` (the
-/// mechanism doesn't take keys as long as that one), `KEY_NOT_WRAPPABLE` (raw RSA: as a number, the key
-/// isn't less than the modulus).
+/// - `WRAPPING_KEY_SIZE_RANGE` if the mechanism doesn't support the size of the wrapping key
+/// - `KEY_SIZE_RANGE` if the mechanism can't wrap a key of this length
+/// - `KEY_NOT_WRAPPABLE` if the input of raw RSA isn't less than the modulus
+/// - `WRAPPING_KEY_TYPE_INCONSISTENT`, `MECHANISM_INVALID` or `MECHANISM_PARAM_INVALID`
 pub fn wrap(wrapping: &Key, mechanism: &Mechanism, plain: &[u8]) -> Result<Blob> {
-    let job = Job::new(wrapping, mechanism, Purposes::WRAP)?;
-    job.family.wrap(&job, plain).map_err(|error| match error.code {
-        ReturnCode::KEY_TYPE_INCONSISTENT => recoded(error, ReturnCode::WRAPPING_KEY_TYPE_INCONSISTENT),
+    let op = Operation::new(wrapping, mechanism, Purposes::WRAP)?;
+    op.family.wrap(&op, plain).map_err(|error| match error.code {
+        ReturnCode::KEY_TYPE_INCONSISTENT => with_code(error, ReturnCode::WRAPPING_KEY_TYPE_INCONSISTENT),
         _ => error,
     })
 }
 
-/// Unwraps a result of [`wrap`]. As with [`decrypt`], PKCS #1 v1.5 never reports wrong padding. Raw RSA returns as many bytes as
-/// the modulus has, with the key at their end.
+/// Unwraps a key that [`wrap`] has wrapped.
+///
+/// As in [`decrypt`], invalid PKCS #1 v1.5 padding isn't an error. Raw RSA returns as many bytes as the
+/// modulus has, and the key is at the end of those bytes.
 ///
 /// # Errors
 /// `WRAPPED_KEY_INVALID`, `WRAPPED_KEY_LEN_RANGE`, `UNWRAPPING_KEY_TYPE_INCONSISTENT`,
@@ -144,46 +181,50 @@ pub fn unwrap(unwrapping: &Key, mechanism: &Mechanism, wrapped: &[u8]) -> Result
     unwrap_secret(unwrapping, mechanism, wrapped, &[])
 }
 
-/// As [`unwrap`], for a secret key. `lengths` has its possible lengths in bytes; if it's empty, all are possible.
+/// Unwraps a secret key like [`unwrap`]. `lengths` lists the lengths in bytes that the key may have, and is
+/// empty if any length is allowed.
 ///
-/// With PKCS #1 v1.5 a key of another length counts as wrong padding, and the pseudo-random result has one of these lengths.
-/// Otherwise a caller that accepts only some lengths would reveal whether the padding was right, which enables Bleichenbacher's
-/// attack. Other mechanisms return the unwrapped key, whatever its length.
+/// With PKCS #1 v1.5, a key of any other length counts as invalid padding, and the pseudorandom substitute
+/// has one of the allowed lengths. If the caller rejected wrong lengths itself, its error would reveal
+/// whether the padding was valid, which enables Bleichenbacher's attack. The other mechanisms return the
+/// unwrapped key regardless of its length.
 ///
 /// # Errors
-/// As [`unwrap`].
+/// The errors of [`unwrap`].
 pub fn unwrap_secret(
     unwrapping: &Key,
     mechanism: &Mechanism,
     wrapped: &[u8],
     lengths: &[usize],
 ) -> Result<Blob> {
-    let job = Job::new(unwrapping, mechanism, Purposes::UNWRAP)?;
-    job.family.unwrap(&job, wrapped, lengths).map_err(|error| match error.code {
-        ReturnCode::KEY_TYPE_INCONSISTENT => recoded(error, ReturnCode::UNWRAPPING_KEY_TYPE_INCONSISTENT),
+    let op = Operation::new(unwrapping, mechanism, Purposes::UNWRAP)?;
+    op.family.unwrap(&op, wrapped, lengths).map_err(|error| match error.code {
+        ReturnCode::KEY_TYPE_INCONSISTENT => with_code(error, ReturnCode::UNWRAPPING_KEY_TYPE_INCONSISTENT),
         _ => error,
     })
 }
 
-/// Generates a secret, and encapsulates it with a public key.
+/// Generates a shared secret, and encapsulates it with a public key.
 ///
 /// # Errors
-/// `KEY_TYPE_INCONSISTENT`, `MECHANISM_INVALID` (the mechanism doesn't encapsulate), `MECHANISM_PARAM_INVALID`.
+/// `MECHANISM_INVALID` if the mechanism doesn't encapsulate, `KEY_TYPE_INCONSISTENT` or
+/// `MECHANISM_PARAM_INVALID`.
 pub fn encapsulate(public: &Key, mechanism: &Mechanism) -> Result<Encapsulated> {
-    let job = Job::new(public, mechanism, Purposes::ENCAPSULATE)?;
-    job.family.encapsulate(&job)
+    let op = Operation::new(public, mechanism, Purposes::ENCAPSULATE)?;
+    op.family.encapsulate(&op)
 }
 
-/// Returns the secret that a ciphertext of [`encapsulate`] contains.
+/// Returns the shared secret in a ciphertext that [`encapsulate`] has created.
 ///
 /// # Errors
-/// As [`encapsulate`]; `WRAPPED_KEY_LEN_RANGE` for a ciphertext of another length.
+/// The errors of [`encapsulate`], and `WRAPPED_KEY_LEN_RANGE` if the ciphertext has the wrong length.
 pub fn decapsulate(private: &Key, mechanism: &Mechanism, ciphertext: &[u8]) -> Result<Blob> {
-    let job = Job::new(private, mechanism, Purposes::DECAPSULATE)?;
-    job.family.decapsulate(&job, ciphertext)
+    let op = Operation::new(private, mechanism, Purposes::DECAPSULATE)?;
+    op.family.decapsulate(&op, ciphertext)
 }
 
-/// Changes the code of an error to that of another operation.
-pub(crate) fn recoded(error: Error, code: ReturnCode) -> Error {
+/// Replaces the return code of an error, and keeps its message. PKCS#11 has different codes for the same
+/// problem in different functions, such as `C_Encrypt` and `C_WrapKey`.
+pub(crate) fn with_code(error: Error, code: ReturnCode) -> Error {
     Error { code, ..error }
 }

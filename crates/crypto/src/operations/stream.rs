@@ -1,25 +1,26 @@
-//! Operations with a key on data in parts.
+//! Multi-part operations, which receive their data in several updates.
 
 use strongroom_model::{Blob, Error, Hash, Mechanism, Purposes, Result, ReturnCode};
 
 use crate::Key;
 use crate::digest::DigestStream;
-use crate::operations::family::Job;
+use crate::operations::family::Operation;
 use crate::operations::one_shot::{self, Input};
 
-/// The default for the most data of a mechanism that needs all of it at once, in bytes. RSA accepts less.
-pub(crate) const MAX_GATHERED: usize = 4096;
+/// The default number of bytes that a stream buffers for a mechanism that needs all data at once. RSA accepts
+/// less when the stream finishes.
+pub(crate) const MAX_BUFFERED_LEN: usize = 4096;
 
-/// The operation of a stream.
+/// The operation that a [`Stream`] performs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StreamKind {
-    /// Encrypts.
+    /// Encryption.
     Encrypt,
-    /// Decrypts.
+    /// Decryption.
     Decrypt,
-    /// Signs, or computes a MAC.
+    /// Creation of a signature or a MAC.
     Sign,
-    /// Verifies a signature or a MAC.
+    /// Verification of a signature or a MAC.
     Verify,
 }
 
@@ -32,98 +33,109 @@ impl StreamKind {
             Self::Verify => Purposes::VERIFY,
         }
     }
+
+    /// Returns the code for input whose length this operation doesn't accept.
+    pub(crate) const fn len_range_code(self) -> ReturnCode {
+        match self {
+            Self::Decrypt => ReturnCode::ENCRYPTED_DATA_LEN_RANGE,
+            Self::Encrypt | Self::Sign | Self::Verify => ReturnCode::DATA_LEN_RANGE,
+        }
+    }
 }
 
-/// A running operation. It keeps its own reference to the key.
+/// A multi-part operation. The stream keeps its own reference to the key.
 ///
-/// Mechanisms that need all data at once, such as RSA and ECDSA without a hash, keep it up to a limit, and process it at the end.
+/// Some mechanisms need all data at once, such as RSA and ECDSA without a hash. For those, the stream buffers
+/// the data up to a limit, and processes it when the stream finishes.
 pub struct Stream {
     kind: StreamKind,
-    running: Box<dyn Running>,
+    state: Box<dyn Multipart>,
 }
 
-/// The implementation of a [`Stream`].
-pub(crate) trait Running: Send {
-    /// Processes the next part. Returns the output so far.
+/// The mechanism-specific state of a [`Stream`].
+pub(crate) trait Multipart: Send {
+    /// Processes the next part, and returns the output that is ready.
     fn update(&mut self, data: &[u8]) -> Result<Blob>;
 
-    /// Returns the rest of the output, or the signature.
+    /// Finishes the operation, and returns the remaining output or the signature.
     fn finish(self: Box<Self>) -> Result<Blob>;
 
-    /// Returns how many bytes of data are kept until the end.
-    fn held(&self) -> usize {
+    /// Returns how many bytes of input are buffered until the operation finishes.
+    fn buffered_len(&self) -> usize {
         0
     }
 
-    /// Verifies the signature of all parts.
+    /// Finishes the operation by verifying a signature over all parts.
     fn verify(self: Box<Self>, _signature: &[u8]) -> Result<()> {
         Err(not_a_verification())
     }
 }
 
 impl Stream {
-    /// Begins an operation. Checks everything that doesn't depend on the data.
+    /// Starts a multi-part operation, and validates everything that doesn't depend on the data.
     ///
     /// # Errors
-    /// As [`crate::encrypt`], [`crate::decrypt`], [`crate::sign`] and [`crate::verify`].
+    /// The errors of [`crate::encrypt`], [`crate::decrypt`], [`crate::sign`] or [`crate::verify`].
     pub fn open(kind: StreamKind, key: &Key, mechanism: &Mechanism) -> Result<Self> {
-        let job = Job::new(key, mechanism, kind.purpose())?;
-        Ok(Self { kind, running: job.family.open(kind, &job)? })
+        let op = Operation::new(key, mechanism, kind.purpose())?;
+        Ok(Self { kind, state: op.family.open(kind, &op)? })
     }
 
-    /// Processes the next part. Returns the output so far, which is empty for signatures.
+    /// Processes the next part, and returns the output that is ready. Signatures have no output until the
+    /// stream finishes.
     ///
     /// # Errors
-    /// Those of the mechanism; after one the stream must be dropped.
+    /// The errors of the mechanism. After an error, the caller must drop the stream.
     pub fn update(&mut self, data: &[u8]) -> Result<Blob> {
-        self.running.update(data)
+        self.state.update(data)
     }
 
-    /// Returns how many bytes of data it keeps until its end, for mechanisms that need all of them at once.
+    /// Returns how many bytes of input the stream has buffered, for a mechanism that needs all data at once.
     pub fn held(&self) -> usize {
-        self.running.held()
+        self.state.buffered_len()
     }
 
-    /// Ends the operation. Returns the rest of the output, or the signature.
+    /// Finishes the operation, and returns the remaining output or the signature.
     ///
     /// # Errors
-    /// Those of the mechanism; `ARGUMENTS_BAD` for a stream that verifies.
+    /// The errors of the mechanism, and `ARGUMENTS_BAD` for a verification, which needs [`Self::verify`].
     pub fn finish(self) -> Result<Blob> {
         if self.kind == StreamKind::Verify {
             return Err(Error::new(ReturnCode::ARGUMENTS_BAD, "a verification ends with the signature"));
         }
-        self.running.finish()
+        self.state.finish()
     }
 
-    /// Ends a verification.
+    /// Finishes a verification by checking `signature` against all parts.
     ///
     /// # Errors
-    /// `SIGNATURE_INVALID`, `SIGNATURE_LEN_RANGE`; `ARGUMENTS_BAD` for a stream that doesn't verify.
+    /// `SIGNATURE_INVALID`, `SIGNATURE_LEN_RANGE`, or `ARGUMENTS_BAD` if the stream isn't a verification.
     pub fn verify(self, signature: &[u8]) -> Result<()> {
         if self.kind != StreamKind::Verify {
             return Err(not_a_verification());
         }
-        self.running.verify(signature)
+        self.state.verify(signature)
     }
 }
 
-/// Begins an operation on data that is hashed in parts.
-pub(crate) fn hashed(job: &Job<'_>, hash: Hash) -> Box<dyn Running> {
-    Box::new(Hashed { digest: DigestStream::open(hash), key: job.key.clone(), mechanism: job.mechanism() })
+/// Starts a signature or a verification that hashes each part as it arrives.
+pub(crate) fn hashing(op: &Operation<'_>, hash: Hash) -> Box<dyn Multipart> {
+    Box::new(Hashing { digest: DigestStream::open(hash), key: op.key.clone(), mechanism: op.mechanism() })
 }
 
-/// Begins an operation that processes all data at the end, at most `most` bytes.
-pub(crate) fn gathered(kind: StreamKind, job: &Job<'_>, most: usize) -> Box<dyn Running> {
-    Box::new(Gathered { kind, most, data: Blob::new(), key: job.key.clone(), mechanism: job.mechanism() })
+/// Starts an operation that buffers up to `max_len` bytes, and processes them when it finishes.
+pub(crate) fn buffered(kind: StreamKind, op: &Operation<'_>, max_len: usize) -> Box<dyn Multipart> {
+    Box::new(Buffered { kind, max_len, data: Blob::new(), key: op.key.clone(), mechanism: op.mechanism() })
 }
 
-struct Hashed {
+/// Hashes the parts, and passes the digest to the single-part operation.
+struct Hashing {
     digest: DigestStream,
     key: Key,
     mechanism: Mechanism,
 }
 
-impl Running for Hashed {
+impl Multipart for Hashing {
     fn update(&mut self, data: &[u8]) -> Result<Blob> {
         self.digest.update(data);
         Ok(Blob::new())
@@ -138,23 +150,22 @@ impl Running for Hashed {
     }
 }
 
-struct Gathered {
+/// Collects the parts, and passes their concatenation to the single-part operation.
+struct Buffered {
     kind: StreamKind,
-    most: usize,
+    max_len: usize,
     data: Blob,
     key: Key,
     mechanism: Mechanism,
 }
 
-impl Running for Gathered {
+impl Multipart for Buffered {
     fn update(&mut self, data: &[u8]) -> Result<Blob> {
-        if self.data.len() + data.len() > self.most {
-            let code = match self.kind {
-                StreamKind::Decrypt => ReturnCode::ENCRYPTED_DATA_LEN_RANGE,
-                _ => ReturnCode::DATA_LEN_RANGE,
-            };
-            return Err(Error::new(code, format!("the mechanism accepts at most {} bytes", self.most)));
+        if self.data.len() + data.len() > self.max_len {
+            let message = format!("the mechanism accepts at most {} bytes", self.max_len);
+            return Err(Error::new(self.kind.len_range_code(), message));
         }
+
         self.data.extend(data);
         Ok(Blob::new())
     }
@@ -168,7 +179,7 @@ impl Running for Gathered {
         }
     }
 
-    fn held(&self) -> usize {
+    fn buffered_len(&self) -> usize {
         self.data.len()
     }
 

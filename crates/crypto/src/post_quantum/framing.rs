@@ -1,5 +1,7 @@
-//! The prefix of messages that ML-DSA and SLH-DSA sign: a domain separator, the context and, for signatures of a digest, its hash
-//! (FIPS 204 section 5, FIPS 205 section 10).
+//! Message framing for ML-DSA and SLH-DSA (FIPS 204 section 5, FIPS 205 section 10).
+//!
+//! Both algorithms sign a prefix, followed by the message or its digest. The prefix consists of a domain
+//! separator, the context string and, if a digest is signed, the object identifier of its hash.
 
 use std::borrow::Cow;
 
@@ -12,127 +14,145 @@ use strongroom_model::{
 use crate::Key;
 use crate::digest::{digest, oid, shake_oid};
 use crate::ffi::shake::{Shake, Sponge};
-use crate::operations::family::Job;
+use crate::operations::family::{Operation, bad_params};
 use crate::operations::one_shot::{self, Input};
-use crate::operations::stream::Running;
+use crate::operations::stream::Multipart;
 
-/// The prefix of a message, and its form.
+/// The validated parameters of a signature, which determine how its message is framed.
 pub(crate) struct Framing<'a> {
     context: &'a [u8],
     pub(crate) hedge: Hedge,
     pub(crate) form: Form,
 }
 
-/// The signed data.
+/// The form in which the caller passes the message and in which it's signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
-    /// The message.
+    /// The message itself is signed.
     Pure,
-    /// The message's digest, which is computed here.
+    /// The caller passes the message, and the mechanism signs its digest.
     Hashed(Prehash),
-    /// The message's digest, which the caller computed.
-    OfDigest(Prehash),
-    /// mu, which the caller computed (ML-DSA).
+    /// The caller passes the digest of the message, which is signed.
+    Prehashed(Prehash),
+    /// The caller passes mu, ML-DSA's hash of the public key and the framed message.
     Mu,
 }
 
-/// A hash of messages. The standards allow no hash with known collisions.
+/// A hash function whose digests can be signed. The standards exclude hashes with known collisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Prehash {
     Hash(Hash),
-    /// 256 bits of SHAKE128, 512 of SHAKE256.
+    /// SHAKE128 with 256 bits of output, or SHAKE256 with 512 bits.
     Shake(Shake),
 }
 
 impl<'a> Framing<'a> {
-    /// Reads a mechanism and its parameters.
+    /// Validates the parameters of an ML-DSA or SLH-DSA mechanism.
     ///
     /// # Errors
-    /// `MECHANISM_PARAM_INVALID`.
-    pub(crate) fn of(spec: &MechanismSpec, params: &'a Params) -> Result<Self> {
-        let refused =
-            |why: &str| Err(Error::new(ReturnCode::MECHANISM_PARAM_INVALID, format!("{} {why}", spec.name)));
+    /// `MECHANISM_PARAM_INVALID` if the parameters don't fit the mechanism.
+    pub(crate) fn new(spec: &MechanismSpec, params: &'a Params) -> Result<Self> {
         let (hedge, context, hash) = match params {
             Params::None => (Hedge::Preferred, &[][..], None),
             Params::Context(SignContext { hedge, context, hash }) => (*hedge, context.as_slice(), *hash),
-            _ => return refused("takes CK_SIGN_ADDITIONAL_CONTEXT"),
+            _ => return Err(invalid_params(spec, "takes CK_SIGN_ADDITIONAL_CONTEXT")),
         };
         if context.len() > MAX_CONTEXT {
-            return refused("takes a context of at most 255 bytes");
+            return Err(invalid_params(spec, "takes a context of at most 255 bytes"));
         }
-        let form = match (spec.algorithm, hash) {
-            (Algorithm::MlDsaOfDigest | Algorithm::SlhDsaOfDigest, Some(hash)) => match Prehash::of(hash) {
-                Some(prehash) => Form::OfDigest(prehash),
-                None => return refused("doesn't sign digests of that hash"),
-            },
-            (Algorithm::MlDsaOfDigest | Algorithm::SlhDsaOfDigest, None) => {
-                return refused("takes CK_HASH_SIGN_ADDITIONAL_CONTEXT");
-            }
-            (_, Some(_)) => {
-                return refused("takes no hash: it signs the message, or has the hash in its name");
-            }
-            (Algorithm::HashMlDsa | Algorithm::HashSlhDsa, None) => Form::Hashed(Prehash::named(spec)?),
-            (Algorithm::MlDsaMu, None) if context.is_empty() => Form::Mu,
-            (Algorithm::MlDsaMu, None) => return refused("takes no context: mu already includes it"),
-            (_, None) => Form::Pure,
-        };
+
+        let form = Form::new(spec, hash)?;
+        if form == Form::Mu && !context.is_empty() {
+            return Err(invalid_params(spec, "takes no context: mu already includes it"));
+        }
         Ok(Self { context, hedge, form })
     }
 
-    /// Returns the prefix of the message or its digest.
+    /// Returns the bytes that precede the message or its digest in the signed data.
     pub(crate) fn prefix(&self) -> Vec<u8> {
         let (separator, oid) = match self.form {
             Form::Pure | Form::Mu => (0, &[][..]),
-            Form::Hashed(prehash) | Form::OfDigest(prehash) => (1, prehash.oid()),
+            Form::Hashed(prehash) | Form::Prehashed(prehash) => (1, prehash.oid()),
         };
-        // It's at most 255.
-        let len = self.context.len() as u8;
-        [&[separator, len][..], self.context, oid].concat()
+
+        // The cast is lossless, because `new` limits the context to 255 bytes.
+        let context_len = self.context.len() as u8;
+        [&[separator, context_len][..], self.context, oid].concat()
     }
 
-    /// Returns the data after the prefix: the message or its digest, which is computed if necessary.
+    /// Returns the data that follows the prefix: the message, or its digest, which is computed if necessary.
     ///
     /// # Errors
-    /// `DATA_LEN_RANGE` for a digest with another length than the hash's.
+    /// `DATA_LEN_RANGE` if the caller's digest or mu has the wrong length.
     pub(crate) fn content<'d>(&self, input: Input<'d>) -> Result<Cow<'d, [u8]>> {
-        let (prehash, bytes) = match (self.form, input) {
-            (Form::Pure, input) => return Ok(input.bytes().into()),
+        let expected_len = match (self.form, input) {
+            (Form::Pure, _) => return Ok(input.bytes().into()),
             (Form::Hashed(prehash), Input::Message(message)) => return Ok(prehash.digest(message)?.into()),
-            (Form::Hashed(prehash), Input::Digest(bytes)) => (prehash.len(), bytes),
-            (Form::OfDigest(prehash), input) => (prehash.len(), input.bytes()),
-            (Form::Mu, input) => (MU, input.bytes()),
+            (Form::Hashed(prehash) | Form::Prehashed(prehash), _) => prehash.len(),
+            (Form::Mu, _) => MU,
         };
-        if bytes.len() == prehash {
-            return Ok(bytes.into());
+
+        let bytes = input.bytes();
+        if bytes.len() != expected_len {
+            return Err(Error::new(
+                ReturnCode::DATA_LEN_RANGE,
+                format!("what is signed here has {expected_len} bytes, not {}", bytes.len()),
+            ));
         }
-        Err(Error::new(
-            ReturnCode::DATA_LEN_RANGE,
-            format!("what is signed here has {prehash} bytes, not {}", bytes.len()),
-        ))
+        Ok(bytes.into())
+    }
+}
+
+impl Form {
+    /// Returns the form of a mechanism. `hash` is the hash in the parameters, which only the mechanisms for
+    /// precomputed digests take.
+    fn new(spec: &MechanismSpec, hash: Option<Hash>) -> Result<Self> {
+        if matches!(spec.algorithm, Algorithm::MlDsaOfDigest | Algorithm::SlhDsaOfDigest) {
+            let hash = hash.ok_or_else(|| invalid_params(spec, "takes CK_HASH_SIGN_ADDITIONAL_CONTEXT"))?;
+            let prehash = Prehash::from_hash(hash)
+                .ok_or_else(|| invalid_params(spec, "doesn't sign digests of that hash"))?;
+            return Ok(Self::Prehashed(prehash));
+        }
+
+        if hash.is_some() {
+            return Err(invalid_params(
+                spec,
+                "takes no hash: it signs the message, or has the hash in its name",
+            ));
+        }
+        Ok(match spec.algorithm {
+            Algorithm::HashMlDsa | Algorithm::HashSlhDsa => {
+                Self::Hashed(Prehash::from_mechanism(spec).ok_or(ReturnCode::MECHANISM_INVALID)?)
+            }
+            Algorithm::MlDsaMu => Self::Mu,
+            _ => Self::Pure,
+        })
     }
 }
 
 impl Prehash {
-    fn of(hash: Hash) -> Option<Self> {
+    fn from_hash(hash: Hash) -> Option<Self> {
         match hash {
             Hash::Md5 | Hash::Sha1 => None,
             _ => Some(Self::Hash(hash)),
         }
     }
 
-    /// Returns the hash in a mechanism's name.
-    fn named(spec: &MechanismSpec) -> Result<Self> {
-        match (spec.kind, spec.hash) {
-            (_, Some(hash)) => Self::of(hash),
-            (MechanismType::HASH_ML_DSA_SHAKE128 | MechanismType::HASH_SLH_DSA_SHAKE128, None) => {
+    /// Returns the hash that a mechanism such as `CKM_HASH_ML_DSA_SHA256` has in its name.
+    fn from_mechanism(spec: &MechanismSpec) -> Option<Self> {
+        if let Some(hash) = spec.hash {
+            return Self::from_hash(hash);
+        }
+
+        match spec.kind {
+            MechanismType::HASH_ML_DSA_SHAKE128 | MechanismType::HASH_SLH_DSA_SHAKE128 => {
                 Some(Self::Shake(Shake::Shake128))
             }
-            (MechanismType::HASH_ML_DSA_SHAKE256 | MechanismType::HASH_SLH_DSA_SHAKE256, None) => {
+            MechanismType::HASH_ML_DSA_SHAKE256 | MechanismType::HASH_SLH_DSA_SHAKE256 => {
                 Some(Self::Shake(Shake::Shake256))
             }
             _ => None,
         }
-        .ok_or_else(|| ReturnCode::MECHANISM_INVALID.into())
     }
 
     /// Returns the length of the digest in bytes.
@@ -144,7 +164,7 @@ impl Prehash {
         }
     }
 
-    /// Returns the object identifier in DER.
+    /// Returns the DER encoding of the hash's object identifier.
     fn oid(self) -> &'static [u8] {
         match self {
             Self::Hash(hash) => oid(hash),
@@ -156,57 +176,54 @@ impl Prehash {
         match self {
             Self::Hash(hash) => Ok(digest(hash, &[message])),
             Self::Shake(shake) => {
-                let mut sponge = Sponge::new(shake)?;
-                sponge.update(message)?;
                 let mut out = vec![0; self.len()];
-                sponge.finish(&mut out)?;
+                shake.hash_into(&[message], &mut out)?;
                 Ok(out)
             }
         }
     }
 }
 
-/// Begins a signature of data that SHAKE hashes.
+fn invalid_params(spec: &MechanismSpec, problem: &str) -> Error {
+    bad_params(format!("{} {problem}", spec.name))
+}
+
+/// Starts a multi-part signature or verification that hashes each part with SHAKE as it arrives.
 ///
 /// # Errors
 /// `FUNCTION_FAILED` if AWS-LC fails.
-pub(crate) fn shaken(job: &Job<'_>, shake: Shake) -> Result<Box<dyn Running>> {
-    Ok(Box::new(Shaken {
+pub(crate) fn shake_stream(op: &Operation<'_>, shake: Shake) -> Result<Box<dyn Multipart>> {
+    Ok(Box::new(ShakeStream {
         sponge: Sponge::new(shake)?,
-        len: Prehash::Shake(shake).len(),
-        key: job.key.clone(),
-        mechanism: job.mechanism(),
+        digest_len: Prehash::Shake(shake).len(),
+        key: op.key.clone(),
+        mechanism: op.mechanism(),
     }))
 }
 
-struct Shaken {
+/// Hashes the parts with SHAKE, and passes the digest to the single-part operation.
+struct ShakeStream {
     sponge: Sponge,
-    len: usize,
+    digest_len: usize,
     key: Key,
     mechanism: Mechanism,
 }
 
-impl Shaken {
-    fn digest(self) -> Result<(Vec<u8>, Key, Mechanism)> {
-        let mut digest = vec![0; self.len];
-        self.sponge.finish(&mut digest)?;
-        Ok((digest, self.key, self.mechanism))
-    }
-}
-
-impl Running for Shaken {
+impl Multipart for ShakeStream {
     fn update(&mut self, data: &[u8]) -> Result<Blob> {
         self.sponge.update(data)?;
         Ok(Blob::new())
     }
 
     fn finish(self: Box<Self>) -> Result<Blob> {
-        let (digest, key, mechanism) = self.digest()?;
-        one_shot::sign(&key, &mechanism, Input::Digest(&digest))
+        let mut digest = vec![0; self.digest_len];
+        self.sponge.finish(&mut digest)?;
+        one_shot::sign(&self.key, &self.mechanism, Input::Digest(&digest))
     }
 
     fn verify(self: Box<Self>, signature: &[u8]) -> Result<()> {
-        let (digest, key, mechanism) = self.digest()?;
-        one_shot::verify(&key, &mechanism, Input::Digest(&digest), signature)
+        let mut digest = vec![0; self.digest_len];
+        self.sponge.finish(&mut digest)?;
+        one_shot::verify(&self.key, &self.mechanism, Input::Digest(&digest), signature)
     }
 }

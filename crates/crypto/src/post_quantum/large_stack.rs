@@ -1,24 +1,27 @@
-//! Runs work that needs a larger stack than the daemon's threads have: post-quantum keys and signatures of Rust crates.
+//! Runs work on a thread with a large stack. The `ml-dsa` and `slh-dsa` crates keep whole keys and signatures
+//! on the stack, which needs more space than the daemon's threads have.
 
 use std::thread;
 
 use strongroom_model::{Error, Result, ReturnCode};
 
-/// The size of the stack in bytes. The largest signature has 50,000, with several copies, and the largest expanded key 200,000.
-const STACK: usize = 4 * 1024 * 1024;
+/// The size of the stack in bytes. The largest signature has about 50,000 bytes and is copied several times,
+/// and the largest expanded key has about 200,000 bytes.
+const STACK_SIZE: usize = 4 * 1024 * 1024;
 
-/// Runs work on a new thread. Its stack is freed with all data on it. That takes some 30 us, which is little compared to the
-/// work.
+/// Runs `work` on a new thread, and waits for its result. The thread's stack is freed afterward, along with
+/// all data on it. Starting the thread takes about 30 microseconds, which is negligible compared to the work.
 ///
 /// # Errors
 /// `HOST_MEMORY` if there is no memory for the thread.
 pub(crate) fn with_large_stack<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T> {
     thread::scope(|scope| {
         let thread = thread::Builder::new()
-            .stack_size(STACK)
+            .stack_size(STACK_SIZE)
             .spawn_scoped(scope, work)
             .map_err(|_| Error::new(ReturnCode::HOST_MEMORY, "there is no memory for a new thread"))?;
-        // A panic continues in the calling thread.
+
+        // A panic in `work` is propagated to the calling thread.
         Ok(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     })
 }

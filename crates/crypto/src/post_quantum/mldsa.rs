@@ -1,27 +1,31 @@
-//! ML-DSA (FIPS 204; PKCS#11 3.2 section 6.67): keys, and signatures of messages, digests and mu.
+//! ML-DSA keys and signatures (FIPS 204; PKCS#11 3.2 section 6.67).
 //!
-//! Signatures are computed from mu, a hash of the message, so messages in parts needn't be kept. AWS-LC only creates hedged
-//! signatures, and the crate `ml-dsa` creates deterministic ones.
+//! Every signature is computed from mu, a hash of the public key and the framed message, so a multi-part
+//! operation needn't buffer the message. AWS-LC creates only hedged signatures, so the `ml-dsa` crate creates
+//! the deterministic ones.
 
 use std::fmt;
 use std::sync::Arc;
 
-use ml_dsa::{ExpandedSigningKey, MlDsa44, MlDsa65, MlDsa87, MlDsaParams, SigningKey};
+use ml_dsa::{ExpandedSigningKey, MlDsa44, MlDsa65, MlDsa87, MlDsaParams, Signature, SigningKey};
 use strongroom_model::algorithm_sizes::MU;
 use strongroom_model::{Attributes, Blob, Error, Hedge, Mechanism, Result, ReturnCode, ck};
 use zeroize::Zeroizing;
 
-use crate::ffi::pqdsa::{Dsa, DsaKey, SEED};
+use crate::ffi::pqdsa::{MlDsaKey, MlDsaSet, SEED_LEN};
 use crate::ffi::shake::{Shake, Sponge};
-use crate::operations::family::{AlgorithmFamily, Job, Order, no_params};
+use crate::operations::family::{AlgorithmFamily, KeyGeneration, Operation, check_no_params};
 use crate::operations::one_shot::Input;
-use crate::operations::stream::{self, Running, StreamKind};
-use crate::post_quantum::framing::{Form, Framing, Prehash, shaken};
+use crate::operations::stream::{self, Multipart, StreamKind};
+use crate::post_quantum::framing::{Form, Framing, Prehash, shake_stream};
 use crate::post_quantum::large_stack::with_large_stack;
 use crate::post_quantum::parameter_set::{self, ParameterSet};
 use crate::{Key, KeyPair, random};
 
-impl ParameterSet for Dsa {
+/// The hash of a public key, which FIPS 204 calls tr. It's the first input of mu.
+type KeyHash = [u8; 64];
+
+impl ParameterSet for MlDsaSet {
     const ALL: &'static [Self] = &[Self::MlDsa44, Self::MlDsa65, Self::MlDsa87];
     const FAMILY: &'static str = "ML-DSA";
 
@@ -41,7 +45,7 @@ impl ParameterSet for Dsa {
         }
     }
 
-    /// RFC 9881 section 2: id-ml-dsa-44 to -87.
+    /// Returns `id-ml-dsa-44`, `id-ml-dsa-65` or `id-ml-dsa-87` (RFC 9881 section 2).
     fn oid(self) -> &'static str {
         match self {
             Self::MlDsa44 => "2.16.840.1.101.3.4.3.17",
@@ -51,71 +55,67 @@ impl ParameterSet for Dsa {
     }
 }
 
-/// A private key.
+/// An ML-DSA private key.
 #[derive(Clone)]
 pub struct MlDsaPrivate {
-    key: Arc<DsaKey>,
-    /// The seed xi, if it's known.
+    key: Arc<MlDsaKey>,
+    /// The seed xi, or `None` if the key was imported in expanded form only.
     seed: Option<Blob>,
-    hash: [u8; 64],
+    key_hash: KeyHash,
 }
 
-/// A public key.
+/// An ML-DSA public key.
 #[derive(Clone)]
 pub struct MlDsaPublic {
-    key: Arc<DsaKey>,
-    hash: [u8; 64],
+    key: Arc<MlDsaKey>,
+    key_hash: KeyHash,
 }
 
 impl fmt::Debug for MlDsaPrivate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "MlDsaPrivate({})", self.key.dsa().name())
+        write!(f, "MlDsaPrivate({})", self.key.set().name())
     }
 }
 
 impl fmt::Debug for MlDsaPublic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "MlDsaPublic({})", self.key.dsa().name())
+        write!(f, "MlDsaPublic({})", self.key.set().name())
     }
 }
 
 impl MlDsaPrivate {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
         let (seed, value) = parameter_set::private_parts(attributes);
-        Self::new(parameter_set::of(attributes)?, seed, value)
+        Self::new(parameter_set::from_attributes(attributes)?, seed, value)
     }
 
-    /// Creates a private key from the seed, the expanded key, or both, which must belong together.
-    pub(crate) fn new(dsa: Dsa, seed: Option<&[u8]>, value: Option<&[u8]>) -> Result<Self> {
-        match (seed, value) {
-            (Some(seed), value) => {
-                let key = Self::from_seed(dsa, &Zeroizing::new(parameter_set::seed::<SEED>(dsa, seed)?))?;
-                if let Some(value) = value {
-                    parameter_set::must_agree(dsa, &key.value()?, value)?;
-                }
-                Ok(key)
+    /// Creates a private key from its seed, its expanded form, or both. If both are given, they must match.
+    pub(crate) fn new(set: MlDsaSet, seed: Option<&[u8]>, expanded: Option<&[u8]>) -> Result<Self> {
+        if let Some(seed) = seed {
+            let key =
+                Self::from_seed(set, &Zeroizing::new(parameter_set::parse_seed::<SEED_LEN>(set, seed)?))?;
+            if let Some(expanded) = expanded {
+                parameter_set::check_matches_seed(set, &key.value()?, expanded)?;
             }
-            (None, Some(value)) => {
-                let key =
-                    DsaKey::from_private(dsa, value).map_err(|_| parameter_set::invalid_private(dsa))?;
-                Ok(Self { hash: hash_of(&key.public()?)?, key: Arc::new(key), seed: None })
-            }
-            (None, None) => Err(parameter_set::no_parts(dsa)),
+            return Ok(key);
         }
+
+        let expanded = expanded.ok_or_else(|| parameter_set::missing_private_key(set))?;
+        let key = MlDsaKey::from_private(set, expanded).map_err(|_| parameter_set::invalid_private(set))?;
+        Ok(Self { key_hash: public_key_hash(&key.public()?)?, key: Arc::new(key), seed: None })
     }
 
-    fn from_seed(dsa: Dsa, seed: &[u8; SEED]) -> Result<Self> {
-        let key = DsaKey::from_seed(dsa, seed)?;
-        let hash = hash_of(&key.public()?)?;
-        Ok(Self { hash, key: Arc::new(key), seed: Some(Blob::from(seed.as_slice())) })
+    fn from_seed(set: MlDsaSet, seed: &[u8; SEED_LEN]) -> Result<Self> {
+        let key = MlDsaKey::from_seed(set, seed)?;
+        let key_hash = public_key_hash(&key.public()?)?;
+        Ok(Self { key_hash, key: Arc::new(key), seed: Some(Blob::from(seed.as_slice())) })
     }
 
-    /// Returns the parameter set.
-    pub(crate) fn set(&self) -> Dsa {
-        self.key.dsa()
+    pub(crate) fn set(&self) -> MlDsaSet {
+        self.key.set()
     }
 
-    /// Returns the seed xi, if it's known.
+    /// Returns the seed xi, or `None` if the key was imported in expanded form only.
     pub(crate) fn seed(&self) -> Option<&Blob> {
         self.seed.as_ref()
     }
@@ -125,181 +125,187 @@ impl MlDsaPrivate {
         Ok(self.key.private()?)
     }
 
-    /// Returns the public key.
+    /// Returns the encoded public key.
     pub(crate) fn public_value(&self) -> Result<Vec<u8>> {
         Ok(self.key.public()?)
     }
 
-    /// Returns `PARAMETER_SET`, `VALUE`, and `SEED` if it's known.
+    /// Returns `PARAMETER_SET`, `VALUE` and, if the key has a seed, `SEED`.
     pub(crate) fn attributes(&self) -> Result<Attributes> {
         Ok(parameter_set::private_attributes(self.set(), self.seed(), self.value()?))
     }
 
     fn sign(&self, mu: &[u8; MU], hedge: Hedge) -> Result<Blob> {
-        match (hedge, self.set()) {
-            (Hedge::Preferred | Hedge::Required, _) => Ok(self.key.sign(mu)?),
-            (Hedge::Deterministic, Dsa::MlDsa44) => self.sign_the_same::<MlDsa44>(mu),
-            (Hedge::Deterministic, Dsa::MlDsa65) => self.sign_the_same::<MlDsa65>(mu),
-            (Hedge::Deterministic, Dsa::MlDsa87) => self.sign_the_same::<MlDsa87>(mu),
+        if hedge != Hedge::Deterministic {
+            return Ok(self.key.sign(mu)?);
+        }
+
+        match self.set() {
+            MlDsaSet::MlDsa44 => self.sign_on_large_stack::<MlDsa44>(mu),
+            MlDsaSet::MlDsa65 => self.sign_on_large_stack::<MlDsa65>(mu),
+            MlDsaSet::MlDsa87 => self.sign_on_large_stack::<MlDsa87>(mu),
         }
     }
 
-    /// Creates a deterministic signature.
-    fn sign_the_same<P: MlDsaParams>(&self, mu: &[u8; MU]) -> Result<Blob> {
-        let sign = || match self.seed.as_ref().map(|seed| seed.as_slice().try_into()) {
-            Some(Ok(seed)) => {
-                Ok(SigningKey::<P>::from_seed(seed).expanded_key().sign_mu_deterministic(&(*mu).into()))
-            }
-            _ => {
-                let value = self.key.private()?;
-                let value =
-                    value.as_slice().try_into().map_err(|_| parameter_set::invalid_private(self.set()))?;
-                // AWS-LC has checked the key, so the values that could cause a panic here can't occur.
-                #[expect(deprecated, reason = "PKCS#11 has keys without seeds")]
-                let key = ExpandedSigningKey::<P>::from_expanded(value);
-                Ok(key.sign_mu_deterministic(&(*mu).into()))
-            }
-        };
-        with_large_stack(|| sign().map(|signature| Blob::from(signature.encode().as_slice())))?
+    /// Creates and encodes a deterministic signature. Only the encoded signature leaves the large stack.
+    fn sign_on_large_stack<P: MlDsaParams>(&self, mu: &[u8; MU]) -> Result<Blob> {
+        with_large_stack(|| {
+            let signature = self.sign_deterministic::<P>(mu)?;
+            Ok(Blob::from(signature.encode().as_slice()))
+        })?
+    }
+
+    /// Signs with the `ml-dsa` crate, whose key is built from the seed if there is one.
+    fn sign_deterministic<P: MlDsaParams>(&self, mu: &[u8; MU]) -> Result<Signature<P>> {
+        if let Some(seed) = &self.seed
+            && let Ok(seed) = seed.as_slice().try_into()
+        {
+            return Ok(SigningKey::<P>::from_seed(seed).expanded_key().sign_mu_deterministic(&(*mu).into()));
+        }
+
+        let expanded = self.key.private()?;
+        let expanded =
+            expanded.as_slice().try_into().map_err(|_| parameter_set::invalid_private(self.set()))?;
+        // `from_expanded` can panic on an invalid key, but AWS-LC validated this key when it was parsed.
+        #[expect(deprecated, reason = "PKCS#11 has keys without seeds")]
+        let key = ExpandedSigningKey::<P>::from_expanded(expanded);
+        Ok(key.sign_mu_deterministic(&(*mu).into()))
     }
 }
 
 impl MlDsaPublic {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
-        Self::new(parameter_set::of(attributes)?, parameter_set::public_part(attributes)?)
+        Self::new(parameter_set::from_attributes(attributes)?, parameter_set::public_value(attributes)?)
     }
 
-    pub(crate) fn new(dsa: Dsa, value: &[u8]) -> Result<Self> {
-        let key = DsaKey::from_public(dsa, value).map_err(|_| parameter_set::invalid_public(dsa))?;
-        Ok(Self { hash: hash_of(value)?, key: Arc::new(key) })
+    pub(crate) fn new(set: MlDsaSet, value: &[u8]) -> Result<Self> {
+        let key = MlDsaKey::from_public(set, value).map_err(|_| parameter_set::invalid_public(set))?;
+        Ok(Self { key_hash: public_key_hash(value)?, key: Arc::new(key) })
     }
 
-    /// Returns the parameter set.
-    pub(crate) fn set(&self) -> Dsa {
-        self.key.dsa()
+    pub(crate) fn set(&self) -> MlDsaSet {
+        self.key.set()
     }
 
-    /// Returns the public key.
+    /// Returns the encoded public key.
     pub(crate) fn value(&self) -> Result<Vec<u8>> {
         Ok(self.key.public()?)
     }
 
     fn verify(&self, mu: &[u8; MU], signature: &[u8]) -> Result<()> {
-        let expected = self.set().signature_len();
-        if signature.len() != expected {
-            return Err(Error::new(
-                ReturnCode::SIGNATURE_LEN_RANGE,
-                format!("a signature of {} has {expected} bytes, not {}", self.set().name(), signature.len()),
-            ));
-        }
+        parameter_set::check_signature_len(self.set(), self.set().signature_len(), signature)?;
         if self.key.verify(mu, signature) { Ok(()) } else { Err(ReturnCode::SIGNATURE_INVALID.into()) }
     }
 }
 
-/// Signatures, and keys for them.
+/// The family of ML-DSA signatures and key generation.
 pub(crate) struct MlDsa;
 
 impl AlgorithmFamily for MlDsa {
-    fn sign(&self, job: &Job<'_>, input: Input<'_>) -> Result<Blob> {
-        let Key::MlDsaPrivate(key) = job.key else { return Err(job.wrong_key()) };
-        let framing = Framing::of(job.spec, job.params)?;
-        key.sign(&mu(&key.hash, &framing, input)?, framing.hedge)
+    fn sign(&self, op: &Operation<'_>, input: Input<'_>) -> Result<Blob> {
+        let Key::MlDsaPrivate(key) = op.key else { return Err(op.wrong_key()) };
+        let framing = Framing::new(op.spec, op.params)?;
+        key.sign(&compute_mu(&key.key_hash, &framing, input)?, framing.hedge)
     }
 
-    fn verify(&self, job: &Job<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
-        let Key::MlDsaPublic(key) = job.key else { return Err(job.wrong_key()) };
-        key.verify(&mu(&key.hash, &Framing::of(job.spec, job.params)?, input)?, signature)
+    fn verify(&self, op: &Operation<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
+        let Key::MlDsaPublic(key) = op.key else { return Err(op.wrong_key()) };
+        let framing = Framing::new(op.spec, op.params)?;
+        key.verify(&compute_mu(&key.key_hash, &framing, input)?, signature)
     }
 
-    fn generate_pair(&self, order: &Order<'_>, public_template: &Attributes) -> Result<KeyPair> {
-        no_params(order.params)?;
-        let dsa: Dsa = parameter_set::of(public_template)?;
-        let key = MlDsaPrivate::from_seed(dsa, &Zeroizing::new(random::bytes()))?;
+    fn generate_pair(&self, keygen: &KeyGeneration<'_>, public_template: &Attributes) -> Result<KeyPair> {
+        check_no_params(keygen.params)?;
+        let set: MlDsaSet = parameter_set::from_attributes(public_template)?;
+
+        let key = MlDsaPrivate::from_seed(set, &Zeroizing::new(random::bytes()))?;
         let value = key.public_value()?;
-        let public_key = MlDsaPublic::new(dsa, &value)?;
+        let public_key = MlDsaPublic::new(set, &value)?;
+
         Ok(KeyPair {
-            public: parameter_set::public_attributes(dsa, value),
+            public: parameter_set::public_attributes(set, value),
             private: key.attributes()?,
             key: Key::MlDsaPrivate(key),
             public_key: Key::MlDsaPublic(public_key),
         })
     }
 
-    fn check(&self, kind: StreamKind, job: &Job<'_>) -> Result<()> {
-        match (kind, job.key) {
+    fn check(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+        match (kind, op.key) {
             (StreamKind::Sign, Key::MlDsaPrivate(_)) | (StreamKind::Verify, Key::MlDsaPublic(_)) => {
-                Framing::of(job.spec, job.params).map(|_| ())
+                Framing::new(op.spec, op.params).map(|_| ())
             }
-            _ => Err(job.wrong_key()),
+            _ => Err(op.wrong_key()),
         }
     }
 
-    fn open(&self, kind: StreamKind, job: &Job<'_>) -> Result<Box<dyn Running>> {
-        self.check(kind, job)?;
-        let framing = Framing::of(job.spec, job.params)?;
+    fn open(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
+        self.check(kind, op)?;
+        let framing = Framing::new(op.spec, op.params)?;
+
         match framing.form {
-            Form::Pure => Ok(Box::new(Parts::open(job, &framing)?)),
-            Form::Hashed(Prehash::Hash(hash)) => Ok(stream::hashed(job, hash)),
-            Form::Hashed(Prehash::Shake(shake)) => shaken(job, shake),
-            Form::OfDigest(_) | Form::Mu => Ok(stream::gathered(kind, job, MU)),
+            Form::Pure => Ok(Box::new(MuStream::open(op, &framing)?)),
+            Form::Hashed(Prehash::Hash(hash)) => Ok(stream::hashing(op, hash)),
+            Form::Hashed(Prehash::Shake(shake)) => shake_stream(op, shake),
+            Form::Prehashed(_) | Form::Mu => Ok(stream::buffered(kind, op, MU)),
         }
     }
 }
 
-/// Returns tr, the hash of the public key in mu.
-fn hash_of(public: &[u8]) -> Result<[u8; 64]> {
-    let mut sponge = Sponge::new(Shake::Shake256)?;
-    sponge.update(public)?;
+fn public_key_hash(public: &[u8]) -> Result<KeyHash> {
     let mut hash = [0; 64];
-    sponge.finish(&mut hash)?;
+    Shake::Shake256.hash_into(&[public], &mut hash)?;
     Ok(hash)
 }
 
-fn mu(key_hash: &[u8; 64], framing: &Framing<'_>, input: Input<'_>) -> Result<[u8; MU]> {
+/// Computes mu for a single-part operation. If the caller has passed mu itself, returns that value.
+fn compute_mu(key_hash: &KeyHash, framing: &Framing<'_>, input: Input<'_>) -> Result<[u8; MU]> {
     let content = framing.content(input)?;
     if framing.form == Form::Mu {
         return content.as_ref().try_into().map_err(|_| ReturnCode::DATA_LEN_RANGE.into());
     }
-    let mut sponge = begun(key_hash, framing)?;
+
+    let mut sponge = start_mu(key_hash, framing)?;
     sponge.update(&content)?;
-    finished(sponge)
+    finish_mu(sponge)
 }
 
-/// Begins to compute mu, up to the message or its digest.
-fn begun(key_hash: &[u8; 64], framing: &Framing<'_>) -> Result<Sponge> {
+/// Starts computing mu, by hashing everything that precedes the message or its digest.
+fn start_mu(key_hash: &KeyHash, framing: &Framing<'_>) -> Result<Sponge> {
     let mut sponge = Sponge::new(Shake::Shake256)?;
     sponge.update(key_hash)?;
     sponge.update(&framing.prefix())?;
     Ok(sponge)
 }
 
-fn finished(sponge: Sponge) -> Result<[u8; MU]> {
+fn finish_mu(sponge: Sponge) -> Result<[u8; MU]> {
     let mut mu = [0; MU];
     sponge.finish(&mut mu)?;
     Ok(mu)
 }
 
-/// A running signature of a message in parts.
-struct Parts {
+/// A multi-part operation of pure ML-DSA, which hashes each part of the message into mu.
+struct MuStream {
     sponge: Sponge,
     key: Key,
     hedge: Hedge,
-    /// For error messages.
+    /// The mechanism, which is kept only for error messages.
     mechanism: Mechanism,
 }
 
-impl Parts {
-    fn open(job: &Job<'_>, framing: &Framing<'_>) -> Result<Self> {
-        let hash = match job.key {
-            Key::MlDsaPrivate(key) => &key.hash,
-            Key::MlDsaPublic(key) => &key.hash,
-            _ => return Err(job.wrong_key()),
+impl MuStream {
+    fn open(op: &Operation<'_>, framing: &Framing<'_>) -> Result<Self> {
+        let key_hash = match op.key {
+            Key::MlDsaPrivate(key) => &key.key_hash,
+            Key::MlDsaPublic(key) => &key.key_hash,
+            _ => return Err(op.wrong_key()),
         };
+
         Ok(Self {
-            sponge: begun(hash, framing)?,
-            key: job.key.clone(),
+            sponge: start_mu(key_hash, framing)?,
+            key: op.key.clone(),
             hedge: framing.hedge,
-            mechanism: job.mechanism(),
+            mechanism: op.mechanism(),
         })
     }
 
@@ -311,7 +317,7 @@ impl Parts {
     }
 }
 
-impl Running for Parts {
+impl Multipart for MuStream {
     fn update(&mut self, data: &[u8]) -> Result<Blob> {
         self.sponge.update(data)?;
         Ok(Blob::new())
@@ -320,7 +326,7 @@ impl Running for Parts {
     fn finish(self: Box<Self>) -> Result<Blob> {
         let Self { sponge, key, hedge, mechanism } = *self;
         match key {
-            Key::MlDsaPrivate(key) => key.sign(&finished(sponge)?, hedge),
+            Key::MlDsaPrivate(key) => key.sign(&finish_mu(sponge)?, hedge),
             _ => Err(Self::wrong_key(&mechanism)),
         }
     }
@@ -328,7 +334,7 @@ impl Running for Parts {
     fn verify(self: Box<Self>, signature: &[u8]) -> Result<()> {
         let Self { sponge, key, mechanism, .. } = *self;
         match key {
-            Key::MlDsaPublic(key) => key.verify(&finished(sponge)?, signature),
+            Key::MlDsaPublic(key) => key.verify(&finish_mu(sponge)?, signature),
             _ => Err(Self::wrong_key(&mechanism)),
         }
     }

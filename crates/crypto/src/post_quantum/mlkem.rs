@@ -6,12 +6,12 @@ use std::sync::Arc;
 use strongroom_model::{Attributes, Blob, Error, Result, ReturnCode, ck};
 use zeroize::Zeroizing;
 
-use crate::ffi::kem::{Kem, KemKey, SEED};
-use crate::operations::family::{AlgorithmFamily, Encapsulated, Job, Order, no_params};
+use crate::ffi::kem::{MlKemKey, MlKemSet, SEED_LEN};
+use crate::operations::family::{AlgorithmFamily, Encapsulated, KeyGeneration, Operation, check_no_params};
 use crate::post_quantum::parameter_set::{self, ParameterSet};
 use crate::{Key, KeyPair, random};
 
-impl ParameterSet for Kem {
+impl ParameterSet for MlKemSet {
     const ALL: &'static [Self] = &[Self::MlKem512, Self::MlKem768, Self::MlKem1024];
     const FAMILY: &'static str = "ML-KEM";
 
@@ -31,7 +31,7 @@ impl ParameterSet for Kem {
         }
     }
 
-    /// RFC 9935 section 3: id-alg-ml-kem-512 to -1024.
+    /// Returns `id-alg-ml-kem-512`, `id-alg-ml-kem-768` or `id-alg-ml-kem-1024` (RFC 9935 section 3).
     fn oid(self) -> &'static str {
         match self {
             Self::MlKem512 => "2.16.840.1.101.3.4.4.1",
@@ -41,66 +41,64 @@ impl ParameterSet for Kem {
     }
 }
 
-/// A decapsulation key.
+/// An ML-KEM private key, which FIPS 203 calls the decapsulation key.
 #[derive(Clone)]
 pub struct MlKemPrivate {
-    key: Arc<KemKey>,
-    /// The seeds d and z, if they're known.
+    key: Arc<MlKemKey>,
+    /// The seeds d and z, or `None` if the key was imported in expanded form only.
     seed: Option<Blob>,
 }
 
-/// An encapsulation key.
+/// An ML-KEM public key, which FIPS 203 calls the encapsulation key.
 #[derive(Clone)]
 pub struct MlKemPublic {
-    key: Arc<KemKey>,
+    key: Arc<MlKemKey>,
 }
 
 impl fmt::Debug for MlKemPrivate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "MlKemPrivate({})", self.key.kem().name())
+        write!(f, "MlKemPrivate({})", self.key.set().name())
     }
 }
 
 impl fmt::Debug for MlKemPublic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "MlKemPublic({})", self.key.kem().name())
+        write!(f, "MlKemPublic({})", self.key.set().name())
     }
 }
 
 impl MlKemPrivate {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
         let (seed, value) = parameter_set::private_parts(attributes);
-        Self::new(parameter_set::of(attributes)?, seed, value)
+        Self::new(parameter_set::from_attributes(attributes)?, seed, value)
     }
 
-    /// Creates a private key from the seed, the expanded key, or both, which must belong together.
-    pub(crate) fn new(kem: Kem, seed: Option<&[u8]>, value: Option<&[u8]>) -> Result<Self> {
-        let key = match (seed, value) {
-            (Some(seed), value) => {
-                let key = Self::from_seed(kem, &Zeroizing::new(parameter_set::seed::<SEED>(kem, seed)?))?;
-                if let Some(value) = value {
-                    parameter_set::must_agree(kem, &key.value()?, value)?;
-                }
-                return Ok(key);
+    /// Creates a private key from its seed, its expanded form, or both. If both are given, they must match.
+    pub(crate) fn new(set: MlKemSet, seed: Option<&[u8]>, expanded: Option<&[u8]>) -> Result<Self> {
+        if let Some(seed) = seed {
+            let key =
+                Self::from_seed(set, &Zeroizing::new(parameter_set::parse_seed::<SEED_LEN>(set, seed)?))?;
+            if let Some(expanded) = expanded {
+                parameter_set::check_matches_seed(set, &key.value()?, expanded)?;
             }
-            (None, Some(value)) => KemKey::from_private(kem, value),
-            (None, None) => return Err(parameter_set::no_parts(kem)),
-        };
-        let key = key.map_err(|_| parameter_set::invalid_private(kem))?;
+            return Ok(key);
+        }
+
+        let expanded = expanded.ok_or_else(|| parameter_set::missing_private_key(set))?;
+        let key = MlKemKey::from_private(set, expanded).map_err(|_| parameter_set::invalid_private(set))?;
         Ok(Self { key: Arc::new(key), seed: None })
     }
 
-    fn from_seed(kem: Kem, seed: &[u8; SEED]) -> Result<Self> {
-        let key = KemKey::from_seed(kem, seed)?;
+    fn from_seed(set: MlKemSet, seed: &[u8; SEED_LEN]) -> Result<Self> {
+        let key = MlKemKey::from_seed(set, seed)?;
         Ok(Self { key: Arc::new(key), seed: Some(Blob::from(seed.as_slice())) })
     }
 
-    /// Returns the parameter set.
-    pub(crate) fn set(&self) -> Kem {
-        self.key.kem()
+    pub(crate) fn set(&self) -> MlKemSet {
+        self.key.set()
     }
 
-    /// Returns the seeds d and z, if they're known.
+    /// Returns the seeds d and z, or `None` if the key was imported in expanded form only.
     pub(crate) fn seed(&self) -> Option<&Blob> {
         self.seed.as_ref()
     }
@@ -115,7 +113,7 @@ impl MlKemPrivate {
         Ok(self.key.public()?)
     }
 
-    /// Returns `PARAMETER_SET`, `VALUE`, and `SEED` if it's known.
+    /// Returns `PARAMETER_SET`, `VALUE` and, if the key has a seed, `SEED`.
     pub(crate) fn attributes(&self) -> Result<Attributes> {
         Ok(parameter_set::private_attributes(self.set(), self.seed(), self.value()?))
     }
@@ -123,17 +121,16 @@ impl MlKemPrivate {
 
 impl MlKemPublic {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
-        Self::new(parameter_set::of(attributes)?, parameter_set::public_part(attributes)?)
+        Self::new(parameter_set::from_attributes(attributes)?, parameter_set::public_value(attributes)?)
     }
 
-    pub(crate) fn new(kem: Kem, value: &[u8]) -> Result<Self> {
-        let key = KemKey::from_public(kem, value).map_err(|_| parameter_set::invalid_public(kem))?;
+    pub(crate) fn new(set: MlKemSet, value: &[u8]) -> Result<Self> {
+        let key = MlKemKey::from_public(set, value).map_err(|_| parameter_set::invalid_public(set))?;
         Ok(Self { key: Arc::new(key) })
     }
 
-    /// Returns the parameter set.
-    pub(crate) fn set(&self) -> Kem {
-        self.key.kem()
+    pub(crate) fn set(&self) -> MlKemSet {
+        self.key.set()
     }
 
     /// Returns the encapsulation key.
@@ -142,20 +139,22 @@ impl MlKemPublic {
     }
 }
 
-/// Encapsulation, and keys for it.
+/// The family of ML-KEM encapsulation and key generation.
 pub(crate) struct MlKem;
 
 impl AlgorithmFamily for MlKem {
-    fn encapsulate(&self, job: &Job<'_>) -> Result<Encapsulated> {
-        job.no_params()?;
-        let Key::MlKemPublic(key) = job.key else { return Err(job.wrong_key()) };
+    fn encapsulate(&self, op: &Operation<'_>) -> Result<Encapsulated> {
+        op.check_no_params()?;
+        let Key::MlKemPublic(key) = op.key else { return Err(op.wrong_key()) };
+
         let (ciphertext, secret) = key.key.encapsulate()?;
         Ok(Encapsulated { ciphertext, secret })
     }
 
-    fn decapsulate(&self, job: &Job<'_>, ciphertext: &[u8]) -> Result<Blob> {
-        job.no_params()?;
-        let Key::MlKemPrivate(key) = job.key else { return Err(job.wrong_key()) };
+    fn decapsulate(&self, op: &Operation<'_>, ciphertext: &[u8]) -> Result<Blob> {
+        op.check_no_params()?;
+        let Key::MlKemPrivate(key) = op.key else { return Err(op.wrong_key()) };
+
         let expected = key.set().ciphertext_len();
         if ciphertext.len() != expected {
             return Err(Error::new(
@@ -167,17 +166,20 @@ impl AlgorithmFamily for MlKem {
                 ),
             ));
         }
+
         Ok(key.key.decapsulate(ciphertext)?)
     }
 
-    fn generate_pair(&self, order: &Order<'_>, public_template: &Attributes) -> Result<KeyPair> {
-        no_params(order.params)?;
-        let kem: Kem = parameter_set::of(public_template)?;
-        let key = MlKemPrivate::from_seed(kem, &Zeroizing::new(random::bytes()))?;
+    fn generate_pair(&self, keygen: &KeyGeneration<'_>, public_template: &Attributes) -> Result<KeyPair> {
+        check_no_params(keygen.params)?;
+        let set: MlKemSet = parameter_set::from_attributes(public_template)?;
+
+        let key = MlKemPrivate::from_seed(set, &Zeroizing::new(random::bytes()))?;
         let value = key.public_value()?;
-        let public_key = MlKemPublic::new(kem, &value)?;
+        let public_key = MlKemPublic::new(set, &value)?;
+
         Ok(KeyPair {
-            public: parameter_set::public_attributes(kem, value),
+            public: parameter_set::public_attributes(set, value),
             private: key.attributes()?,
             key: Key::MlKemPrivate(key),
             public_key: Key::MlKemPublic(public_key),

@@ -1,4 +1,5 @@
-//! Algorithms with numbered parameter sets, `CKA_PARAMETER_SET` (PKCS#11 3.2 sections 6.67 to 6.69).
+//! What ML-KEM, ML-DSA and SLH-DSA have in common: numbered parameter sets in `CKA_PARAMETER_SET`, and keys
+//! that are plain byte strings in `CKA_VALUE` and `CKA_SEED` (PKCS#11 3.2 sections 6.67 to 6.69).
 
 use p256::pkcs8::der::asn1::ObjectIdentifier;
 use strongroom_model::{AttributeType, Attributes, Blob, Error, Result, ReturnCode};
@@ -6,39 +7,41 @@ use subtle::ConstantTimeEq;
 
 use crate::encoding::seeded::Parts;
 
-/// A parameter set.
+/// A parameter set of a post-quantum algorithm, such as ML-DSA-65.
 pub(crate) trait ParameterSet: Copy + PartialEq + 'static {
-    /// All parameter sets of the family.
+    /// All parameter sets of the algorithm.
     const ALL: &'static [Self];
-    /// The family's name.
+    /// The name of the algorithm, such as "ML-DSA".
     const FAMILY: &'static str;
 
-    /// Returns the number as `CKP_*`.
+    /// Returns the set's `CKP_*` number.
     fn number(self) -> u64;
 
-    /// Returns the standard's name.
+    /// Returns the set's name in its FIPS standard.
     fn name(self) -> &'static str;
 
-    /// Returns the object identifier of keys and of the pure signature algorithm.
+    /// Returns the dotted object identifier of the set's keys, which also identifies its pure signatures.
     fn oid(self) -> &'static str;
 
-    /// Returns the set with an object identifier.
+    /// Looks up a parameter set by its object identifier.
     fn from_oid(oid: ObjectIdentifier) -> Option<Self> {
         Self::ALL.iter().copied().find(|set| ObjectIdentifier::new(set.oid()).is_ok_and(|own| own == oid))
     }
 }
 
-/// Returns the set that `CKA_PARAMETER_SET` names.
+/// Returns the parameter set that `CKA_PARAMETER_SET` names.
 ///
 /// # Errors
-/// `TEMPLATE_INCOMPLETE`, `PARAMETER_SET_NOT_SUPPORTED`.
-pub(crate) fn of<S: ParameterSet>(attributes: &Attributes) -> Result<S> {
+/// `TEMPLATE_INCOMPLETE` if the attribute is missing, and `PARAMETER_SET_NOT_SUPPORTED` for an unknown
+/// number.
+pub(crate) fn from_attributes<S: ParameterSet>(attributes: &Attributes) -> Result<S> {
     let number = attributes.ulong(AttributeType::PARAMETER_SET).ok_or_else(|| {
         Error::new(
             ReturnCode::TEMPLATE_INCOMPLETE,
             format!("CKA_PARAMETER_SET is missing: {} needs it", S::FAMILY),
         )
     })?;
+
     S::ALL.iter().copied().find(|set| set.number() == number).ok_or_else(|| {
         let names: Vec<_> = S::ALL.iter().map(|set| format!("{} ({})", set.number(), set.name())).collect();
         Error::new(
@@ -51,24 +54,26 @@ pub(crate) fn of<S: ParameterSet>(attributes: &Attributes) -> Result<S> {
 /// Returns `CKA_VALUE` of a public key.
 ///
 /// # Errors
-/// `TEMPLATE_INCOMPLETE`.
-pub(crate) fn public_part(attributes: &Attributes) -> Result<&[u8]> {
+/// `TEMPLATE_INCOMPLETE` if the attribute is missing.
+pub(crate) fn public_value(attributes: &Attributes) -> Result<&[u8]> {
     attributes
         .bytes(AttributeType::VALUE)
         .ok_or_else(|| Error::new(ReturnCode::TEMPLATE_INCOMPLETE, "a public key needs CKA_VALUE"))
 }
 
-/// Returns `CKA_SEED` and `CKA_VALUE` of a private key. An empty one counts as missing, because some clients send both.
+/// Returns `CKA_SEED` and `CKA_VALUE` of a private key. An empty attribute counts as missing, because some
+/// clients always send both.
 pub(crate) fn private_parts(attributes: &Attributes) -> Parts<'_> {
-    let part = |attribute| attributes.bytes(attribute).filter(|bytes| !bytes.is_empty());
-    (part(AttributeType::SEED), part(AttributeType::VALUE))
+    let seed = attributes.bytes(AttributeType::SEED).filter(|bytes| !bytes.is_empty());
+    let expanded = attributes.bytes(AttributeType::VALUE).filter(|bytes| !bytes.is_empty());
+    (seed, expanded)
 }
 
-/// Checks that a seed has `N` bytes.
+/// Copies a seed into an array. The caller must wipe the result.
 ///
 /// # Errors
-/// `ATTRIBUTE_VALUE_INVALID`.
-pub(crate) fn seed<const N: usize>(set: impl ParameterSet, bytes: &[u8]) -> Result<[u8; N]> {
+/// `ATTRIBUTE_VALUE_INVALID` unless the seed has `N` bytes.
+pub(crate) fn parse_seed<const N: usize>(set: impl ParameterSet, bytes: &[u8]) -> Result<[u8; N]> {
     bytes.try_into().map_err(|_| {
         Error::new(
             ReturnCode::ATTRIBUTE_VALUE_INVALID,
@@ -77,12 +82,12 @@ pub(crate) fn seed<const N: usize>(set: impl ParameterSet, bytes: &[u8]) -> Resu
     })
 }
 
-/// Checks that an expanded private key belongs to the seed.
+/// Checks in constant time that an `imported` expanded key equals the key that was `derived` from the seed.
 ///
 /// # Errors
-/// `ATTRIBUTE_VALUE_INVALID`.
-pub(crate) fn must_agree(set: impl ParameterSet, made: &[u8], stated: &[u8]) -> Result<()> {
-    if made.ct_eq(stated).into() {
+/// `ATTRIBUTE_VALUE_INVALID` if the keys differ.
+pub(crate) fn check_matches_seed(set: impl ParameterSet, derived: &[u8], imported: &[u8]) -> Result<()> {
+    if derived.ct_eq(imported).into() {
         return Ok(());
     }
     Err(Error::new(
@@ -91,7 +96,18 @@ pub(crate) fn must_agree(set: impl ParameterSet, made: &[u8], stated: &[u8]) -> 
     ))
 }
 
-pub(crate) fn no_parts(set: impl ParameterSet) -> Error {
+/// Fails with `SIGNATURE_LEN_RANGE` unless a signature has the `expected` length of its parameter set.
+pub(crate) fn check_signature_len(set: impl ParameterSet, expected: usize, signature: &[u8]) -> Result<()> {
+    if signature.len() == expected {
+        return Ok(());
+    }
+    Err(Error::new(
+        ReturnCode::SIGNATURE_LEN_RANGE,
+        format!("a signature of {} has {expected} bytes, not {}", set.name(), signature.len()),
+    ))
+}
+
+pub(crate) fn missing_private_key(set: impl ParameterSet) -> Error {
     let message = format!("a private key of {} needs CKA_SEED, CKA_VALUE or both", set.name());
     Error::new(ReturnCode::TEMPLATE_INCOMPLETE, message)
 }

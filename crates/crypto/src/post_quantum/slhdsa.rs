@@ -1,8 +1,8 @@
-//! SLH-DSA (FIPS 205; PKCS#11 3.2 section 6.69): keys, and signatures of messages and digests. AWS-LC doesn't have it, so the
-//! crate `slh-dsa` computes it.
+//! SLH-DSA keys and signatures (FIPS 205; PKCS#11 3.2 section 6.69). AWS-LC has no SLH-DSA, so the `slh-dsa`
+//! crate implements it, through `strongroom-slhdsa`.
 //!
-//! It's slow: a signature takes up to some seconds with a parameter set for short signatures (`s`), and a tenth of that with the
-//! other ones.
+//! Signing is slow. It takes up to several seconds with the parameter sets for small signatures, whose names
+//! end in `s`, and about a tenth of that with the fast sets.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,17 +12,17 @@ use strongroom_model::{
 };
 use strongroom_slhdsa::{Set, Signer, Verifier};
 
-use crate::operations::family::{AlgorithmFamily, Job, Order, no_params};
+use crate::operations::family::{AlgorithmFamily, KeyGeneration, Operation, check_no_params};
 use crate::operations::one_shot::Input;
-use crate::operations::stream::{self, Running, StreamKind};
-use crate::post_quantum::framing::{Form, Framing, Prehash, shaken};
+use crate::operations::stream::{self, Multipart, StreamKind};
+use crate::post_quantum::framing::{Form, Framing, Prehash, shake_stream};
 use crate::post_quantum::large_stack::with_large_stack;
 use crate::post_quantum::parameter_set::{self, ParameterSet};
 use crate::{Key, KeyPair, random};
 
-/// Defines the names of the parameter sets, one in each row: `CKP_*`, the standard's name, and the object identifier (RFC 9909
-/// section 3).
-macro_rules! names {
+/// Implements [`ParameterSet`] from a table. Each row has a set's `CKP_*` constant, its name in FIPS 205, and
+/// its object identifier (RFC 9909 section 3).
+macro_rules! impl_parameter_set {
     ($($set:ident = $number:ident, $name:literal, $oid:literal;)*) => {
         impl ParameterSet for Set {
             const ALL: &'static [Self] = Set::ALL;
@@ -49,7 +49,7 @@ macro_rules! names {
     };
 }
 
-names! {
+impl_parameter_set! {
     Sha2_128s = CKP_SLH_DSA_SHA2_128S, "SLH-DSA-SHA2-128s", "2.16.840.1.101.3.4.3.20";
     Shake128s = CKP_SLH_DSA_SHAKE_128S, "SLH-DSA-SHAKE-128s", "2.16.840.1.101.3.4.3.26";
     Sha2_128f = CKP_SLH_DSA_SHA2_128F, "SLH-DSA-SHA2-128f", "2.16.840.1.101.3.4.3.21";
@@ -64,16 +64,16 @@ names! {
     Shake256f = CKP_SLH_DSA_SHAKE_256F, "SLH-DSA-SHAKE-256f", "2.16.840.1.101.3.4.3.31";
 }
 
-/// A private key.
+/// An SLH-DSA private key.
 #[derive(Clone)]
 pub struct SlhDsaPrivate {
     key: Arc<dyn Signer>,
     set: Set,
-    /// PK.seed and PK.root.
+    /// The public key: PK.seed followed by PK.root.
     public: Arc<[u8]>,
 }
 
-/// A public key.
+/// An SLH-DSA public key.
 #[derive(Clone)]
 pub struct SlhDsaPublic {
     key: Arc<dyn Verifier>,
@@ -98,41 +98,43 @@ impl SlhDsaPrivate {
         if attributes.contains(AttributeType::SEED) {
             return Err(Error::new(ReturnCode::TEMPLATE_INCONSISTENT, "a key of SLH-DSA has no CKA_SEED"));
         }
+
         let value = attributes.bytes(AttributeType::VALUE).ok_or_else(|| {
             Error::new(ReturnCode::TEMPLATE_INCOMPLETE, "a private key of SLH-DSA needs CKA_VALUE")
         })?;
-        Self::new(parameter_set::of(attributes)?, value)
+        Self::new(parameter_set::from_attributes(attributes)?, value)
     }
 
-    /// Creates a private key from SK.seed, SK.prf, PK.seed and PK.root. PK.root must belong to the others.
+    /// Creates a private key from the concatenation of SK.seed, SK.prf, PK.seed and PK.root. Fails unless
+    /// PK.root matches the root that the seeds generate.
     pub(crate) fn new(set: Set, value: &[u8]) -> Result<Self> {
-        let n = set.security();
+        let n = set.security_parameter();
         if value.len() != 4 * n {
             return Err(parameter_set::invalid_private(set));
         }
-        let key = Self::grown(set, &value[..3 * n])?;
+
+        let key = Self::from_seeds(set, &value[..3 * n])?;
         if key.public[..] == value[2 * n..] { Ok(key) } else { Err(parameter_set::invalid_private(set)) }
     }
 
-    /// Creates a private key. `seeds` has SK.seed, SK.prf and PK.seed.
-    fn grown(set: Set, seeds: &[u8]) -> Result<Self> {
-        let n = set.security();
-        let key = with_large_stack(|| set.grow([&seeds[..n], &seeds[n..2 * n], &seeds[2 * n..]]))?;
+    /// Derives a private key from the concatenation of SK.seed, SK.prf and PK.seed.
+    fn from_seeds(set: Set, seeds: &[u8]) -> Result<Self> {
+        let n = set.security_parameter();
+        let key = with_large_stack(|| set.derive_key([&seeds[..n], &seeds[n..2 * n], &seeds[2 * n..]]))?;
         let public = key.value()[2 * n..].into();
         Ok(Self { key, set, public })
     }
 
-    /// Returns the parameter set.
     pub(crate) fn set(&self) -> Set {
         self.set
     }
 
-    /// Returns the private key.
+    /// Returns the encoded private key, as `CKA_VALUE` holds it.
     pub(crate) fn value(&self) -> Blob {
         self.key.value()
     }
 
-    /// Returns the public key.
+    /// Returns the encoded public key.
     pub(crate) fn public_value(&self) -> &[u8] {
         &self.public
     }
@@ -140,66 +142,60 @@ impl SlhDsaPrivate {
 
 impl SlhDsaPublic {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
-        Self::new(parameter_set::of(attributes)?, parameter_set::public_part(attributes)?)
+        Self::new(parameter_set::from_attributes(attributes)?, parameter_set::public_value(attributes)?)
     }
 
     pub(crate) fn new(set: Set, value: &[u8]) -> Result<Self> {
-        let key = set.public(value).ok_or_else(|| parameter_set::invalid_public(set))?;
+        let key = set.parse_public_key(value).ok_or_else(|| parameter_set::invalid_public(set))?;
         Ok(Self { key, set, value: value.into() })
     }
 
-    /// Returns the parameter set.
     pub(crate) fn set(&self) -> Set {
         self.set
     }
 
-    /// Returns the public key.
+    /// Returns the encoded public key.
     pub(crate) fn value(&self) -> &[u8] {
         &self.value
     }
 }
 
-/// Signatures, and keys for them.
+/// The family of SLH-DSA signatures and key generation.
 pub(crate) struct SlhDsa;
 
 impl AlgorithmFamily for SlhDsa {
-    fn sign(&self, job: &Job<'_>, input: Input<'_>) -> Result<Blob> {
-        let Key::SlhDsaPrivate(key) = job.key else { return Err(job.wrong_key()) };
-        let framing = Framing::of(job.spec, job.params)?;
+    fn sign(&self, op: &Operation<'_>, input: Input<'_>) -> Result<Blob> {
+        let Key::SlhDsaPrivate(key) = op.key else { return Err(op.wrong_key()) };
+        let framing = Framing::new(op.spec, op.params)?;
         let content = framing.content(input)?;
+
         let randomness = match framing.hedge {
-            Hedge::Preferred | Hedge::Required => Some(random::blob(key.set.security())),
+            Hedge::Preferred | Hedge::Required => Some(random::blob(key.set.security_parameter())),
             Hedge::Deterministic => None,
         };
         let prefix = framing.prefix();
         with_large_stack(|| key.key.sign(&[&prefix, &content], randomness.as_ref().map(Blob::as_slice)))
     }
 
-    fn verify(&self, job: &Job<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
-        let Key::SlhDsaPublic(key) = job.key else { return Err(job.wrong_key()) };
-        let framing = Framing::of(job.spec, job.params)?;
+    fn verify(&self, op: &Operation<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
+        let Key::SlhDsaPublic(key) = op.key else { return Err(op.wrong_key()) };
+        let framing = Framing::new(op.spec, op.params)?;
         let content = framing.content(input)?;
-        let expected = key.set.signature_len();
-        if signature.len() != expected {
-            return Err(Error::new(
-                ReturnCode::SIGNATURE_LEN_RANGE,
-                format!("a signature of {} has {expected} bytes, not {}", key.set.name(), signature.len()),
-            ));
-        }
+        parameter_set::check_signature_len(key.set, key.set.signature_len(), signature)?;
+
         let prefix = framing.prefix();
-        if with_large_stack(|| key.key.verify(&[&prefix, &content], signature))? {
-            Ok(())
-        } else {
-            Err(ReturnCode::SIGNATURE_INVALID.into())
-        }
+        let is_valid = with_large_stack(|| key.key.verify(&[&prefix, &content], signature))?;
+        if is_valid { Ok(()) } else { Err(ReturnCode::SIGNATURE_INVALID.into()) }
     }
 
-    fn generate_pair(&self, order: &Order<'_>, public_template: &Attributes) -> Result<KeyPair> {
-        no_params(order.params)?;
-        let set: Set = parameter_set::of(public_template)?;
-        let key = SlhDsaPrivate::grown(set, &random::blob(3 * set.security()))?;
+    fn generate_pair(&self, keygen: &KeyGeneration<'_>, public_template: &Attributes) -> Result<KeyPair> {
+        check_no_params(keygen.params)?;
+        let set: Set = parameter_set::from_attributes(public_template)?;
+
+        let key = SlhDsaPrivate::from_seeds(set, &random::blob(3 * set.security_parameter()))?;
         let value = key.public_value().to_vec();
         let public_key = SlhDsaPublic::new(set, &value)?;
+
         Ok(KeyPair {
             public: parameter_set::public_attributes(set, value),
             private: parameter_set::private_attributes(set, None, key.value()),
@@ -208,26 +204,26 @@ impl AlgorithmFamily for SlhDsa {
         })
     }
 
-    fn check(&self, kind: StreamKind, job: &Job<'_>) -> Result<()> {
-        match (kind, job.key) {
+    fn check(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+        match (kind, op.key) {
             (StreamKind::Sign, Key::SlhDsaPrivate(_)) | (StreamKind::Verify, Key::SlhDsaPublic(_)) => {
-                Framing::of(job.spec, job.params).map(|_| ())
+                Framing::new(op.spec, op.params).map(|_| ())
             }
-            _ => Err(job.wrong_key()),
+            _ => Err(op.wrong_key()),
         }
     }
 
-    fn open(&self, kind: StreamKind, job: &Job<'_>) -> Result<Box<dyn Running>> {
-        self.check(kind, job)?;
-        match Framing::of(job.spec, job.params)?.form {
-            Form::Hashed(Prehash::Hash(hash)) => Ok(stream::hashed(job, hash)),
-            Form::Hashed(Prehash::Shake(shake)) => shaken(job, shake),
-            _ => Ok(stream::gathered(kind, job, self.most(job.spec))),
+    fn open(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
+        self.check(kind, op)?;
+        match Framing::new(op.spec, op.params)?.form {
+            Form::Hashed(Prehash::Hash(hash)) => Ok(stream::hashing(op, hash)),
+            Form::Hashed(Prehash::Shake(shake)) => shake_stream(op, shake),
+            _ => Ok(stream::buffered(kind, op, self.max_buffered_len(op.spec))),
         }
     }
 
-    /// Signing reads the message twice, so all of it is kept.
-    fn most(&self, _spec: &MechanismSpec) -> usize {
+    /// The whole message must be buffered, because signing hashes the message twice.
+    fn max_buffered_len(&self, _spec: &MechanismSpec) -> usize {
         limits::MAX_DATA
     }
 }

@@ -1,10 +1,11 @@
-//! Encryption: RSAES-PKCS1-v1_5, RSAES-OAEP and raw RSA.
+//! RSA encryption and decryption: RSAES-PKCS1-v1_5, RSAES-OAEP and raw RSA.
 
 use strongroom_model::algorithm_sizes::{MIN_RSA_BITS, PKCS1_OVERHEAD};
 use strongroom_model::{Algorithm, Blob, Error, MechanismSpec, Params, Result, ReturnCode, leniency};
 
 use super::{RsaPrivate, RsaPublic, pkcs1};
 use crate::ffi::rsa::Oaep;
+use crate::operations::family::bad_params;
 
 pub(crate) fn encrypt(key: &RsaPublic, spec: &MechanismSpec, params: &Params, data: &[u8]) -> Result<Blob> {
     let scheme = Scheme::new(spec, params)?;
@@ -14,17 +15,19 @@ pub(crate) fn encrypt(key: &RsaPublic, spec: &MechanismSpec, params: &Params, da
             format!("a {}-bit key can only verify: encryption needs {MIN_RSA_BITS} bits", key.bits()),
         ));
     }
-    let longest = match scheme {
+
+    let max_len = match scheme {
         Scheme::Pkcs1 => key.len() - PKCS1_OVERHEAD,
-        Scheme::Oaep(oaep) => longest_in_oaep(key, oaep)?,
+        Scheme::Oaep(oaep) => max_oaep_len(key, oaep)?,
         Scheme::Raw => key.len(),
     };
-    if data.len() > longest {
+    if data.len() > max_len {
         return Err(Error::new(
             ReturnCode::DATA_LEN_RANGE,
-            format!("{} with this key encrypts up to {longest} bytes, not {}", spec.name, data.len()),
+            format!("{} with this key encrypts up to {max_len} bytes, not {}", spec.name, data.len()),
         ));
     }
+
     Ok(match scheme {
         Scheme::Pkcs1 => key.key.encrypt_pkcs1(data)?,
         Scheme::Oaep(oaep) => key.key.encrypt_oaep(data, oaep)?,
@@ -32,9 +35,8 @@ pub(crate) fn encrypt(key: &RsaPublic, spec: &MechanismSpec, params: &Params, da
     })
 }
 
-/// Decrypts. With PKCS #1 v1.5, wrong padding isn't reported but gives a pseudo-random message, so that the answers reveal
-/// nothing about other ciphertexts (implicit rejection). `lengths` has the lengths that the caller accepts; if it's empty, it
-/// accepts all.
+/// Decrypts a ciphertext. `lengths` lists the plaintext lengths that the caller accepts, and is empty if any
+/// length is acceptable. Only PKCS #1 v1.5 uses that list.
 pub(crate) fn decrypt(
     key: &RsaPrivate,
     spec: &MechanismSpec,
@@ -44,6 +46,7 @@ pub(crate) fn decrypt(
 ) -> Result<Blob> {
     let scheme = Scheme::new(spec, params)?;
     let public = key.public();
+
     if data.len() != public.len() {
         return Err(Error::new(
             ReturnCode::ENCRYPTED_DATA_LEN_RANGE,
@@ -56,40 +59,49 @@ pub(crate) fn decrypt(
             "the ciphertext isn't less than the modulus",
         ));
     }
+
     match scheme {
+        Scheme::Pkcs1 => decrypt_pkcs1(key, data, lengths),
+        Scheme::Oaep(oaep) => decrypt_oaep(key, data, oaep),
         Scheme::Raw => key.private(data),
-        Scheme::Oaep(oaep) => {
-            longest_in_oaep(public, oaep)?;
-            // All failures give the same error (RFC 8017 section 7.1.2, Manger's attack).
-            public.key.decrypt_oaep(data, oaep).map_err(|_| {
-                Error::new(
-                    ReturnCode::ENCRYPTED_DATA_INVALID,
-                    "the ciphertext isn't for this key, hash and label",
-                )
-            })
-        }
-        Scheme::Pkcs1 => {
-            let longest = public.len() - PKCS1_OVERHEAD;
-            let possible: Vec<u32> =
-                lengths.iter().filter(|len| **len <= longest).map(|len| *len as u32).collect();
-            if possible.is_empty() && !lengths.is_empty() {
-                return Err(Error::new(
-                    ReturnCode::ENCRYPTED_DATA_LEN_RANGE,
-                    format!("the ciphertext has room for {longest} bytes, less than are wanted"),
-                ));
-            }
-            let mut block = key.private(data)?;
-            let len = pkcs1::unpad_type_2(&mut block, data, &key.rejection, &possible);
-            Ok(Blob::from(&block[block.len() - len..]))
-        }
     }
 }
 
-/// Checks the parameters of an encryption before there's data.
+/// Decrypts with PKCS #1 v1.5 and implicit rejection. Invalid padding yields a pseudorandom message instead
+/// of an error, so the results can't serve as a padding oracle against other ciphertexts.
+fn decrypt_pkcs1(key: &RsaPrivate, ciphertext: &[u8], lengths: &[usize]) -> Result<Blob> {
+    let max_len = key.public().len() - PKCS1_OVERHEAD;
+    let possible_lengths: Vec<u32> =
+        lengths.iter().filter(|len| **len <= max_len).map(|len| *len as u32).collect();
+    if possible_lengths.is_empty() && !lengths.is_empty() {
+        return Err(Error::new(
+            ReturnCode::ENCRYPTED_DATA_LEN_RANGE,
+            format!("the ciphertext has room for {max_len} bytes, less than are wanted"),
+        ));
+    }
+
+    let mut block = key.private(ciphertext)?;
+    let len = pkcs1::unpad_type_2(&mut block, ciphertext, &key.rejection_key, &possible_lengths);
+    Ok(Blob::from(&block[block.len() - len..]))
+}
+
+fn decrypt_oaep(key: &RsaPrivate, ciphertext: &[u8], oaep: Oaep<'_>) -> Result<Blob> {
+    // This call only checks that the key is large enough for the hash.
+    max_oaep_len(key.public(), oaep)?;
+
+    // Every decryption failure returns the same error, because distinguishable errors enable Manger's attack
+    // (RFC 8017 section 7.1.2).
+    key.public().key.decrypt_oaep(ciphertext, oaep).map_err(|_| {
+        Error::new(ReturnCode::ENCRYPTED_DATA_INVALID, "the ciphertext isn't for this key, hash and label")
+    })
+}
+
+/// Validates the parameters of a multi-part encryption or decryption, before any data arrives.
 pub(crate) fn check_encryption(spec: &MechanismSpec, params: &Params) -> Result<()> {
     Scheme::new(spec, params).map(|_| ())
 }
 
+/// The padding scheme that a mechanism and its parameters select.
 #[derive(Clone, Copy)]
 enum Scheme<'a> {
     Pkcs1,
@@ -105,10 +117,9 @@ impl<'a> Scheme<'a> {
             (Algorithm::RsaOaep, _, Params::Oaep { hash, mgf, label }) => {
                 Ok(Self::Oaep(Oaep { hash: *hash, mgf: *mgf, label }))
             }
-            (Algorithm::RsaPkcs | Algorithm::RsaX509, None, _) | (Algorithm::RsaOaep, ..) => Err(Error::new(
-                ReturnCode::MECHANISM_PARAM_INVALID,
-                format!("{} doesn't take such parameters", spec.name),
-            )),
+            (Algorithm::RsaPkcs | Algorithm::RsaX509, None, _) | (Algorithm::RsaOaep, ..) => {
+                Err(bad_params(format!("{} doesn't take such parameters", spec.name)))
+            }
             _ => Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
                 format!("{} doesn't encrypt with RSA", spec.name),
@@ -117,8 +128,9 @@ impl<'a> Scheme<'a> {
     }
 }
 
-/// Returns the longest message for OAEP (RFC 8017 section 7.1.1).
-fn longest_in_oaep(key: &RsaPublic, oaep: Oaep<'_>) -> Result<usize> {
+/// Returns the maximum length of an OAEP message in bytes (RFC 8017 section 7.1.1). Fails if the key is too
+/// small for the hash.
+fn max_oaep_len(key: &RsaPublic, oaep: Oaep<'_>) -> Result<usize> {
     key.len().checked_sub(2 * oaep.hash.len() + 2).ok_or_else(|| {
         Error::new(ReturnCode::KEY_SIZE_RANGE, format!("the key is too small for OAEP with {:?}", oaep.hash))
     })

@@ -1,4 +1,4 @@
-//! RSA: keys, signatures and encryption.
+//! RSA keys, and the dispatch of RSA mechanisms to the submodules that sign, encrypt, wrap and generate.
 
 mod encrypt;
 mod generate;
@@ -23,95 +23,90 @@ use sign::{check_signing, sign, verify};
 
 use crate::ffi::bignum::Number;
 use crate::ffi::rsa::{PrivateNumbers, RsaKey};
-use crate::operations::family::{AlgorithmFamily, Job, Order, no_params};
-use crate::operations::one_shot::{Input, recoded};
+use crate::operations::family::{AlgorithmFamily, KeyGeneration, Operation, check_no_params};
+use crate::operations::one_shot::{Input, with_code};
 use crate::operations::stream::StreamKind;
 use crate::{Key, KeyPair, digest};
 
-/// The smallest modulus of a public key in bits. Old signatures can be verified with it.
+/// The minimum size of a public key's modulus in bits. It's this low so that old signatures can be verified.
 pub(crate) const MIN_PUBLIC_BITS: u32 = 512;
-/// The largest modulus in bits.
+/// The maximum size of a modulus in bits.
 pub(crate) const MAX_BITS: u32 = 8192;
 
-/// RSA: keys, signatures, encryption, and the wrapping of keys by encryption.
+/// The family of RSA signatures, encryption, key wrapping and key generation.
 pub(crate) struct Rsa;
 
 impl AlgorithmFamily for Rsa {
-    fn sign(&self, job: &Job<'_>, input: Input<'_>) -> Result<Blob> {
-        match job.key {
-            Key::RsaPrivate(key) => sign(key, job.spec, job.params, input),
-            _ => Err(job.wrong_key()),
-        }
+    fn sign(&self, op: &Operation<'_>, input: Input<'_>) -> Result<Blob> {
+        let Key::RsaPrivate(key) = op.key else { return Err(op.wrong_key()) };
+        sign(key, op.spec, op.params, input)
     }
 
-    fn verify(&self, job: &Job<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
-        match job.key {
-            Key::RsaPublic(key) => verify(key, job.spec, job.params, input, signature),
-            _ => Err(job.wrong_key()),
-        }
+    fn verify(&self, op: &Operation<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
+        let Key::RsaPublic(key) = op.key else { return Err(op.wrong_key()) };
+        verify(key, op.spec, op.params, input, signature)
     }
 
-    fn recover(&self, job: &Job<'_>, signature: &[u8]) -> Result<Blob> {
-        match job.key {
-            Key::RsaPublic(key) => recover(key, job.spec, job.params, signature),
-            _ => Err(job.wrong_key()),
-        }
+    fn recover(&self, op: &Operation<'_>, signature: &[u8]) -> Result<Blob> {
+        let Key::RsaPublic(key) = op.key else { return Err(op.wrong_key()) };
+        recover(key, op.spec, op.params, signature)
     }
 
-    fn encrypt(&self, job: &Job<'_>, data: &[u8]) -> Result<Blob> {
-        match job.key {
-            Key::RsaPublic(key) => encrypt(key, job.spec, job.params, data),
-            _ => Err(job.wrong_key()),
-        }
+    fn encrypt(&self, op: &Operation<'_>, data: &[u8]) -> Result<Blob> {
+        let Key::RsaPublic(key) = op.key else { return Err(op.wrong_key()) };
+        encrypt(key, op.spec, op.params, data)
     }
 
-    fn decrypt(&self, job: &Job<'_>, data: &[u8]) -> Result<Blob> {
-        match job.key {
-            Key::RsaPrivate(key) => decrypt(key, job.spec, job.params, data, &[]),
-            _ => Err(job.wrong_key()),
-        }
+    fn decrypt(&self, op: &Operation<'_>, data: &[u8]) -> Result<Blob> {
+        let Key::RsaPrivate(key) = op.key else { return Err(op.wrong_key()) };
+        decrypt(key, op.spec, op.params, data, &[])
     }
 
-    fn wrap(&self, job: &Job<'_>, plain: &[u8]) -> Result<Blob> {
-        let wrapped = match (job.spec.algorithm, job.key) {
-            (Algorithm::RsaAesKeyWrap, Key::RsaPublic(key)) => hybrid::wrap(key, job.params, plain),
-            _ => self.encrypt(job, plain),
+    fn wrap(&self, op: &Operation<'_>, plain: &[u8]) -> Result<Blob> {
+        let Key::RsaPublic(key) = op.key else { return Err(op.wrong_key()) };
+        let wrapped = match op.spec.algorithm {
+            Algorithm::RsaAesKeyWrap => hybrid::wrap(key, op.params, plain),
+            _ => encrypt(key, op.spec, op.params, plain),
         };
+
+        // Wrapping reuses encryption, but `C_WrapKey` has its own return codes.
         wrapped.map_err(|error| match error.code {
-            ReturnCode::KEY_SIZE_RANGE => recoded(error, ReturnCode::WRAPPING_KEY_SIZE_RANGE),
-            ReturnCode::DATA_LEN_RANGE => recoded(error, ReturnCode::KEY_SIZE_RANGE),
-            ReturnCode::DATA_INVALID => recoded(error, ReturnCode::KEY_NOT_WRAPPABLE),
+            ReturnCode::KEY_SIZE_RANGE => with_code(error, ReturnCode::WRAPPING_KEY_SIZE_RANGE),
+            ReturnCode::DATA_LEN_RANGE => with_code(error, ReturnCode::KEY_SIZE_RANGE),
+            ReturnCode::DATA_INVALID => with_code(error, ReturnCode::KEY_NOT_WRAPPABLE),
             _ => error,
         })
     }
 
-    fn unwrap(&self, job: &Job<'_>, wrapped: &[u8], lengths: &[usize]) -> Result<Blob> {
-        let Key::RsaPrivate(key) = job.key else { return Err(job.wrong_key()) };
-        let plain = match job.spec.algorithm {
-            Algorithm::RsaAesKeyWrap => hybrid::unwrap(key, job.params, wrapped),
-            _ => decrypt(key, job.spec, job.params, wrapped, lengths),
+    fn unwrap(&self, op: &Operation<'_>, wrapped: &[u8], lengths: &[usize]) -> Result<Blob> {
+        let Key::RsaPrivate(key) = op.key else { return Err(op.wrong_key()) };
+        let plain = match op.spec.algorithm {
+            Algorithm::RsaAesKeyWrap => hybrid::unwrap(key, op.params, wrapped),
+            _ => decrypt(key, op.spec, op.params, wrapped, lengths),
         };
+
+        // Unwrapping reuses decryption, but `C_UnwrapKey` has its own return codes.
         plain.map_err(|error| match error.code {
-            ReturnCode::KEY_SIZE_RANGE => recoded(error, ReturnCode::UNWRAPPING_KEY_SIZE_RANGE),
-            ReturnCode::ENCRYPTED_DATA_LEN_RANGE => recoded(error, ReturnCode::WRAPPED_KEY_LEN_RANGE),
-            ReturnCode::ENCRYPTED_DATA_INVALID => recoded(error, ReturnCode::WRAPPED_KEY_INVALID),
+            ReturnCode::KEY_SIZE_RANGE => with_code(error, ReturnCode::UNWRAPPING_KEY_SIZE_RANGE),
+            ReturnCode::ENCRYPTED_DATA_LEN_RANGE => with_code(error, ReturnCode::WRAPPED_KEY_LEN_RANGE),
+            ReturnCode::ENCRYPTED_DATA_INVALID => with_code(error, ReturnCode::WRAPPED_KEY_INVALID),
             _ => error,
         })
     }
 
-    fn generate_pair(&self, order: &Order<'_>, public_template: &Attributes) -> Result<KeyPair> {
-        no_params(order.params)?;
-        generate::pair(public_template)
+    fn generate_pair(&self, keygen: &KeyGeneration<'_>, public_template: &Attributes) -> Result<KeyPair> {
+        check_no_params(keygen.params)?;
+        generate::key_pair(public_template)
     }
 
-    fn check(&self, kind: StreamKind, job: &Job<'_>) -> Result<()> {
-        match (kind, job.key) {
+    fn check(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+        match (kind, op.key) {
             (StreamKind::Encrypt, Key::RsaPublic(_)) | (StreamKind::Decrypt, Key::RsaPrivate(_)) => {
-                check_encryption(job.spec, job.params)
+                check_encryption(op.spec, op.params)
             }
-            (StreamKind::Sign, Key::RsaPrivate(key)) => check_signing(key.public(), job.spec, job.params),
-            (StreamKind::Verify, Key::RsaPublic(key)) => check_signing(key, job.spec, job.params),
-            _ => Err(job.wrong_key()),
+            (StreamKind::Sign, Key::RsaPrivate(key)) => check_signing(key.public(), op.spec, op.params),
+            (StreamKind::Verify, Key::RsaPublic(key)) => check_signing(key, op.spec, op.params),
+            _ => Err(op.wrong_key()),
         }
     }
 }
@@ -119,9 +114,11 @@ impl AlgorithmFamily for Rsa {
 /// An RSA private key.
 #[derive(Clone)]
 pub struct RsaPrivate {
+    /// The public components. The AWS-LC key inside this field also holds the private components.
     public: RsaPublic,
-    /// The SHA-256 of the private exponent, which generates the messages for wrong PKCS #1 v1.5 padding.
-    rejection: Arc<Zeroizing<Vec<u8>>>,
+    /// The SHA-256 of the private exponent, from which implicit rejection derives the substitute messages for
+    /// invalid PKCS #1 v1.5 padding.
+    rejection_key: Arc<Zeroizing<Vec<u8>>>,
 }
 
 /// An RSA public key.
@@ -152,10 +149,12 @@ impl RsaPrivate {
 
     fn from_numbers(numbers: &PrivateNumbers) -> Result<Self> {
         let key = RsaKey::from_private(numbers).map_err(|_| numbers::inconsistent())?;
-        let exponent = numbers.d.to_padded(key.size())?;
-        let rejection = Zeroizing::new(digest::digest(Hash::Sha256, &[&exponent]));
+
+        let private_exponent = numbers.d.to_padded(key.size())?;
+        let rejection_key = Zeroizing::new(digest::digest(Hash::Sha256, &[&private_exponent]));
+
         let public = RsaPublic::new(key, &numbers.n, &numbers.e);
-        Ok(Self { public, rejection: Arc::new(rejection) })
+        Ok(Self { public, rejection_key: Arc::new(rejection_key) })
     }
 
     /// Returns the length of the modulus in bits.
@@ -163,52 +162,54 @@ impl RsaPrivate {
         self.public.bits
     }
 
-    /// Returns the public numbers. The contained key can also do private operations.
+    /// Returns the public components. Their AWS-LC key can also perform private-key operations, so use
+    /// [`Self::to_public`] for a key that is handed out.
     pub(crate) fn public(&self) -> &RsaPublic {
         &self.public
     }
 
-    /// Creates a separate public key, which can't do private operations.
+    /// Creates a separate public key, which contains no private components.
     pub(crate) fn to_public(&self) -> Result<RsaPublic> {
-        let (n, e) = (Number::from_bytes(&self.public.modulus)?, Number::from_bytes(&self.public.exponent)?);
+        let n = Number::from_bytes(&self.public.modulus)?;
+        let e = Number::from_bytes(&self.public.exponent)?;
         Ok(RsaPublic::new(RsaKey::from_public(&n, &e)?, &n, &e))
     }
 
-    /// Returns all eight numbers as attributes.
+    /// Returns all eight components of the key as attributes.
     pub(crate) fn attributes(&self) -> Result<Attributes> {
         Ok(numbers::attributes(&self.public.key.private_numbers()?))
     }
 
-    /// Applies the private operation without padding to a number below the modulus. `input` is as long as the modulus.
+    /// Applies the private-key operation without padding. `input` must be as long as the modulus, and
+    /// numerically smaller.
     fn private(&self, input: &[u8]) -> Result<Blob> {
-        // AWS-LC refuses 0, 1 and n-1, which the operation doesn't change. Everybody can see that in the ciphertext, so the
-        // shorter time reveals nothing.
         let (last, head) = input.split_last().ok_or(ReturnCode::ARGUMENTS_BAD)?;
         let (modulus_last, modulus_head) =
             self.public.modulus.split_last().ok_or(ReturnCode::ARGUMENTS_BAD)?;
-        let trivial = (*last <= 1 && head.iter().all(|byte| *byte == 0))
+
+        // AWS-LC rejects 0, 1 and n - 1, which the operation maps to themselves. These inputs are
+        // recognizable without the key, so returning early leaks nothing through timing.
+        let is_fixed_point = (*last <= 1 && head.iter().all(|byte| *byte == 0))
             || (head == modulus_head && *last == modulus_last - 1);
-        if trivial { Ok(Blob::from(input)) } else { Ok(self.public.key.private(input)?) }
+        if is_fixed_point { Ok(Blob::from(input)) } else { Ok(self.public.key.private(input)?) }
     }
 }
 
 impl RsaPublic {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
-        let (n, e) = (
-            numbers::required(attributes, AttributeType::MODULUS)?,
-            numbers::required(attributes, AttributeType::PUBLIC_EXPONENT)?,
-        );
+        let n = numbers::required(attributes, AttributeType::MODULUS)?;
+        let e = numbers::required(attributes, AttributeType::PUBLIC_EXPONENT)?;
         numbers::check_public(&n, &e)?;
+
         let key = RsaKey::from_public(&n, &e).map_err(|_| numbers::inconsistent())?;
         Ok(Self::new(key, &n, &e))
     }
 
     fn new(key: RsaKey, n: &Number, e: &Number) -> Self {
-        let (modulus, exponent) = (n.to_bytes(), e.to_bytes());
         Self {
             key: Arc::new(key),
-            modulus: modulus[..].into(),
-            exponent: exponent[..].into(),
+            modulus: n.to_bytes()[..].into(),
+            exponent: e.to_bytes()[..].into(),
             bits: n.bits(),
         }
     }
@@ -228,11 +229,26 @@ impl RsaPublic {
         &self.exponent
     }
 
-    /// Returns whether this key signed a message with this digest (RSASSA-PKCS1-v1_5).
+    /// Returns whether `signature` is a valid RSASSA-PKCS1-v1_5 signature of a message with this digest.
     pub(crate) fn verifies_digest(&self, hash: Hash, digest: &[u8], signature: &[u8]) -> bool {
         let block = pkcs1::block_type_1(&pkcs1::digest_info(hash, digest), self.len());
-        signature.len() == self.len()
-            && self.key.public(signature).is_ok_and(|recovered| recovered[..] == block[..])
+        signature.len() == self.len() && self.is_signature_of_block(signature, &block)
+    }
+
+    /// Returns whether the public-key operation turns `signature` into `block`. That operation fails for a
+    /// number that isn't less than the modulus, so such a signature is invalid too.
+    fn is_signature_of_block(&self, signature: &[u8], block: &[u8]) -> bool {
+        self.key.public(signature).is_ok_and(|recovered| recovered[..] == *block)
+    }
+
+    fn check_signature_len(&self, signature: &[u8]) -> Result<()> {
+        if signature.len() == self.len() {
+            return Ok(());
+        }
+        Err(Error::new(
+            ReturnCode::SIGNATURE_LEN_RANGE,
+            format!("the key's signatures have {} bytes, not {}", self.len(), signature.len()),
+        ))
     }
 
     /// Returns the length of the modulus in bytes.
@@ -240,8 +256,8 @@ impl RsaPublic {
         self.key.size()
     }
 
-    /// Pads data for raw RSA with leading zeros to the length of the modulus. The number must be less than the modulus (PKCS#11
-    /// 3.2 section 6.1.12).
+    /// Pads the input of raw RSA with leading zeros to the length of the modulus. Fails unless the resulting
+    /// number is less than the modulus (PKCS#11 3.2 section 6.1.12).
     fn pad_raw(&self, data: &[u8]) -> Result<Blob> {
         let Some(zeros) = self.len().checked_sub(data.len()) else {
             return Err(Error::new(
@@ -249,6 +265,7 @@ impl RsaPublic {
                 format!("raw RSA takes up to {} bytes, not {}", self.len(), data.len()),
             ));
         };
+
         let mut padded = Blob::zeroed(self.len());
         padded[zeros..].copy_from_slice(data);
         if padded[..] < self.modulus[..] {
@@ -259,7 +276,7 @@ impl RsaPublic {
     }
 }
 
-/// Returns the two numbers of a public key as attributes.
+/// Returns the modulus and the public exponent of a key as attributes.
 pub(crate) fn public_attributes(key: &RsaPublic) -> Attributes {
     Attributes::new()
         .with(AttributeType::MODULUS, key.modulus())

@@ -8,104 +8,144 @@ use zeroize::Zeroizing;
 use crate::digest::oid;
 use crate::mac;
 
-/// Returns the DigestInfo of a digest.
+/// The minimum number of padding bytes between the block type and the separator.
+const MIN_PADDING_LEN: u32 = 8;
+
+/// Encodes a digest and its algorithm as a DER DigestInfo.
 pub(super) fn digest_info(hash: Hash, digest: &[u8]) -> Vec<u8> {
-    // All lengths are below 128, so DER encodes them in one byte.
-    let tlv = |tag: u8, value: &[u8]| [&[tag, value.len() as u8][..], value].concat();
-    let algorithm = tlv(0x30, &[oid(hash), &[0x05, 0x00]].concat());
-    tlv(0x30, &[algorithm, tlv(0x04, digest)].concat())
+    const SEQUENCE: u8 = 0x30;
+    const OCTET_STRING: u8 = 0x04;
+    const NULL: &[u8] = &[0x05, 0x00];
+
+    let algorithm = der_element(SEQUENCE, &[oid(hash), NULL].concat());
+    der_element(SEQUENCE, &[algorithm, der_element(OCTET_STRING, digest)].concat())
 }
 
-/// Pads `data` for a signature. It must leave room for the padding.
+/// Encodes a DER element. The content must be shorter than 128 bytes, so that its length fits into one byte.
+fn der_element(tag: u8, content: &[u8]) -> Vec<u8> {
+    [&[tag, content.len() as u8][..], content].concat()
+}
+
+/// Pads `data` to a signature block of `len` bytes: `00 01 FF ... FF 00`, followed by the data. The caller
+/// must have checked that the padding fits.
 pub(super) fn block_type_1(data: &[u8], len: usize) -> Vec<u8> {
     let mut block = vec![0xff; len];
     block[0] = 0;
     block[1] = 1;
+
     let start = len - data.len();
     block[start - 1] = 0;
     block[start..].copy_from_slice(data);
     block
 }
 
-/// Returns the data of a block of [`block_type_1`]; `None` for wrong padding. Nothing here is secret.
+/// Returns the data in a signature block, or `None` if the padding is invalid. Signature blocks are public,
+/// so this function needn't run in constant time.
 pub(super) fn unpad_type_1(block: &[u8]) -> Option<&[u8]> {
     let padded = block.strip_prefix(&[0, 1])?;
-    let padding = padded.iter().position(|byte| *byte != 0xff)?;
-    // At least eight bytes of padding between the type and the separator.
-    (padding >= 8 && padded[padding] == 0).then(|| &padded[padding + 1..])
+    let padding_len = padded.iter().position(|byte| *byte != 0xff)?;
+
+    if padding_len < MIN_PADDING_LEN as usize || padded[padding_len] != 0 {
+        return None;
+    }
+    Some(&padded[padding_len + 1..])
 }
 
-/// Removes the padding of a decrypted block. A block with wrong padding gives another message, as in draft-irtf-cfrg-rsa-guidance
-/// section 7: pseudo-random, with a pseudo-random length, and always the same for the same key and ciphertext. Time and memory
-/// access depend only on the length of the result.
+/// Removes the padding of a decrypted block, with implicit rejection (draft-irtf-cfrg-rsa-guidance section
+/// 7). Leaves the message at the end of `block`, and returns its length.
 ///
-/// `lengths` has the allowed lengths; if it's empty, all are allowed. A message of another length counts as wrong padding, and
-/// the pseudo-random message has one of these lengths. All must fit into the block.
+/// If the padding is invalid, the message is replaced by a substitute with pseudorandom content and length,
+/// which is always the same for the same key and ciphertext. `rejection_key` is the SHA-256 of the private
+/// exponent.
 ///
-/// `secret` is the SHA-256 of the private exponent. The message is at the end of the block, and the function returns its length.
-pub(super) fn unpad_type_2(block: &mut [u8], ciphertext: &[u8], secret: &[u8], lengths: &[u32]) -> usize {
-    let (alternative, mut alternative_len) = alternative(ciphertext, secret, block.len());
-    let (mut good, real_len) = message_len(block);
+/// If `lengths` isn't empty, a message of any other length counts as invalid padding, and the substitute has
+/// one of those lengths. All of them must fit into the block.
+///
+/// Timing and memory accesses depend only on the length of the result, and not on the validity of the
+/// padding.
+pub(super) fn unpad_type_2(
+    block: &mut [u8],
+    ciphertext: &[u8],
+    rejection_key: &[u8],
+    lengths: &[u32],
+) -> usize {
+    let (substitute, mut substitute_len) = substitute_message(ciphertext, rejection_key, block.len());
+    let (mut is_valid, real_len) = message_len(block);
+
     if !lengths.is_empty() {
-        let mut will_do = Choice::from(0);
-        let (picked, mut picked_len) = (alternative_len % lengths.len() as u32, 0);
-        for (at, len) in (0u32..).zip(lengths) {
-            will_do |= real_len.ct_eq(len);
-            picked_len.conditional_assign(len, at.ct_eq(&picked));
+        // The loop visits every entry, because indexing `lengths` with a secret value would leak that value.
+        let picked_index = substitute_len % lengths.len() as u32;
+        let mut picked_len = 0;
+        let mut has_allowed_len = Choice::from(0);
+        for (index, len) in (0u32..).zip(lengths) {
+            has_allowed_len |= real_len.ct_eq(len);
+            picked_len.conditional_assign(len, index.ct_eq(&picked_index));
         }
-        good &= will_do;
-        alternative_len = picked_len;
+        is_valid &= has_allowed_len;
+        substitute_len = picked_len;
     }
-    for (byte, other) in block.iter_mut().zip(alternative.iter()) {
-        byte.conditional_assign(other, !good);
+
+    for (byte, substitute_byte) in block.iter_mut().zip(substitute.iter()) {
+        byte.conditional_assign(substitute_byte, !is_valid);
     }
-    u32::conditional_select(&alternative_len, &real_len, good) as usize
+    u32::conditional_select(&substitute_len, &real_len, is_valid) as usize
 }
 
-/// Returns whether the padding is right, and the length of the message.
+/// Parses the padding of a decrypted block in constant time. Returns whether the padding is valid, and the
+/// length of the message, which is meaningless for invalid padding.
 fn message_len(block: &[u8]) -> (Choice, u32) {
-    let mut good = block[0].ct_eq(&0) & block[1].ct_eq(&2);
-    let mut found = Choice::from(0);
-    let mut separator = 0;
-    for (at, byte) in (0u32..).zip(block).skip(2) {
-        let first = byte.ct_eq(&0) & !found;
-        separator.conditional_assign(&at, first);
-        found |= first;
+    let mut is_valid = block[0].ct_eq(&0) & block[1].ct_eq(&2);
+
+    let mut has_separator = Choice::from(0);
+    let mut separator_index = 0;
+    for (index, byte) in (0u32..).zip(block).skip(2) {
+        let is_first_zero = byte.ct_eq(&0) & !has_separator;
+        separator_index.conditional_assign(&index, is_first_zero);
+        has_separator |= is_first_zero;
     }
-    // At least eight bytes of padding between the type and the separator.
-    good &= found & separator.ct_gt(&9);
-    (good, block.len() as u32 - 1 - separator)
+
+    // The padding starts at index 2, so its first `MIN_PADDING_LEN` bytes end at index `MIN_PADDING_LEN + 1`.
+    is_valid &= has_separator & separator_index.ct_gt(&(MIN_PADDING_LEN + 1));
+    (is_valid, block.len() as u32 - 1 - separator_index)
 }
 
-/// Returns the message for a block with wrong padding, at the end of a block, and its length.
-fn alternative(ciphertext: &[u8], secret: &[u8], len: usize) -> (Zeroizing<Vec<u8>>, u32) {
-    let key = Zeroizing::new(mac::hmac(Hash::Sha256, secret, &[ciphertext]));
-    let lengths = stretch(&key, b"length", 256);
-    let longest = (len - PKCS1_OVERHEAD) as u32;
-    // The smallest 2^x - 1 that isn't below the longest length.
-    let mask = (longest + 1).next_power_of_two() - 1;
-    let mut chosen = 0;
-    for candidate in lengths.as_chunks().0 {
+/// Derives the substitute for a message with invalid padding. Returns a block of `block_len` pseudorandom
+/// bytes, and the number of its trailing bytes that form the message.
+fn substitute_message(
+    ciphertext: &[u8],
+    rejection_key: &[u8],
+    block_len: usize,
+) -> (Zeroizing<Vec<u8>>, u32) {
+    let key = Zeroizing::new(mac::hmac(Hash::Sha256, rejection_key, &[ciphertext]));
+    let candidates = irprf(&key, b"length", 256);
+
+    // The length is the last of the 16-bit candidates that fits, after masking it to the bit length of
+    // `max_len`.
+    let max_len = (block_len - PKCS1_OVERHEAD) as u32;
+    let mask = (max_len + 1).next_power_of_two() - 1;
+    let mut len = 0;
+    for candidate in candidates.as_chunks().0 {
         let candidate = u32::from(u16::from_be_bytes(*candidate)) & mask;
-        chosen.conditional_assign(&candidate, !candidate.ct_gt(&longest));
+        len.conditional_assign(&candidate, !candidate.ct_gt(&max_len));
     }
-    (stretch(&key, b"message", len), chosen)
+
+    (irprf(&key, b"message", block_len), len)
 }
 
-/// Returns `len` pseudo-random bytes for a label (IRPRF of the draft).
-fn stretch(key: &[u8], label: &[u8], len: usize) -> Zeroizing<Vec<u8>> {
+/// Returns `len` pseudorandom bytes for a label. This is the function IRPRF of draft-irtf-cfrg-rsa-guidance.
+fn irprf(key: &[u8], label: &[u8], len: usize) -> Zeroizing<Vec<u8>> {
     let bits = (len as u16 * 8).to_be_bytes();
+    // The capacity includes the surplus of the last block, because a reallocation would leave an unwiped
+    // copy.
     let mut output = Zeroizing::new(Vec::with_capacity(len + Hash::Sha256.len()));
-    for counter in 0u16.. {
-        if output.len() >= len {
-            break;
-        }
-        output.extend_from_slice(&Zeroizing::new(mac::hmac(
-            Hash::Sha256,
-            key,
-            &[&counter.to_be_bytes(), label, &bits],
-        )));
+
+    let mut counter = 0u16;
+    while output.len() < len {
+        let block = Zeroizing::new(mac::hmac(Hash::Sha256, key, &[&counter.to_be_bytes(), label, &bits]));
+        output.extend_from_slice(&block);
+        counter += 1;
     }
+
     output.truncate(len);
     output
 }

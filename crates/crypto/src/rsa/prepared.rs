@@ -1,9 +1,9 @@
-//! RSA keys that a daemon for tests generates before a client asks for them. They exist only in this
-//! process's memory, and each is handed out once.
+//! A pool of RSA keys that a daemon for tests generates in the background, before clients request them. The
+//! keys exist only in this process's memory, and each key is handed out once.
 //!
-//! Idle priority alone wouldn't keep that work out of the way. Linux compares priorities only within a
-//! session or a container, and a starving thread delays the end of its process. So the workers also watch the
-//! load.
+//! The workers run at idle priority, but that alone doesn't keep them from slowing other programs down: Linux
+//! compares priorities only within a session or a container, and a starved thread delays the exit of its
+//! process. The workers therefore also watch the system's load, and pause while the machine is busy.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -16,60 +16,70 @@ use super::prime_search::{self, KeySpec};
 use crate::Key;
 use crate::ffi::prime::{are_prime_searches_stopped, stop_searches};
 
-/// The most prepared keys with one size and exponent.
+/// The maximum number of prepared keys with the same size and exponent.
 const MAX_KEYS: usize = 8;
-/// The most combinations of size and exponent.
+/// The maximum number of combinations of size and exponent for which keys are prepared.
 const MAX_SPECS: usize = 4;
-/// The largest prepared key in bits. With larger ones, a worker would check the load too seldom.
+/// The maximum size of a prepared key in bits. With larger keys, a worker would check the load too rarely.
 const MAX_BITS: u32 = 4096;
 const MAX_WORKERS: usize = 4;
-/// The first and the longest pause of a worker on a busy machine.
-const PAUSES: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(32)];
-/// The time after which a worker on a busy machine gives up, until the next request for a key.
+
+/// The first delay before a worker on a busy machine checks the load again.
+const MIN_BUSY_DELAY: Duration = Duration::from_millis(1);
+/// The longest delay before a worker on a busy machine checks the load again.
+const MAX_BUSY_DELAY: Duration = Duration::from_millis(32);
+/// How long a worker waits on a busy machine before it exits. The next request for a key starts a new worker.
 const BUSY_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// `None` unless this process prepares keys.
+/// The process's pool, or `None` if preparing keys isn't enabled.
 static POOL: Mutex<Option<Pool<RsaPrivate>>> = Mutex::new(None);
 
-/// The prepared keys, and the decision which one is next.
+/// The prepared keys, and the state from which workers choose the next key to generate.
 struct Pool<K> {
-    /// The least recently requested comes first.
+    /// One queue for each kind of key, ordered from least to most recently requested.
     queues: Vec<Queue<K>>,
-    /// What each worker is generating.
+    /// The kind of key that each running worker is generating.
     in_progress: Vec<KeySpec>,
 }
 
+/// The prepared keys with one size and exponent.
 struct Queue<K> {
     spec: KeySpec,
     keys: Vec<K>,
-    /// It grows with each request, so that a test with one key causes little work.
+    /// The number of keys to keep ready. The capacity doubles with each request, up to `MAX_KEYS`, so a test
+    /// that generates one key causes little background work.
     capacity: usize,
 }
 
-/// Turns [`prepare_keys_like`] on for this process, and replaces AWS-LC's generator of RSA keys by a parallel
-/// search. Only daemons for tests call it.
+/// Enables [`prepare_keys_like`] for this process, and replaces AWS-LC's RSA key generator by a parallel
+/// search. Only daemons for tests call this function.
 pub fn enable_prepared_keys() {
     pool().get_or_insert_with(Pool::new);
 }
 
-/// Begins to prepare further keys like one that a client has just generated, if it's an RSA key.
+/// Starts preparing more keys with the size and the exponent of `key`, which a client has just generated.
+/// Does nothing unless `key` is an RSA private key and [`enable_prepared_keys`] was called.
 pub fn prepare_keys_like(key: &Key) {
     let Key::RsaPrivate(key) = key else { return };
     let workers = max_workers(Load::now(), cores::available());
+
     let mut pool = pool();
     let Some(pool) = pool.as_mut() else { return };
-    pool.note_request(KeySpec::new(key.bits(), &key.public.exponent));
+    pool.record_request(KeySpec::new(key.bits(), &key.public.exponent));
+
     while pool.in_progress.len() < workers
-        && let Some(spec) = pool.begin()
+        && let Some(spec) = pool.start_job()
     {
-        if thread::Builder::new().name("prepared keys".to_owned()).spawn(move || work(spec)).is_err() {
-            return pool.finish(spec, None);
+        let worker = thread::Builder::new().name("prepared keys".to_owned()).spawn(move || run_worker(spec));
+        if worker.is_err() {
+            pool.finish(spec, None);
+            return;
         }
     }
 }
 
-/// Makes every present and future search for a prime fail, and wipes the prepared keys. Call it when the
-/// process is about to end.
+/// Makes all running and future prime searches fail, and wipes the prepared keys. Call this function when the
+/// process is about to exit.
 pub fn stop_prime_searches() {
     stop_searches();
     *pool() = None;
@@ -80,7 +90,7 @@ pub(super) fn is_enabled() -> bool {
     pool().is_some()
 }
 
-/// Removes a prepared key from the pool.
+/// Removes a prepared key from the pool and returns it, or returns `None` if no such key is ready.
 pub(super) fn take(spec: KeySpec) -> Option<RsaPrivate> {
     pool().as_mut()?.queue(spec)?.keys.pop()
 }
@@ -94,29 +104,38 @@ impl<K> Pool<K> {
         self.queues.iter_mut().find(|queue| queue.spec == spec)
     }
 
-    fn note_request(&mut self, spec: KeySpec) {
+    /// Marks the queue for `spec` as the most recently requested, and doubles its capacity. If there are too
+    /// many queues, evicts the least recently requested one.
+    fn record_request(&mut self, spec: KeySpec) {
         if spec.bits > MAX_BITS {
             return;
         }
-        let known = self.queues.extract_if(.., |queue| queue.spec == spec).next();
-        let queue = known.unwrap_or(Queue { spec, keys: Vec::new(), capacity: 1 });
+
+        let existing = self.queues.extract_if(.., |queue| queue.spec == spec).next();
+        let queue = existing.unwrap_or(Queue { spec, keys: Vec::new(), capacity: 1 });
         self.queues.push(Queue { capacity: MAX_KEYS.min(2 * queue.capacity), ..queue });
+
         if self.queues.len() > MAX_SPECS {
             self.queues.remove(0);
         }
     }
 
-    /// Returns the next job: a key for the shortest queue that has room.
-    fn begin(&mut self) -> Option<KeySpec> {
-        let expected = |queue: &&Queue<K>| {
-            queue.keys.len() + self.in_progress.iter().filter(|spec| **spec == queue.spec).count()
-        };
-        let open = self.queues.iter().rev().filter(|queue| expected(queue) < queue.capacity);
-        let spec = open.min_by_key(expected)?.spec;
+    /// Assigns a worker to the shortest queue that is below its capacity, preferring recently requested
+    /// queues. Returns the kind of key to generate, or `None` if all queues are full.
+    fn start_job(&mut self) -> Option<KeySpec> {
+        let unfilled = self.queues.iter().rev().filter(|queue| self.expected_len(queue) < queue.capacity);
+        let spec = unfilled.min_by_key(|queue| self.expected_len(queue))?.spec;
+
         self.in_progress.push(spec);
         Some(spec)
     }
 
+    /// Returns how many keys a queue will have once the running jobs have finished.
+    fn expected_len(&self, queue: &Queue<K>) -> usize {
+        queue.keys.len() + self.in_progress.iter().filter(|spec| **spec == queue.spec).count()
+    }
+
+    /// Completes a job, and stores its key unless the job failed or its queue was evicted in the meantime.
     fn finish(&mut self, spec: KeySpec, key: Option<K>) {
         if let Some(job) = self.in_progress.iter().position(|other| *other == spec) {
             self.in_progress.swap_remove(job);
@@ -131,34 +150,46 @@ fn pool() -> MutexGuard<'static, Option<Pool<RsaPrivate>>> {
     POOL.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns how many threads may prepare keys. One core stays free. Under a CPU quota, even work on an idle
-/// core uses up the time that calls need.
+/// Returns how many threads may prepare keys. One core always stays free.
+///
+/// No worker runs if the load is unknown, or if a CPU quota makes fewer cores `available` than the machine
+/// has. Under a quota, even work on an idle core uses up CPU time that calls need.
 fn max_workers(load: Option<Load>, available: usize) -> usize {
-    load.filter(|load| load.cores <= available).map_or(0, |load| MAX_WORKERS.min(load.cores - 1))
+    match load {
+        Some(load) if load.cores <= available => MAX_WORKERS.min(load.cores - 1),
+        _ => 0,
+    }
 }
 
-fn work(mut spec: KeySpec) {
+/// Generates keys, starting with one for `spec`, until all queues are full or a search fails.
+fn run_worker(mut spec: KeySpec) {
     let has_idle_priority = cores::set_idle_priority();
     loop {
         let key = prime_search::on_this_thread(spec, || has_idle_priority && wait_until_idle()).ok();
         let has_failed = key.is_none();
-        let next = pool().as_mut().and_then(|pool| {
-            pool.finish(spec, key);
-            if has_failed { None } else { pool.begin() }
-        });
-        let Some(next) = next else { return };
+
+        let mut pool = pool();
+        let Some(pool) = pool.as_mut() else { return };
+        pool.finish(spec, key);
+        if has_failed {
+            return;
+        }
+
+        let Some(next) = pool.start_job() else { return };
         spec = next;
     }
 }
 
-/// Sleeps while anybody else needs this thread's core. Returns false if the worker should end.
+/// Sleeps while a client waits for a key or the machine is overloaded. Returns false if the worker should
+/// exit, because the wait has timed out or prime searches were stopped.
 fn wait_until_idle() -> bool {
-    let begun = Instant::now();
+    let start = Instant::now();
     while prime_search::has_waiting_caller() || Load::now().is_none_or(Load::is_overloaded) {
-        if are_prime_searches_stopped() || begun.elapsed() > BUSY_TIMEOUT {
+        if are_prime_searches_stopped() || start.elapsed() > BUSY_TIMEOUT {
             return false;
         }
-        thread::sleep(begun.elapsed().clamp(PAUSES[0], PAUSES[1]));
+        // Sleeping for the elapsed time doubles the total wait in each round.
+        thread::sleep(start.elapsed().clamp(MIN_BUSY_DELAY, MAX_BUSY_DELAY));
     }
     true
 }
@@ -170,9 +201,9 @@ mod tests {
     /// Does all jobs after some requests, and returns the sizes of their keys.
     fn jobs(pool: &mut Pool<()>, requests: &[u32]) -> Vec<u32> {
         for bits in requests {
-            pool.note_request(KeySpec::new(*bits, &[3]));
+            pool.record_request(KeySpec::new(*bits, &[3]));
         }
-        let jobs: Vec<_> = std::iter::from_fn(|| pool.begin()).collect();
+        let jobs: Vec<_> = std::iter::from_fn(|| pool.start_job()).collect();
         for spec in &jobs {
             pool.finish(*spec, Some(()));
         }

@@ -1,7 +1,8 @@
-//! Finds the primes of an RSA key, and computes the key from them (FIPS 186-5 appendix A.1.3).
+//! Strongroom's own RSA key generator, which searches for primes on several threads (FIPS 186-5 appendix
+//! A.1.3). It serves daemons for tests, and key sizes that AWS-LC's generator doesn't support.
 //!
-//! AWS-LC draws and tests the candidates. Each is independent of all others, so several threads can search at
-//! once, and the first two primes make the key. This serves daemons for tests, and sizes that AWS-LC lacks.
+//! AWS-LC draws and tests the candidates. Candidates are independent of each other, so the threads search
+//! separately, and the first two primes that they find become the key.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,80 +12,87 @@ use strongroom_model::Result;
 use strongroom_os::cores::{self, Load};
 
 use super::RsaPrivate;
-use crate::ffi::Failed;
+use crate::ffi::AwsLcError;
 use crate::ffi::bignum::Number;
-use crate::ffi::dh::random_below;
+use crate::ffi::dh::random_in_range;
 use crate::ffi::prime::{self, PrimeSpec};
 use crate::ffi::rsa::PrivateNumbers;
 
-/// The primes differ in one of so many leading bits.
-const DIFFERENT_BITS: u32 = 100;
-/// The most threads for one key. More gain nothing, because one thread confirms each prime.
+/// The two primes must differ within this many leading bits.
+const PRIME_DISTANCE_BITS: u32 = 100;
+/// The maximum number of threads for one key. More threads gain nothing, because confirming a prime takes one
+/// thread however many are searching.
 const MAX_THREADS: usize = 16;
 
-/// The number of threads that search for a waiting caller.
-static URGENT_THREADS: AtomicUsize = AtomicUsize::new(0);
+/// The number of threads in this process that are searching on behalf of a waiting caller.
+static FOREGROUND_THREADS: AtomicUsize = AtomicUsize::new(0);
 
-/// The size and the public exponent of a key.
+/// The modulus size and the public exponent of a key to generate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct KeySpec {
     pub(super) bits: u32,
     exponent: u64,
 }
 
-/// The search for one key.
+/// The state that all threads of the search for one key share.
 struct Search {
     spec: KeySpec,
     e: Number,
     primes: [OnceLock<Number>; 2],
 }
 
-/// Counts in [`URGENT_THREADS`] until it's dropped.
-struct Urgent;
+/// A guard that counts one thread in [`FOREGROUND_THREADS`] until the guard is dropped.
+struct ForegroundThread;
 
 impl KeySpec {
-    /// Takes a big-endian exponent below 2^64.
+    /// Creates a spec. `exponent` is big-endian, and must be below 2^64.
     pub(super) fn new(bits: u32, exponent: &[u8]) -> Self {
         Self { bits, exponent: exponent.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)) }
     }
 }
 
-/// Generates a key for a waiting caller. Whenever a core is idle, another thread joins the search.
+/// Generates a key for a waiting caller. The calling thread searches, and whenever it finds an idle core, it
+/// starts another thread that joins the search.
 pub(super) fn on_idle_cores(spec: KeySpec) -> Result<RsaPrivate> {
     let search = Search::new(spec)?;
-    let _urgent = Urgent::new();
+    let _this_thread = ForegroundThread::new();
+
     thread::scope(|scope| {
         let search = &search;
         let mut threads = 1;
         search.run(|| {
-            if threads < MAX_THREADS
-                && URGENT_THREADS.load(Ordering::Relaxed) < cores::available()
-                && Load::now().is_none_or(Load::has_idle_core)
-            {
+            if threads < MAX_THREADS && has_idle_core() {
                 threads += 1;
-                let urgent = Urgent::new();
-                // Without the thread, the search only takes longer.
+                let guard = ForegroundThread::new();
+                // If the thread can't be started, the search only takes longer.
                 let _ = thread::Builder::new().name("primes".to_owned()).spawn_scoped(scope, move || {
                     search.run(|| true);
-                    drop(urgent);
+                    drop(guard);
                 });
             }
             true
         });
     });
+
     search.into_key()
 }
 
-/// Generates a key on the calling thread. Fails once `proceed` returns false.
+/// Returns whether a core is free of both foreground searches and other load. An unknown load counts as idle.
+fn has_idle_core() -> bool {
+    FOREGROUND_THREADS.load(Ordering::Relaxed) < cores::available()
+        && Load::now().is_none_or(Load::has_idle_core)
+}
+
+/// Generates a key on the calling thread alone. Fails once `proceed` returns false.
 pub(super) fn on_this_thread(spec: KeySpec, proceed: impl FnMut() -> bool) -> Result<RsaPrivate> {
     let search = Search::new(spec)?;
     search.run(proceed);
     search.into_key()
 }
 
-/// Returns whether a caller is waiting for a key.
+/// Returns whether any caller in this process is waiting for [`on_idle_cores`].
 pub(super) fn has_waiting_caller() -> bool {
-    URGENT_THREADS.load(Ordering::Relaxed) > 0
+    FOREGROUND_THREADS.load(Ordering::Relaxed) > 0
 }
 
 impl Search {
@@ -92,63 +100,82 @@ impl Search {
         Ok(Self { spec, e: Number::from_u64(spec.exponent)?, primes: Default::default() })
     }
 
-    /// Searches until there are two primes. After a failure, [`Self::into_key`] misses one.
+    /// Searches until both primes are found, or until the search fails or is canceled. [`Self::into_key`]
+    /// reports the failure, because a prime is missing then.
     fn run(&self, mut proceed: impl FnMut() -> bool) {
         let [first, second] = &self.primes;
         let spec = PrimeSpec { bits: self.spec.bits / 2, ..PrimeSpec::default() };
+
         while let Ok(prime) = prime::search(spec, &mut || second.get().is_none() && proceed()) {
-            if prime.minus(1).and_then(|below| below.common_divisor(&self.e)).is_ok_and(|gcd| gcd.is_one()) {
-                // A third prime is wiped.
+            if self.is_usable(&prime) {
+                // If other threads have filled both slots, the surplus prime is dropped, which wipes it.
                 let _ = first.set(prime).or_else(|prime| second.set(prime));
             }
         }
     }
 
+    /// Returns whether `prime - 1` is coprime to the public exponent, which the private exponent needs to
+    /// exist.
+    fn is_usable(&self, prime: &Number) -> bool {
+        prime.sub_u64(1).and_then(|totient| totient.gcd(&self.e)).is_ok_and(|gcd| gcd.is_one())
+    }
+
     fn into_key(self) -> Result<RsaPrivate> {
-        let [Some(one), Some(other)] = self.primes.map(OnceLock::into_inner) else {
-            return Err(prime::prime_search_cancellation().unwrap_or_else(|| Failed.into()));
+        let [Some(first), Some(second)] = self.primes.map(OnceLock::into_inner) else {
+            return Err(prime::prime_search_cancellation().unwrap_or_else(|| AwsLcError.into()));
         };
-        RsaPrivate::from_numbers(&numbers(one, other, self.e)?)
+        RsaPrivate::from_numbers(&compute_components(first, second, self.e)?)
     }
 }
 
-impl Urgent {
+impl ForegroundThread {
     fn new() -> Self {
-        URGENT_THREADS.fetch_add(1, Ordering::Relaxed);
+        FOREGROUND_THREADS.fetch_add(1, Ordering::Relaxed);
         Self
     }
 }
 
-impl Drop for Urgent {
+impl Drop for ForegroundThread {
     fn drop(&mut self) {
-        URGENT_THREADS.fetch_sub(1, Ordering::Relaxed);
+        FOREGROUND_THREADS.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-/// Computes a key's numbers. Fails if they are weak, which with working random numbers happens once in 2^96
-/// times.
-fn numbers(one: Number, other: Number, e: Number) -> std::result::Result<PrivateNumbers, Failed> {
-    let (p, q) = if one > other { (one, other) } else { (other, one) };
-    let below_p = p.minus(1)?;
-    let below_q = q.minus(1)?;
-    let d = e.inverse_modulo(&least_common_multiple(&below_p, &below_q)?)?;
-    if p.less(&q)?.bits() <= p.bits() - DIFFERENT_BITS || d.bits() <= p.bits() {
-        return Err(Failed);
+/// Computes the components of a key from its two primes, in either order.
+///
+/// Fails if the primes are too close or the private exponent is too small. With a working random number
+/// generator, that happens once in 2^96 keys.
+fn compute_components(p: Number, q: Number, e: Number) -> std::result::Result<PrivateNumbers, AwsLcError> {
+    let (p, q) = if p > q { (p, q) } else { (q, p) };
+    let p_minus_1 = p.sub_u64(1)?;
+    let q_minus_1 = q.sub_u64(1)?;
+
+    let d = e.mod_inverse(&least_common_multiple(&p_minus_1, &q_minus_1)?)?;
+    if p.sub(&q)?.bits() <= p.bits() - PRIME_DISTANCE_BITS || d.bits() <= p.bits() {
+        return Err(AwsLcError);
     }
-    // Unlike a division, these inversions take constant time. The last uses Fermat's little theorem.
-    let dp = e.inverse_modulo(&below_p)?;
-    let dq = e.inverse_modulo(&below_q)?;
-    let qinv = q.power_modulo(&p.minus(2)?, &p)?;
-    Ok(PrivateNumbers { n: p.times(&q)?, e, d, p, q, dp, dq, qinv })
+
+    // Reducing d would need a division, which isn't constant-time, whereas these inversions are. The inverse
+    // of q is q^(p-2) mod p, by Fermat's little theorem.
+    let dp = e.mod_inverse(&p_minus_1)?;
+    let dq = e.mod_inverse(&q_minus_1)?;
+    let qinv = q.mod_exp(&p.sub_u64(2)?, &p)?;
+
+    Ok(PrivateNumbers { n: p.mul(&q)?, e, d, p, q, dp, dq, qinv })
 }
 
+/// Computes the least common multiple of two secret numbers as `a * b / gcd(a, b)`.
+///
 /// AWS-LC exports no constant-time division, so the quotient is blinded with a random number of twice its
-/// size. Only the divisor can leak, which for p - 1 and q - 1 is a small factor of the public n - 1.
-fn least_common_multiple(one: &Number, other: &Number) -> std::result::Result<Number, Failed> {
-    let (product, divisor) = (one.times(other)?, one.common_divisor(other)?);
-    let limit = Number::from_bytes(&vec![u8::MAX; one.bits() as usize / 2])?;
-    let blinding = random_below(0, &limit)?;
-    product.plus(&blinding.times(&divisor)?)?.over(&divisor)?.less(&blinding)
+/// size. Only the divisor can leak, and for p - 1 and q - 1, the divisor is a small factor of the public n -
+/// 1.
+fn least_common_multiple(a: &Number, b: &Number) -> std::result::Result<Number, AwsLcError> {
+    let product = a.mul(b)?;
+    let gcd = a.gcd(b)?;
+
+    let limit = Number::from_bytes(&vec![u8::MAX; a.bits() as usize / 2])?;
+    let blinding = random_in_range(0, &limit)?;
+    product.add(&blinding.mul(&gcd)?)?.div(&gcd)?.sub(&blinding)
 }
 
 #[cfg(test)]
@@ -188,6 +215,6 @@ mod tests {
     fn equal_primes_make_no_key() {
         let key = on_idle_cores(KeySpec::new(1024, &[3])).unwrap();
         let PrivateNumbers { e, p, .. } = key.public.key.private_numbers().unwrap();
-        assert!(numbers(p.minus(0).unwrap(), p, e).is_err());
+        assert!(compute_components(p.sub_u64(0).unwrap(), p, e).is_err());
     }
 }

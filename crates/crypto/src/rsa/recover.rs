@@ -1,28 +1,26 @@
-//! Signatures with recovery (PKCS#11 3.2 sections 6.1.6 and 6.1.7).
+//! Verifies RSA signatures with message recovery, for `C_VerifyRecover` (PKCS#11 3.2 sections 6.1.6 and
+//! 6.1.7).
 
 use strongroom_model::{Algorithm, Blob, Error, MechanismSpec, Params, Result, ReturnCode};
 
 use super::{RsaPublic, pkcs1};
-use crate::operations::family::no_params;
+use crate::operations::family::check_no_params;
 
-/// Returns the signed data. For raw RSA that's a number as long as the modulus.
+/// Returns the data that a signature contains. For raw RSA, the data is a number as long as the modulus.
 ///
 /// # Errors
-/// `SIGNATURE_LEN_RANGE`, `SIGNATURE_INVALID`, `MECHANISM_PARAM_INVALID`.
+/// `SIGNATURE_LEN_RANGE`, `SIGNATURE_INVALID` or `MECHANISM_PARAM_INVALID`.
 pub(super) fn recover(
     key: &RsaPublic,
     spec: &MechanismSpec,
     params: &Params,
     signature: &[u8],
 ) -> Result<Blob> {
-    no_params(params)?;
-    if signature.len() != key.len() {
-        return Err(Error::new(
-            ReturnCode::SIGNATURE_LEN_RANGE,
-            format!("the key's signatures have {} bytes, not {}", key.len(), signature.len()),
-        ));
-    }
-    // A number that isn't less than the modulus is no signature either.
+    check_no_params(params)?;
+    key.check_signature_len(signature)?;
+
+    // The public-key operation fails for a number that isn't less than the modulus, which is an invalid
+    // signature.
     let block = key.key.public(signature).map_err(|_| ReturnCode::SIGNATURE_INVALID)?;
     match spec.algorithm {
         Algorithm::RsaX509 => Ok(Blob::from(&block[..])),

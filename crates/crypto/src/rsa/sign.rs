@@ -1,4 +1,4 @@
-//! Signatures: RSASSA-PKCS1-v1_5, RSASSA-PSS and raw RSA.
+//! Creates and verifies RSA signatures: RSASSA-PKCS1-v1_5, RSASSA-PSS, ANSI X9.31 and raw RSA.
 
 use std::borrow::Cow;
 
@@ -6,8 +6,7 @@ use strongroom_model::algorithm_sizes::PKCS1_OVERHEAD;
 use strongroom_model::{Algorithm, Blob, Error, Hash, MechanismSpec, Params, Result, ReturnCode};
 
 use super::{RsaPrivate, RsaPublic, pkcs1, x931};
-use crate::digest;
-use crate::operations::family::no_params;
+use crate::operations::family::{bad_params, check_no_params};
 use crate::operations::one_shot::Input;
 
 pub(crate) fn sign(
@@ -18,14 +17,14 @@ pub(crate) fn sign(
 ) -> Result<Blob> {
     let public = key.public();
     match spec.algorithm {
-        Algorithm::RsaPkcs => Ok(public.key.sign_pkcs1(&to_pad(public, spec, params, input)?)?),
+        Algorithm::RsaPkcs => Ok(public.key.sign_pkcs1(&pkcs1_payload(public, spec, params, input)?)?),
         Algorithm::RsaPss => {
             let pss = Pss::new(public, spec, params)?;
             let digest = pss.digest(spec, input)?;
-            Ok(public.key.sign_pss(&digest, pss.hash, pss.mgf, pss.salt)?)
+            Ok(public.key.sign_pss(&digest, pss.hash, pss.mgf, pss.salt_len)?)
         }
         Algorithm::RsaX931 => x931::sign(key, spec, params, input),
-        Algorithm::RsaX509 => key.private(&public.pad_raw(raw(params, input)?)?),
+        Algorithm::RsaX509 => key.private(&raw_block(public, params, input)?),
         _ => Err(Error::new(ReturnCode::MECHANISM_INVALID, format!("{} doesn't sign with RSA", spec.name))),
     }
 }
@@ -37,23 +36,20 @@ pub(crate) fn verify(
     input: Input<'_>,
     signature: &[u8],
 ) -> Result<()> {
-    if signature.len() != key.len() {
-        return Err(Error::new(
-            ReturnCode::SIGNATURE_LEN_RANGE,
-            format!("the key's signatures have {} bytes, not {}", key.len(), signature.len()),
-        ));
-    }
-    // A number that isn't less than the modulus is no signature either.
-    let recovers = |block: &[u8]| key.key.public(signature).is_ok_and(|recovered| recovered[..] == *block);
-    let good = match spec.algorithm {
-        Algorithm::RsaPkcs => recovers(&pkcs1::block_type_1(&to_pad(key, spec, params, input)?, key.len())),
+    key.check_signature_len(signature)?;
+
+    let is_valid = match spec.algorithm {
+        Algorithm::RsaPkcs => {
+            let block = pkcs1::block_type_1(&pkcs1_payload(key, spec, params, input)?, key.len());
+            key.is_signature_of_block(signature, &block)
+        }
         Algorithm::RsaPss => {
             let pss = Pss::new(key, spec, params)?;
             let digest = pss.digest(spec, input)?;
-            key.key.verify_pss(&digest, pss.hash, pss.mgf, pss.salt, signature)
+            key.key.verify_pss(&digest, pss.hash, pss.mgf, pss.salt_len, signature)
         }
         Algorithm::RsaX931 => x931::verify(key, spec, params, input, signature)?,
-        Algorithm::RsaX509 => recovers(&key.pad_raw(raw(params, input)?)?),
+        Algorithm::RsaX509 => key.is_signature_of_block(signature, &raw_block(key, params, input)?),
         _ => {
             return Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
@@ -61,89 +57,87 @@ pub(crate) fn verify(
             ));
         }
     };
-    if good { Ok(()) } else { Err(ReturnCode::SIGNATURE_INVALID.into()) }
+    if is_valid { Ok(()) } else { Err(ReturnCode::SIGNATURE_INVALID.into()) }
 }
 
-/// Checks the parameters of a signature before there's data.
+/// Validates the parameters of a multi-part signature or verification, before any data arrives.
 pub(crate) fn check_signing(key: &RsaPublic, spec: &MechanismSpec, params: &Params) -> Result<()> {
     match spec.algorithm {
         Algorithm::RsaPss => Pss::new(key, spec, params).map(|_| ()),
         Algorithm::RsaX931 => x931::check(key, params),
-        _ => no_params(params),
+        _ => check_no_params(params),
     }
 }
 
-/// Returns the data that PKCS #1 v1.5 pads: a DigestInfo, or the caller's data.
-fn to_pad<'a>(
+/// Returns the data that PKCS #1 v1.5 pads: a DigestInfo if the mechanism has a hash, and otherwise the
+/// caller's input.
+fn pkcs1_payload<'a>(
     key: &RsaPublic,
     spec: &MechanismSpec,
     params: &Params,
     input: Input<'a>,
 ) -> Result<Cow<'a, [u8]>> {
-    no_params(params)?;
-    let data = match spec.hash {
-        Some(hash) => pkcs1::digest_info(hash, &hashed(hash, input)?).into(),
+    check_no_params(params)?;
+    let payload = match spec.hash {
+        Some(hash) => pkcs1::digest_info(hash, &input.to_digest(hash)?).into(),
         None => Cow::from(input.bytes()),
     };
-    if data.len() > key.len() - PKCS1_OVERHEAD {
+
+    let max_len = key.len() - PKCS1_OVERHEAD;
+    if payload.len() > max_len {
         return Err(Error::new(
             ReturnCode::DATA_LEN_RANGE,
-            format!("the key signs up to {} bytes, not {}", key.len() - PKCS1_OVERHEAD, data.len()),
+            format!("the key signs up to {max_len} bytes, not {}", payload.len()),
         ));
     }
-    Ok(data)
+    Ok(payload)
 }
 
-fn raw<'a>(params: &Params, input: Input<'a>) -> Result<&'a [u8]> {
-    no_params(params)?;
-    Ok(input.bytes())
+/// Returns the block that raw RSA signs: the caller's input, padded with leading zeros.
+fn raw_block(key: &RsaPublic, params: &Params, input: Input<'_>) -> Result<Blob> {
+    check_no_params(params)?;
+    key.pad_raw(input.bytes())
 }
 
-/// Returns the digest for a mechanism with a hash.
-pub(super) fn hashed<'a>(hash: Hash, input: Input<'a>) -> Result<Cow<'a, [u8]>> {
-    match input {
-        Input::Message(message) => Ok(digest::digest(hash, &[message]).into()),
-        Input::Digest(digest) if digest.len() == hash.len() => Ok(digest.into()),
-        Input::Digest(digest) => Err(Error::new(
-            ReturnCode::DATA_LEN_RANGE,
-            format!("a digest by {hash:?} has {} bytes, not {}", hash.len(), digest.len()),
-        )),
-    }
-}
-
-/// Checked parameters of RSASSA-PSS.
+/// The validated parameters of RSASSA-PSS.
 struct Pss {
     hash: Hash,
+    /// The hash of the mask generation function MGF1.
     mgf: Hash,
-    salt: u32,
+    /// The length of the salt in bytes.
+    salt_len: u32,
 }
 
 impl Pss {
     fn new(key: &RsaPublic, spec: &MechanismSpec, params: &Params) -> Result<Self> {
-        let invalid = |why| Err(Error::new(ReturnCode::MECHANISM_PARAM_INVALID, why));
-        let Params::Pss { hash, mgf, salt } = *params else {
-            return invalid("PSS needs CK_RSA_PKCS_PSS_PARAMS".to_owned());
+        let Params::Pss { hash, mgf, salt: salt_len } = *params else {
+            return Err(bad_params("PSS needs CK_RSA_PKCS_PSS_PARAMS"));
         };
-        if spec.hash.is_some_and(|own| own != hash) {
-            return invalid(format!("{} hashes with its own hash, not with {hash:?}", spec.name));
+        if spec.hash.is_some_and(|mechanism_hash| mechanism_hash != hash) {
+            return Err(bad_params(format!("{} hashes with its own hash, not with {hash:?}", spec.name)));
         }
-        // RFC 8017 section 9.1.1: the block has one bit less than the modulus.
-        let block = (key.bits() as usize - 1).div_ceil(8);
-        let longest = block.saturating_sub(hash.len() + 2);
-        if salt as usize > longest || block < hash.len() + 2 {
-            return invalid(format!(
-                "a {}-bit key with {hash:?} has room for a salt of {longest} bytes, not {salt}",
+
+        // The encoded message has one bit less than the modulus, and must hold the salt, the digest and two
+        // more bytes (RFC 8017 section 9.1.1).
+        let encoded_len = (key.bits() as usize - 1).div_ceil(8);
+        let overhead = hash.len() + 2;
+        let max_salt_len = encoded_len.saturating_sub(overhead);
+        if salt_len as usize > max_salt_len || encoded_len < overhead {
+            return Err(bad_params(format!(
+                "a {}-bit key with {hash:?} has room for a salt of {max_salt_len} bytes, not {salt_len}",
                 key.bits()
-            ));
+            )));
         }
-        Ok(Self { hash, mgf, salt })
+
+        Ok(Self { hash, mgf, salt_len })
     }
 
-    /// Returns the digest by the hash that the parameters name.
+    /// Returns the digest to sign. A mechanism without its own hash treats the input as a digest of the hash
+    /// that the parameters name.
     fn digest<'a>(&self, spec: &MechanismSpec, input: Input<'a>) -> Result<Cow<'a, [u8]>> {
         match spec.hash {
-            Some(hash) => hashed(hash, input),
-            None => hashed(self.hash, Input::Digest(input.bytes())),
+            Some(hash) => input.to_digest(hash),
+            None => Input::Digest(input.bytes()).to_digest(self.hash),
         }
     }
 }

@@ -1,20 +1,21 @@
-//! Signatures of ANSI X9.31 (PKCS#11 3.2, "ANSI X9.31 RSA"), for applications that still need them.
+//! RSA signatures of ANSI X9.31 (PKCS#11 3.2, "ANSI X9.31 RSA"), for legacy applications.
+//!
+//! If the private-key operation yields s, the signature is the smaller of s and n - s. The public-key
+//! operation therefore recovers either the signed block or n minus the block.
 
 use strongroom_model::algorithm_sizes::X931_STEP;
 use strongroom_model::{Blob, Error, Hash, MechanismSpec, Params, Result, ReturnCode};
 
-use super::sign::hashed;
 use super::{RsaPrivate, RsaPublic};
 use crate::ffi::bignum::Number;
-use crate::operations::family::no_params;
+use crate::operations::family::check_no_params;
 use crate::operations::one_shot::Input;
 
-/// The last byte of the signed block. Its low half distinguishes the block from the other root.
-const LAST: u8 = 0xcc;
-/// The shortest header in bytes.
-const OVERHEAD: usize = 2;
+/// The last byte of every signed block. Its low four bits distinguish the block from n minus the block.
+const TRAILER_END: u8 = 0xcc;
+/// The minimum length of a block's header in bytes.
+const MIN_HEADER_LEN: usize = 2;
 
-/// Signs. Returns the smaller of the two valid numbers.
 pub(super) fn sign(
     key: &RsaPrivate,
     spec: &MechanismSpec,
@@ -22,12 +23,15 @@ pub(super) fn sign(
     input: Input<'_>,
 ) -> Result<Blob> {
     let public = key.public();
-    let one = Number::from_bytes(&key.private(&block(public, spec, params, input)?)?)?;
-    let other = Number::from_bytes(public.modulus())?.less(&one)?;
-    Ok(if one < other { one } else { other }.to_padded(public.len())?)
+    let block = encode_block(public, spec, params, input)?;
+
+    let s = Number::from_bytes(&key.private(&block)?)?;
+    let complement = Number::from_bytes(public.modulus())?.sub(&s)?;
+    Ok(s.min(complement).to_padded(public.len())?)
 }
 
-/// Verifies a signature. The greater of the two numbers isn't valid.
+/// Returns whether a signature is valid. The larger of s and n - s is rejected, because no signer produces
+/// it.
 pub(super) fn verify(
     key: &RsaPublic,
     spec: &MechanismSpec,
@@ -35,61 +39,69 @@ pub(super) fn verify(
     input: Input<'_>,
     signature: &[u8],
 ) -> Result<bool> {
-    let wanted = block(key, spec, params, input)?;
-    let modulus = Number::from_bytes(key.modulus())?;
-    let given = Number::from_bytes(signature)?;
-    if given >= modulus || given > modulus.less(&given)? {
+    let expected = encode_block(key, spec, params, input)?;
+
+    let n = Number::from_bytes(key.modulus())?;
+    let s = Number::from_bytes(signature)?;
+    if s >= n || s > n.sub(&s)? {
         return Ok(false);
     }
-    let Ok(root) = key.key.public(signature) else { return Ok(false) };
-    if root.last().is_some_and(|last| last & 0x0f == LAST & 0x0f) {
-        return Ok(root[..] == wanted[..]);
+
+    let Ok(recovered) = key.key.public(signature) else { return Ok(false) };
+    if recovered.last().is_some_and(|last| last & 0x0f == TRAILER_END & 0x0f) {
+        return Ok(recovered[..] == expected[..]);
     }
-    let root = modulus.less(&Number::from_bytes(&root)?)?;
-    Ok(root.to_padded(key.len())?[..] == wanted[..])
+
+    let complement = n.sub(&Number::from_bytes(&recovered)?)?;
+    Ok(complement.to_padded(key.len())?[..] == expected[..])
 }
 
-/// Checks that the standard allows the length of the modulus.
+/// Checks that there are no parameters, and that X9.31 allows the size of the key's modulus.
 pub(super) fn check(key: &RsaPublic, params: &Params) -> Result<()> {
-    no_params(params)?;
+    check_no_params(params)?;
     if key.bits().is_multiple_of(X931_STEP) {
         return Ok(());
     }
+
     Err(Error::new(
         ReturnCode::KEY_SIZE_RANGE,
         format!("ANSI X9.31 takes moduli of 1,024 bits and more in steps of {X931_STEP}, not {}", key.bits()),
     ))
 }
 
-/// Returns the signed block: the header, and the digest with its trailer. For a mechanism without a hash the caller has added the
-/// trailer.
-fn block(key: &RsaPublic, spec: &MechanismSpec, params: &Params, input: Input<'_>) -> Result<Blob> {
+/// Builds the block to sign: the header `6B BB ... BB BA`, the digest, and a trailer of the hash's identifier
+/// and `CC`. With a mechanism that has no hash, the application passes the digest with the trailer.
+fn encode_block(key: &RsaPublic, spec: &MechanismSpec, params: &Params, input: Input<'_>) -> Result<Blob> {
     check(key, params)?;
-    let data = match spec.hash {
-        Some(hash) => [&hashed(hash, input)?[..], &[identifier(hash)?, LAST]].concat(),
+    let payload = match spec.hash {
+        Some(hash) => [&input.to_digest(hash)?[..], &[hash_identifier(hash)?, TRAILER_END]].concat(),
         None => input.bytes().to_vec(),
     };
-    let Some(room) = key.len().checked_sub(data.len()).filter(|room| *room >= OVERHEAD) else {
+
+    let max_len = key.len() - MIN_HEADER_LEN;
+    if payload.len() > max_len {
         return Err(Error::new(
             ReturnCode::DATA_LEN_RANGE,
-            format!("the key signs up to {} bytes, not {}", key.len() - OVERHEAD, data.len()),
+            format!("the key signs up to {max_len} bytes, not {}", payload.len()),
         ));
-    };
-    if data.last() != Some(&LAST) {
+    }
+    if payload.last() != Some(&TRAILER_END) {
         return Err(Error::new(
             ReturnCode::DATA_INVALID,
             "what ANSI X9.31 signs ends in a trailer: the hash's number, and CC; the application puts it there",
         ));
     }
+
+    let header_len = key.len() - payload.len();
     let mut block = Blob::from(vec![0xbb; key.len()]);
     block[0] = 0x6b;
-    block[room - 1] = 0xba;
-    block[room..].copy_from_slice(&data);
+    block[header_len - 1] = 0xba;
+    block[header_len..].copy_from_slice(&payload);
     Ok(block)
 }
 
-/// Returns the number of a hash (ISO/IEC 10118).
-fn identifier(hash: Hash) -> Result<u8> {
+/// Returns the byte that identifies a hash in the trailer (ISO/IEC 10118).
+fn hash_identifier(hash: Hash) -> Result<u8> {
     match hash {
         Hash::Sha1 => Ok(0x33),
         Hash::Sha256 => Ok(0x34),

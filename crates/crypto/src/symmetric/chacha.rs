@@ -1,36 +1,40 @@
-//! ChaCha20 and ChaCha20-Poly1305 (RFC 8439), with nonces of 64, 96 and 192 bits (PKCS#11 3.2 sections 6.58 and 6.61).
+//! ChaCha20 and ChaCha20-Poly1305 (RFC 8439), with nonces of 64, 96 and 192 bits (PKCS#11 3.2 sections 6.58
+//! and 6.61).
 
 use strongroom_model::{Algorithm, Blob, Error, Params, Result, ReturnCode, limits};
 use zeroize::Zeroizing;
 
-use crate::ffi::cipher::chacha::{self as ffi, Aead, BLOCK, KEY, TAG};
-use crate::operations::family::{AlgorithmFamily, Job, Order, no_params};
-use crate::operations::stream::{self, Running, StreamKind};
+use crate::ffi::cipher::chacha::{self as ffi, Aead, BLOCK_LEN, KEY_LEN, TAG_LEN};
+use crate::operations::family::{AlgorithmFamily, KeyGeneration, Operation, bad_params, check_no_params};
+use crate::operations::stream::{self, Multipart, StreamKind};
 use crate::random;
 
-/// ChaCha20.
+/// The family of ChaCha20 and ChaCha20-Poly1305 encryption, and of key generation for ChaCha20.
 pub(crate) struct ChaCha;
 
 impl AlgorithmFamily for ChaCha {
-    fn encrypt(&self, job: &Job<'_>, data: &[u8]) -> Result<Blob> {
-        if job.spec.algorithm == Algorithm::ChaCha20 {
-            return KeyStream::new(job, StreamKind::Encrypt)?.apply(data);
+    fn encrypt(&self, op: &Operation<'_>, data: &[u8]) -> Result<Blob> {
+        if op.spec.algorithm == Algorithm::ChaCha20 {
+            return KeyStream::new(op, StreamKind::Encrypt)?.apply(data);
         }
-        let (aead, nonce, aad) = aead(job)?;
-        let mut out = Blob::zeroed(data.len() + TAG);
-        aead.seal(nonce, aad, data, &mut out).map_err(|_| too_long(StreamKind::Encrypt))?;
+
+        let (aead, nonce, aad) = prepare_aead(op)?;
+        let mut out = Blob::zeroed(data.len() + TAG_LEN);
+        aead.seal(nonce, aad, data, &mut out).map_err(|_| counter_exhausted(StreamKind::Encrypt))?;
         Ok(out)
     }
 
-    fn decrypt(&self, job: &Job<'_>, data: &[u8]) -> Result<Blob> {
-        if job.spec.algorithm == Algorithm::ChaCha20 {
-            return KeyStream::new(job, StreamKind::Decrypt)?.apply(data);
+    fn decrypt(&self, op: &Operation<'_>, data: &[u8]) -> Result<Blob> {
+        if op.spec.algorithm == Algorithm::ChaCha20 {
+            return KeyStream::new(op, StreamKind::Decrypt)?.apply(data);
         }
-        let (aead, nonce, aad) = aead(job)?;
-        let len = data.len().checked_sub(TAG).ok_or_else(|| {
-            let message = format!("{} bytes are too few for a tag of {TAG}", data.len());
+
+        let (aead, nonce, aad) = prepare_aead(op)?;
+        let len = data.len().checked_sub(TAG_LEN).ok_or_else(|| {
+            let message = format!("{} bytes are too few for a tag of {TAG_LEN}", data.len());
             Error::new(ReturnCode::ENCRYPTED_DATA_LEN_RANGE, message)
         })?;
+
         let mut plain = Blob::zeroed(len);
         aead.open(nonce, aad, data, &mut plain).map_err(|_| {
             let message = "the data was changed, or encrypted with another key or other parameters";
@@ -39,69 +43,99 @@ impl AlgorithmFamily for ChaCha {
         Ok(plain)
     }
 
-    fn generate_secret(&self, order: &Order<'_>, value_len: usize) -> Result<Blob> {
-        no_params(order.params)?;
-        order.check_len(value_len, value_len == KEY)?;
-        Ok(random::blob(KEY))
+    fn generate_secret(&self, keygen: &KeyGeneration<'_>, value_len: usize) -> Result<Blob> {
+        check_no_params(keygen.params)?;
+        keygen.check_len(value_len, value_len == KEY_LEN)?;
+        Ok(random::blob(KEY_LEN))
     }
 
-    /// The tag covers all data, so the operation needs all of it at once.
-    fn open(&self, kind: StreamKind, job: &Job<'_>) -> Result<Box<dyn Running>> {
-        if job.spec.algorithm == Algorithm::ChaCha20 {
-            return Ok(Box::new(KeyStream::new(job, kind)?));
+    fn open(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
+        if op.spec.algorithm == Algorithm::ChaCha20 {
+            return Ok(Box::new(KeyStream::new(op, kind)?));
         }
-        aead(job)?;
-        Ok(stream::gathered(kind, job, limits::MAX_DATA + TAG))
+
+        // The tag covers all data, so ChaCha20-Poly1305 only validates its parameters here, and buffers the
+        // parts.
+        prepare_aead(op)?;
+        Ok(stream::buffered(kind, op, limits::MAX_DATA + TAG_LEN))
     }
 }
 
-fn key<'a>(job: &Job<'a>) -> Result<&'a [u8; KEY]> {
-    job.secret()?.value.as_slice().try_into().map_err(|_| job.wrong_key())
+fn secret_key<'a>(op: &Operation<'a>) -> Result<&'a [u8; KEY_LEN]> {
+    op.secret()?.value.as_slice().try_into().map_err(|_| op.wrong_key())
 }
 
-/// Returns the cipher, the nonce and the additional data.
-fn aead<'a>(job: &Job<'a>) -> Result<(Aead, &'a [u8], &'a [u8])> {
-    let key = key(job)?;
-    let Params::ChaCha20Poly1305 { nonce, aad } = job.params else {
+/// Validates the key and the parameters of ChaCha20-Poly1305. Returns the cipher, the nonce and the
+/// additional data.
+fn prepare_aead<'a>(op: &Operation<'a>) -> Result<(Aead, &'a [u8], &'a [u8])> {
+    let key = secret_key(op)?;
+    let Params::ChaCha20Poly1305 { nonce, aad } = op.params else {
         return Err(bad_params("ChaCha20-Poly1305 takes a nonce and additional data"));
     };
+
     let aead = Aead::new(key, nonce.len())
         .map_err(|_| bad_params("the nonce of ChaCha20-Poly1305 has 96 bits, or 192 for XChaCha20"))?;
     Ok((aead, nonce, aad))
 }
 
-/// The key stream, and the position of an operation in it.
+/// An incremental ChaCha20 encryption or decryption: a position in the key stream.
 struct KeyStream {
     kind: StreamKind,
-    key: Zeroizing<[u8; KEY]>,
+    key: Zeroizing<[u8; KEY_LEN]>,
     nonce: Nonce,
-    /// The number of the next block; `None` after the last one.
-    next: Option<u64>,
-    /// The current block, and the number of its used bytes.
-    begun: Zeroizing<[u8; BLOCK]>,
+    /// The counter of the next block, or `None` once the counter is exhausted.
+    next_counter: Option<u64>,
+    /// The key stream of the block in which the previous part ended.
+    partial_block: Zeroizing<[u8; BLOCK_LEN]>,
+    /// The number of bytes of `partial_block` that have been used.
     used: usize,
 }
 
 #[derive(Clone, Copy)]
 enum Nonce {
-    /// With a counter of 32 bits.
-    Short([u8; 12]),
-    /// With a counter of 64 bits.
+    /// The 96-bit nonce of RFC 8439, which leaves 32 bits for the counter.
+    Ietf([u8; 12]),
+    /// The 64-bit nonce of the original ChaCha20, which leaves 64 bits for the counter.
     Original([u8; 8]),
 }
 
+impl Nonce {
+    /// Returns the 96-bit nonce that AWS-LC takes for the block `counter`. AWS-LC's counter has only 32 bits,
+    /// so the high half of a 64-bit counter goes into the nonce.
+    fn for_counter(self, counter: u64) -> [u8; 12] {
+        match self {
+            Self::Ietf(nonce) => nonce,
+            Self::Original(nonce) => {
+                let mut extended = [0; 12];
+                extended[..4].copy_from_slice(&((counter >> 32) as u32).to_le_bytes());
+                extended[4..].copy_from_slice(&nonce);
+                extended
+            }
+        }
+    }
+
+    const fn max_counter(self) -> u64 {
+        match self {
+            Self::Ietf(_) => u32::MAX as u64,
+            Self::Original(_) => u64::MAX,
+        }
+    }
+}
+
 impl KeyStream {
-    fn new(job: &Job<'_>, kind: StreamKind) -> Result<Self> {
-        let mut key = Zeroizing::new(*key(job)?);
-        let Params::ChaCha20 { counter, nonce } = job.params else {
+    fn new(op: &Operation<'_>, kind: StreamKind) -> Result<Self> {
+        let mut key = Zeroizing::new(*secret_key(op)?);
+        let Params::ChaCha20 { counter, nonce } = op.params else {
             return Err(bad_params("ChaCha20 takes a block counter and a nonce"));
         };
+
         let nonce = match nonce.len() {
-            8 => Nonce::Original(array(nonce)?),
-            12 if u32::try_from(*counter).is_ok() => Nonce::Short(array(nonce)?),
+            8 => Nonce::Original(nonce_array(nonce)?),
+            12 if u32::try_from(*counter).is_ok() => Nonce::Ietf(nonce_array(nonce)?),
+            // XChaCha20 derives a subkey from the first 16 bytes, and uses the other 8 bytes as the nonce.
             24 => {
-                *key = *derived(&key, &array(&nonce[..16])?);
-                Nonce::Original(array(&nonce[16..])?)
+                *key = *hchacha(&key, &nonce_array(&nonce[..16])?);
+                Nonce::Original(nonce_array(&nonce[16..])?)
             }
             _ => {
                 let message =
@@ -109,66 +143,57 @@ impl KeyStream {
                 return Err(bad_params(message));
             }
         };
-        Ok(Self { kind, key, nonce, next: Some(*counter), begun: Zeroizing::new([0; BLOCK]), used: BLOCK })
+
+        let partial_block = Zeroizing::new([0; BLOCK_LEN]);
+        Ok(Self { kind, key, nonce, next_counter: Some(*counter), partial_block, used: BLOCK_LEN })
     }
 
+    /// XORs the next part of the data, which can have any length, with the key stream.
     fn apply(&mut self, data: &[u8]) -> Result<Blob> {
         let mut out = Blob::zeroed(data.len());
-        let rest = data.len().min(BLOCK - self.used);
-        let left = &self.begun[self.used..self.used + rest];
-        for ((out, byte), key) in out.iter_mut().zip(&data[..rest]).zip(left) {
-            *out = byte ^ key;
-        }
-        self.used += rest;
-        let whole = (data.len() - rest) / BLOCK * BLOCK;
-        self.blocks(&data[rest..rest + whole], &mut out[rest..rest + whole])?;
-        let tail = &data[rest + whole..];
+
+        // Use up the block in which the previous part ended.
+        let head_len = data.len().min(BLOCK_LEN - self.used);
+        xor_into(&mut out, &data[..head_len], &self.partial_block[self.used..]);
+        self.used += head_len;
+
+        let tail_start = head_len + (data.len() - head_len) / BLOCK_LEN * BLOCK_LEN;
+        self.process_blocks(&data[head_len..tail_start], &mut out[head_len..tail_start])?;
+
+        // Encrypting zeros yields a block of key stream, whose unused rest is kept for the next part.
+        let tail = &data[tail_start..];
         if !tail.is_empty() {
-            let mut block = Zeroizing::new([0; BLOCK]);
-            self.blocks(&[0; BLOCK], &mut block[..])?;
-            for ((out, byte), key) in out[rest + whole..].iter_mut().zip(tail).zip(block.iter()) {
-                *out = byte ^ key;
-            }
-            self.begun = block;
+            let mut block = Zeroizing::new([0; BLOCK_LEN]);
+            self.process_blocks(&[0; BLOCK_LEN], &mut block[..])?;
+            xor_into(&mut out[tail_start..], tail, &block[..]);
+            self.partial_block = block;
             self.used = tail.len();
         }
         Ok(out)
     }
 
-    /// Processes complete blocks.
-    fn blocks(&mut self, mut data: &[u8], mut out: &mut [u8]) -> Result<()> {
+    /// Processes whole blocks, and advances the counter. Fails if the counter would wrap around.
+    fn process_blocks(&mut self, mut data: &[u8], mut out: &mut [u8]) -> Result<()> {
         while !data.is_empty() {
-            let counter = self.next.ok_or_else(|| too_long(self.kind))?;
-            let wanted = (data.len() / BLOCK) as u64;
-            // AWS-LC counts in 32 bits.
-            let run = wanted.min((1 << 32) - (counter & 0xffff_ffff));
-            let len = run as usize * BLOCK;
-            let (now, later) = std::mem::take(&mut out).split_at_mut(len);
-            // The low half. A counter of 32 bits has no other.
-            let low = counter as u32;
-            let nonce = match self.nonce {
-                Nonce::Short(nonce) => nonce,
-                Nonce::Original(nonce) => {
-                    let mut words = [0; 12];
-                    words[..4].copy_from_slice(&((counter >> 32) as u32).to_le_bytes());
-                    words[4..].copy_from_slice(&nonce);
-                    words
-                }
-            };
-            ffi::apply(&self.key, &nonce, low, &data[..len], now);
-            let next = counter.checked_add(run);
-            self.next = match self.nonce {
-                Nonce::Short(_) => next.filter(|next| u32::try_from(*next).is_ok()),
-                Nonce::Original(_) => next,
-            };
+            let counter = self.next_counter.ok_or_else(|| counter_exhausted(self.kind))?;
+
+            // AWS-LC's counter has 32 bits, so one call must end where the low half of the counter wraps
+            // around.
+            let low_counter = counter as u32;
+            let blocks = ((data.len() / BLOCK_LEN) as u64).min((1 << 32) - u64::from(low_counter));
+            let len = blocks as usize * BLOCK_LEN;
+            let (chunk, rest) = std::mem::take(&mut out).split_at_mut(len);
+            ffi::apply(&self.key, &self.nonce.for_counter(counter), low_counter, &data[..len], chunk);
+
+            self.next_counter = counter.checked_add(blocks).filter(|next| *next <= self.nonce.max_counter());
             data = &data[len..];
-            out = later;
+            out = rest;
         }
         Ok(())
     }
 }
 
-impl Running for KeyStream {
+impl Multipart for KeyStream {
     fn update(&mut self, data: &[u8]) -> Result<Blob> {
         self.apply(data)
     }
@@ -178,41 +203,52 @@ impl Running for KeyStream {
     }
 }
 
-/// Computes HChaCha20 (draft-irtf-cfrg-xchacha section 2.2): the first and the last rows of the state after the rounds. A block
-/// of the key stream is the sum of that state and the initial one, so the initial one is subtracted.
-fn derived(key: &[u8; KEY], nonce: &[u8; 16]) -> Zeroizing<[u8; KEY]> {
-    const CONSTANTS: &[u8; 16] = b"expand 32-byte k";
-    let word = |bytes: &[u8], at: usize| {
-        u32::from_le_bytes([bytes[4 * at], bytes[4 * at + 1], bytes[4 * at + 2], bytes[4 * at + 3]])
-    };
-    let mut block = Zeroizing::new([0; BLOCK]);
-    let mut tail = [0; 12];
-    tail.copy_from_slice(&nonce[4..]);
-    ffi::apply(key, &tail, word(nonce, 0), &[0; BLOCK], &mut block[..]);
-    let mut out = Zeroizing::new([0; KEY]);
-    for at in 0..4 {
-        let first = word(&block[..], at).wrapping_sub(word(CONSTANTS, at));
-        let last = word(&block[..], 12 + at).wrapping_sub(word(nonce, at));
-        out[4 * at..4 * at + 4].copy_from_slice(&first.to_le_bytes());
-        out[16 + 4 * at..20 + 4 * at].copy_from_slice(&last.to_le_bytes());
+/// Writes `data` XOR `key_stream` to the start of `out`. Both other slices must be at least as long as
+/// `data`.
+fn xor_into(out: &mut [u8], data: &[u8], key_stream: &[u8]) {
+    for ((out, byte), mask) in out.iter_mut().zip(data).zip(key_stream) {
+        *out = byte ^ mask;
     }
-    out
 }
 
-fn array<const N: usize>(bytes: &[u8]) -> Result<[u8; N]> {
+/// Computes HChaCha20 (draft-irtf-cfrg-xchacha section 2.2), which consists of the first and the last row of
+/// the ChaCha20 state after the rounds.
+///
+/// A block of key stream is the sum of that state and the initial state. Subtracting the initial rows, which
+/// are the constants and the nonce, therefore recovers the result from an ordinary block.
+fn hchacha(key: &[u8; KEY_LEN], nonce: &[u8; 16]) -> Zeroizing<[u8; KEY_LEN]> {
+    const CONSTANTS: &[u8; 16] = b"expand 32-byte k";
+
+    // The first word of the nonce takes the place of the block counter.
+    let mut block = Zeroizing::new([0; BLOCK_LEN]);
+    let mut nonce_tail = [0; 12];
+    nonce_tail.copy_from_slice(&nonce[4..]);
+    ffi::apply(key, &nonce_tail, word(nonce, 0), &[0; BLOCK_LEN], &mut block[..]);
+
+    let mut subkey = Zeroizing::new([0; KEY_LEN]);
+    for column in 0..4 {
+        let first_row = word(&block[..], column).wrapping_sub(word(CONSTANTS, column));
+        let last_row = word(&block[..], 12 + column).wrapping_sub(word(nonce, column));
+        subkey[4 * column..][..4].copy_from_slice(&first_row.to_le_bytes());
+        subkey[16 + 4 * column..][..4].copy_from_slice(&last_row.to_le_bytes());
+    }
+    subkey
+}
+
+/// Returns the little-endian 32-bit word at `index`.
+fn word(bytes: &[u8], index: usize) -> u32 {
+    u32::from_le_bytes(bytes.as_chunks().0[index])
+}
+
+fn nonce_array<const N: usize>(bytes: &[u8]) -> Result<[u8; N]> {
     bytes.try_into().map_err(|_| bad_params("the nonce of ChaCha20 has another length"))
 }
 
-fn too_long(kind: StreamKind) -> Error {
-    let code = match kind {
-        StreamKind::Decrypt => ReturnCode::ENCRYPTED_DATA_LEN_RANGE,
-        _ => ReturnCode::DATA_LEN_RANGE,
-    };
-    Error::new(code, "the block counter would wrap around: use a lower start or a longer counter")
-}
-
-fn bad_params(message: impl Into<String>) -> Error {
-    Error::new(ReturnCode::MECHANISM_PARAM_INVALID, message)
+fn counter_exhausted(kind: StreamKind) -> Error {
+    Error::new(
+        kind.len_range_code(),
+        "the block counter would wrap around: use a lower start or a longer counter",
+    )
 }
 
 #[cfg(test)]
@@ -224,12 +260,12 @@ mod tests {
     /// draft-irtf-cfrg-xchacha-03 section 2.2.1.
     #[test]
     fn hchacha20() {
-        let mut key = [0; KEY];
+        let mut key = [0; KEY_LEN];
         key.copy_from_slice(&unhex("000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"));
         let mut nonce = [0; 16];
         nonce.copy_from_slice(&unhex("000000090000004a0000000031415927"));
         assert_eq!(
-            hex(&derived(&key, &nonce)[..]),
+            hex(&hchacha(&key, &nonce)[..]),
             "82413b4227b27bfed30e42508a877d73a0f9e4d58a74a853c12ec41326d3ecdc"
         );
     }

@@ -1,131 +1,138 @@
-//! DES with keys of single, double and triple length (FIPS 46-3), for applications that still need it.
+//! DES and Triple DES with single, double and triple-length keys (FIPS 46-3), for legacy applications.
 
 use strongroom_model::algorithm_sizes::DES_BLOCK;
-use strongroom_model::{Algorithm, Blob, Error, Params, Result, ReturnCode};
+use strongroom_model::{Algorithm, Blob, Error, Params, Result};
 use zeroize::Zeroizing;
 
 use crate::ffi::cipher::{Cipher, Mode};
-use crate::operations::family::{AlgorithmFamily, Job, Order, no_params};
-use crate::operations::stream::{Running, StreamKind};
+use crate::operations::family::{AlgorithmFamily, KeyGeneration, Operation, bad_params, check_no_params};
+use crate::operations::stream::{Multipart, StreamKind};
 use crate::random;
 use crate::symmetric::aes;
 
-/// DES in ECB, CBC, OFB and CFB.
+/// The length of a single DES key in bytes. A Triple DES key consists of two or three such parts.
+const KEY_PART_LEN: usize = 8;
+
+/// The family of DES encryption, key wrapping and key generation. The `aes` module implements ECB and CBC for
+/// both ciphers, and this module implements OFB and CFB.
 pub(crate) struct Des;
 
 impl AlgorithmFamily for Des {
-    fn encrypt(&self, job: &Job<'_>, data: &[u8]) -> Result<Blob> {
-        if let Some(mode) = Segments::of(job.spec.algorithm) {
-            return Feedback::start(mode, true, job)?.apply(data);
+    fn encrypt(&self, op: &Operation<'_>, data: &[u8]) -> Result<Blob> {
+        if let Some(mode) = FeedbackMode::from_algorithm(op.spec.algorithm) {
+            return FeedbackStream::start(mode, true, op)?.apply(data);
         }
-        aes::encrypt(&job.secret()?.value, job.spec, job.params, data)
+        aes::encrypt(&op.secret()?.value, op.spec, op.params, data)
     }
 
-    fn decrypt(&self, job: &Job<'_>, data: &[u8]) -> Result<Blob> {
-        if let Some(mode) = Segments::of(job.spec.algorithm) {
-            return Feedback::start(mode, false, job)?.apply(data);
+    fn decrypt(&self, op: &Operation<'_>, data: &[u8]) -> Result<Blob> {
+        if let Some(mode) = FeedbackMode::from_algorithm(op.spec.algorithm) {
+            return FeedbackStream::start(mode, false, op)?.apply(data);
         }
-        aes::decrypt(&job.secret()?.value, job.spec, job.params, data)
+        aes::decrypt(&op.secret()?.value, op.spec, op.params, data)
     }
 
-    fn wrap(&self, job: &Job<'_>, plain: &[u8]) -> Result<Blob> {
-        aes::wrap(&job.secret()?.value, job.spec, job.params, plain)
+    fn wrap(&self, op: &Operation<'_>, plain: &[u8]) -> Result<Blob> {
+        aes::wrap(&op.secret()?.value, op.spec, op.params, plain)
     }
 
-    fn unwrap(&self, job: &Job<'_>, wrapped: &[u8], lengths: &[usize]) -> Result<Blob> {
-        let key = aes::unwrap(&job.secret()?.value, job.spec, job.params, wrapped)?;
-        Ok(aes::without_zeros(job.spec, key, lengths))
+    fn unwrap(&self, op: &Operation<'_>, wrapped: &[u8], lengths: &[usize]) -> Result<Blob> {
+        let key = aes::unwrap(&op.secret()?.value, op.spec, op.params, wrapped)?;
+        Ok(aes::strip_zero_padding(op.spec, key, lengths))
     }
 
-    fn generate_secret(&self, order: &Order<'_>, value_len: usize) -> Result<Blob> {
-        no_params(order.params)?;
-        let sizes = order.spec.min_key..=order.spec.max_key;
-        order.check_len(value_len, sizes.contains(&(value_len as u64)))?;
-        let mut value = new_key(value_len);
-        // A key with equal parts is equivalent to a shorter key.
-        while value.len() > KEY_PART && value[..KEY_PART] == value[KEY_PART..2 * KEY_PART]
-            || value.len() > 2 * KEY_PART && value[KEY_PART..2 * KEY_PART] == value[2 * KEY_PART..]
-        {
-            value = new_key(value_len);
+    fn generate_secret(&self, keygen: &KeyGeneration<'_>, value_len: usize) -> Result<Blob> {
+        check_no_params(keygen.params)?;
+        keygen.check_len_in_table(value_len)?;
+
+        let mut value = random_key(value_len);
+        while has_equal_adjacent_parts(&value) {
+            value = random_key(value_len);
         }
         Ok(value)
     }
 
-    fn open(&self, kind: StreamKind, job: &Job<'_>) -> Result<Box<dyn Running>> {
+    fn open(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
         let encrypt = kind == StreamKind::Encrypt;
-        if let Some(mode) = Segments::of(job.spec.algorithm) {
-            return Ok(Box::new(Feedback::start(mode, encrypt, job)?));
+        if let Some(mode) = FeedbackMode::from_algorithm(op.spec.algorithm) {
+            return Ok(Box::new(FeedbackStream::start(mode, encrypt, op)?));
         }
-        Ok(Box::new(aes::AesStream::open(encrypt, &job.secret()?.value, job.spec, job.params)?))
+        Ok(Box::new(aes::AesStream::open(encrypt, &op.secret()?.value, op.spec, op.params)?))
     }
 }
 
-/// The feedback mode and its segments (FIPS 81; NIST SP 800-38A sections 6.3 and 6.4).
+/// OFB or CFB, with the length of its segments (FIPS 81; NIST SP 800-38A sections 6.3 and 6.4).
 #[derive(Clone, Copy)]
-struct Segments {
+struct FeedbackMode {
     /// The length of a segment in bytes.
-    len: usize,
-    /// Whether the key stream is fed back (OFB) and not the ciphertext (CFB).
-    output: bool,
+    segment_len: usize,
+    /// Whether the key stream is fed back into the register (OFB), instead of the ciphertext (CFB).
+    is_ofb: bool,
 }
 
-impl Segments {
-    const fn of(algorithm: Algorithm) -> Option<Self> {
+impl FeedbackMode {
+    /// Returns `None` for the algorithms that use ECB or CBC.
+    const fn from_algorithm(algorithm: Algorithm) -> Option<Self> {
         match algorithm {
-            Algorithm::DesOfb64 => Some(Self { len: 8, output: true }),
-            Algorithm::DesOfb8 => Some(Self { len: 1, output: true }),
-            Algorithm::DesCfb64 => Some(Self { len: 8, output: false }),
-            Algorithm::DesCfb8 => Some(Self { len: 1, output: false }),
+            Algorithm::DesOfb64 => Some(Self { segment_len: 8, is_ofb: true }),
+            Algorithm::DesOfb8 => Some(Self { segment_len: 1, is_ofb: true }),
+            Algorithm::DesCfb64 => Some(Self { segment_len: 8, is_ofb: false }),
+            Algorithm::DesCfb8 => Some(Self { segment_len: 1, is_ofb: false }),
             _ => None,
         }
     }
 }
 
-/// A running operation with OFB or CFB. AWS-LC has neither for DES, so it uses AWS-LC's block cipher.
-struct Feedback {
+/// An incremental encryption or decryption with OFB or CFB. AWS-LC has neither mode for DES, so both are
+/// built on ECB.
+struct FeedbackStream {
     cipher: Cipher,
-    mode: Segments,
+    mode: FeedbackMode,
     encrypts: bool,
-    /// The next input of the block cipher.
+    /// The shift register, whose encryption is the key stream of the next segment.
     register: [u8; DES_BLOCK],
-    /// The key stream of this segment.
-    stream: Zeroizing<[u8; DES_BLOCK]>,
-    /// The number of used bytes of the segment.
+    /// The key stream of the current segment.
+    key_stream: Zeroizing<[u8; DES_BLOCK]>,
+    /// The number of bytes of the current segment that have been processed.
     used: usize,
 }
 
-impl Feedback {
-    fn start(mode: Segments, encrypts: bool, job: &Job<'_>) -> Result<Self> {
-        let Params::Iv(iv) = job.params else { return Err(bad_iv()) };
+impl FeedbackStream {
+    fn start(mode: FeedbackMode, encrypts: bool, op: &Operation<'_>) -> Result<Self> {
+        let Params::Iv(iv) = op.params else { return Err(bad_iv()) };
         let register = iv.as_slice().try_into().map_err(|_| bad_iv())?;
-        // Both directions encrypt the register.
-        let cipher = Cipher::new(Mode::DesEcb, true, &job.secret()?.value, &[])?;
-        let stream = Zeroizing::new([0; DES_BLOCK]);
-        Ok(Self { cipher, mode, encrypts, register, stream, used: mode.len })
+
+        // OFB and CFB use the block cipher's encryption in both directions.
+        let cipher = Cipher::new(Mode::DesEcb, true, &op.secret()?.value, &[])?;
+        let key_stream = Zeroizing::new([0; DES_BLOCK]);
+        Ok(Self { cipher, mode, encrypts, register, key_stream, used: mode.segment_len })
     }
 
+    /// Encrypts or decrypts the next part of the data, which can have any length.
     fn apply(&mut self, data: &[u8]) -> Result<Blob> {
+        let FeedbackMode { segment_len, is_ofb } = self.mode;
         let mut out = Blob::from(data);
+
         for byte in out.iter_mut() {
-            if self.used == self.mode.len {
-                self.cipher.update(&self.register, &mut self.stream[..])?;
-                self.register.copy_within(self.mode.len.., 0);
+            if self.used == segment_len {
+                self.cipher.update(&self.register, &mut self.key_stream[..])?;
+                self.register.copy_within(segment_len.., 0);
                 self.used = 0;
             }
-            let given = *byte;
-            *byte ^= self.stream[self.used];
-            self.register[DES_BLOCK - self.mode.len + self.used] = match (self.mode.output, self.encrypts) {
-                (true, _) => self.stream[self.used],
-                (false, true) => *byte,
-                (false, false) => given,
-            };
+
+            let input = *byte;
+            let mask = self.key_stream[self.used];
+            *byte ^= mask;
+
+            let ciphertext = if self.encrypts { *byte } else { input };
+            self.register[DES_BLOCK - segment_len + self.used] = if is_ofb { mask } else { ciphertext };
             self.used += 1;
         }
         Ok(out)
     }
 }
 
-impl Running for Feedback {
+impl Multipart for FeedbackStream {
     fn update(&mut self, data: &[u8]) -> Result<Blob> {
         self.apply(data)
     }
@@ -136,26 +143,30 @@ impl Running for Feedback {
 }
 
 fn bad_iv() -> Error {
-    Error::new(ReturnCode::MECHANISM_PARAM_INVALID, "DES takes an initialization vector of 8 bytes")
+    bad_params("DES takes an initialization vector of 8 bytes")
 }
 
-/// Length of a part of a key in bytes.
-const KEY_PART: usize = 8;
-
-fn new_key(len: usize) -> Blob {
+fn random_key(len: usize) -> Blob {
     let mut value = random::blob(len);
     set_odd_parity(&mut value);
     value
 }
 
-/// Sets the lowest bit of each byte to odd parity, as DES keys have it.
+/// Returns whether two adjacent parts of a Triple DES key are equal, which makes the key as weak as single
+/// DES.
+fn has_equal_adjacent_parts(key: &[u8]) -> bool {
+    let (parts, _) = key.as_chunks::<KEY_PART_LEN>();
+    parts.windows(2).any(|pair| pair[0] == pair[1])
+}
+
+/// Sets the lowest bit of each byte so that the byte has odd parity, as DES keys require.
 fn set_odd_parity(key: &mut [u8]) {
     for byte in key {
         *byte = (*byte & !1) | u8::from((*byte >> 1).count_ones().is_multiple_of(2));
     }
 }
 
-/// Returns whether each byte has odd parity.
+/// Returns whether every byte of a key has odd parity. The check doesn't stop at the first wrong byte.
 pub(crate) fn has_odd_parity(key: &[u8]) -> bool {
     key.iter().fold(1, |all, byte| all & byte.count_ones()) & 1 == 1
 }

@@ -1,27 +1,45 @@
-//! The second step of wrapping with a public key: AES key wrap with padding under a key that is generated for each wrapped key
-//! (PKCS#11 3.2 sections 6.1 and 6.3, `CKM_AES_KEY_WRAP_KWP` within other mechanisms).
+//! The symmetric half of `CKM_RSA_AES_KEY_WRAP` and `CKM_ECDH_AES_KEY_WRAP`: AES key wrap with padding (KWP)
+//! under an ephemeral AES key (PKCS#11 3.2 sections 6.1 and 6.3).
 
 use strongroom_model::algorithm_sizes::SEMIBLOCK;
 use strongroom_model::{Blob, Error, MechanismSpec, MechanismType, Params, Result, ReturnCode};
 
 use crate::symmetric::aes;
 
-/// Wraps with an AES key. The caller wipes the key.
-pub(crate) fn wrap(key: &[u8], plain: &[u8]) -> Result<Blob> {
-    aes::wrap(key, kwp()?, &Params::None, plain)
+/// Wraps `plain` under an ephemeral AES key. The caller is responsible for wiping that key.
+pub(crate) fn wrap(aes_key: &[u8], plain: &[u8]) -> Result<Blob> {
+    aes::wrap(aes_key, kwp_spec()?, &Params::None, plain)
 }
 
-/// Unwraps with an AES key. All failures give the same error.
-pub(crate) fn unwrap(key: &[u8], wrapped: &[u8]) -> Result<Blob> {
-    aes::unwrap(key, kwp()?, &Params::None, wrapped).map_err(|_| invalid())
+/// Unwraps a key with an ephemeral AES key. Every failure returns [`invalid`].
+pub(crate) fn unwrap(aes_key: &[u8], wrapped: &[u8]) -> Result<Blob> {
+    aes::unwrap(aes_key, kwp_spec()?, &Params::None, wrapped).map_err(|_| invalid())
 }
 
-/// Returns whether the length can be that of a result of [`wrap`], which has at least two semiblocks (RFC 5649).
-pub(crate) const fn has_fitting_len(wrapped: &[u8]) -> bool {
-    wrapped.len() >= 2 * SEMIBLOCK && wrapped.len().is_multiple_of(SEMIBLOCK)
+/// Splits a hybrid-wrapped key into its public-key part and its AES-wrapped part.
+///
+/// The public-key part has the first of `prefix_lens` that leaves a possible KWP ciphertext, which consists
+/// of two or more semiblocks (RFC 5649). Fails with `WRAPPED_KEY_LEN_RANGE` if there is no such length.
+pub(crate) fn split<'a>(wrapped: &'a [u8], prefix_lens: &[usize]) -> Result<(&'a [u8], &'a [u8])> {
+    for &prefix_len in prefix_lens {
+        if let Some((prefix, aes_wrapped)) = wrapped.split_at_checked(prefix_len)
+            && aes_wrapped.len() >= 2 * SEMIBLOCK
+            && aes_wrapped.len().is_multiple_of(SEMIBLOCK)
+        {
+            return Ok((prefix, aes_wrapped));
+        }
+    }
+
+    Err(Error::new(
+        ReturnCode::WRAPPED_KEY_LEN_RANGE,
+        format!(
+            "the wrapped key has {} bytes, which is impossible for this mechanism and key",
+            wrapped.len()
+        ),
+    ))
 }
 
-/// Returns the error for wrapped data of a possible length that can't be unwrapped.
+/// Returns the error for a wrapped key that has a possible length, but can't be unwrapped.
 pub(crate) fn invalid() -> Error {
     Error::new(
         ReturnCode::WRAPPED_KEY_INVALID,
@@ -29,14 +47,6 @@ pub(crate) fn invalid() -> Error {
     )
 }
 
-/// Returns the error for wrapped data of an impossible length.
-pub(crate) fn wrong_len(len: usize) -> Error {
-    Error::new(
-        ReturnCode::WRAPPED_KEY_LEN_RANGE,
-        format!("the wrapped key has {len} bytes, which is impossible for this mechanism and key"),
-    )
-}
-
-fn kwp() -> Result<&'static MechanismSpec> {
+fn kwp_spec() -> Result<&'static MechanismSpec> {
     MechanismType::AES_KEY_WRAP_KWP.spec().ok_or_else(|| ReturnCode::MECHANISM_INVALID.into())
 }

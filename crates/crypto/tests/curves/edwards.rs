@@ -311,7 +311,11 @@ fn bad_input_is_refused() {
         let refused = code(generate_pair(&Mechanism::plain(kind), &template(params)));
         assert_eq!(refused, ReturnCode::CURVE_NOT_SUPPORTED);
     }
-    // A PKCS#8 encoding with the public key of another pair.
+    check_pkcs8_with_public_key();
+}
+
+/// Checks that a PKCS#8 encoding with the public key of another pair is rejected.
+fn check_pkcs8_with_public_key() {
     let (one, other) = (pair(EDWARDS[0].1), pair(EDWARDS[0].1));
     let version_2 = |public: &[u8]| {
         let info = to_pkcs8(&one.key).unwrap();

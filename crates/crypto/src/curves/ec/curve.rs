@@ -1,24 +1,24 @@
-//! The curves and their names in `CKA_EC_PARAMS`.
+//! The supported Weierstrass curves, and the ways in which `CKA_EC_PARAMS` can identify a curve.
 
 use std::fmt;
 
 use p256::pkcs8::der::asn1::{AnyRef, ObjectIdentifier, PrintableStringRef};
 use p256::pkcs8::der::{Decode, Encode};
+use p256::pkcs8::spki::AlgorithmIdentifierRef;
 use strongroom_model::{AttributeType, Attributes, Error, Result, ReturnCode};
 
 use super::explicit;
 use crate::ffi::custom_curves;
 use crate::ffi::ec::Group;
 
-/// A named curve.
+/// A named curve in short Weierstrass form.
 pub struct Curve {
-    /// Its usual name.
+    /// The name that messages use for the curve, such as "P-256".
     pub name: &'static str,
-    /// Bits of its order.
+    /// The size of the curve's order in bits.
     pub bits: u32,
-    /// Its object identifier.
     pub(crate) oid: ObjectIdentifier,
-    /// Its other names.
+    /// Other names that `CKA_EC_PARAMS` may use for the curve.
     aliases: &'static [&'static str],
     pub(crate) group: Group,
 }
@@ -63,7 +63,7 @@ impl fmt::Debug for Curve {
     }
 }
 
-/// The name of a curve in `CKA_EC_PARAMS`.
+/// The OID or the name by which `CKA_EC_PARAMS` identifies a curve.
 #[derive(Clone, Copy)]
 pub(crate) enum CurveName<'a> {
     Oid(ObjectIdentifier),
@@ -75,16 +75,22 @@ impl<'a> CurveName<'a> {
         let params = attributes.bytes(AttributeType::EC_PARAMS).ok_or_else(|| {
             Error::new(ReturnCode::TEMPLATE_INCOMPLETE, "a key on an elliptic curve needs CKA_EC_PARAMS")
         })?;
+
         if let Ok(oid) = ObjectIdentifier::from_der(params) {
             return Ok(Self::Oid(oid));
         }
-        let name = AnyRef::from_der(params).ok().filter(|_| PrintableStringRef::from_der(params).is_ok());
-        name.and_then(|name| str::from_utf8(name.value()).ok()).map(Self::Name).ok_or_else(|| {
-            Error::new(
-                ReturnCode::DOMAIN_PARAMS_INVALID,
-                "CKA_EC_PARAMS must be the DER encoding of a known curve's OID, numbers, or name as a PrintableString",
-            )
-        })
+
+        if PrintableStringRef::from_der(params).is_ok()
+            && let Ok(string) = AnyRef::from_der(params)
+            && let Ok(name) = str::from_utf8(string.value())
+        {
+            return Ok(Self::Name(name));
+        }
+
+        Err(Error::new(
+            ReturnCode::DOMAIN_PARAMS_INVALID,
+            "CKA_EC_PARAMS must be the DER encoding of a known curve's OID, numbers, or name as a PrintableString",
+        ))
     }
 }
 
@@ -98,66 +104,77 @@ impl fmt::Display for CurveName<'_> {
 }
 
 impl Curve {
-    /// Returns the curve in `CKA_EC_PARAMS`: its OID, its name as a PrintableString, or its numbers (PKCS#11 3.2 section 6.3.3).
+    /// Returns the curve that `CKA_EC_PARAMS` identifies by OID, by name in a PrintableString, or by explicit
+    /// parameters (PKCS#11 3.2 section 6.3.3).
     ///
     /// # Errors
     ///
-    /// `CKR_TEMPLATE_INCOMPLETE`, `CKR_CURVE_NOT_SUPPORTED`, `CKR_DOMAIN_PARAMS_INVALID`.
+    /// `TEMPLATE_INCOMPLETE`, `CURVE_NOT_SUPPORTED` or `DOMAIN_PARAMS_INVALID`.
     pub fn from_attributes(attributes: &Attributes) -> Result<&'static Self> {
-        if let Some(curve) = attributes.bytes(AttributeType::EC_PARAMS).and_then(Self::from_numbers) {
+        if let Some(curve) = attributes.bytes(AttributeType::EC_PARAMS).and_then(Self::from_explicit) {
             return Ok(curve);
         }
+
         match CurveName::from_attributes(attributes)? {
             CurveName::Oid(oid) => Self::from_oid(oid),
             CurveName::Name(name) => Self::from_name(name),
         }
     }
 
-    /// Returns the curve in the parameters of an algorithm identifier: its OID or its numbers.
+    /// Returns the curve that the parameters of an algorithm identifier name by OID or spell out explicitly.
     ///
     /// # Errors
     ///
-    /// `CKR_CURVE_NOT_SUPPORTED`.
+    /// `CURVE_NOT_SUPPORTED` if the parameters are missing or describe an unknown curve.
     pub(crate) fn from_parameters(parameters: Option<AnyRef<'_>>) -> Result<&'static Self> {
-        let unknown = || Error::new(ReturnCode::CURVE_NOT_SUPPORTED, "the key's curve is missing or unknown");
-        let parameters = parameters.ok_or_else(unknown)?;
-        match parameters.decode_as::<ObjectIdentifier>() {
-            Ok(oid) => Self::from_oid(oid),
-            Err(_) => parameters
-                .to_der()
-                .ok()
-                .and_then(|parameters| Self::from_numbers(&parameters))
-                .ok_or_else(unknown),
+        if let Some(parameters) = parameters {
+            if let Ok(oid) = parameters.decode_as::<ObjectIdentifier>() {
+                return Self::from_oid(oid);
+            }
+            if let Ok(der) = parameters.to_der()
+                && let Some(curve) = Self::from_explicit(&der)
+            {
+                return Ok(curve);
+            }
         }
+
+        Err(Error::new(ReturnCode::CURVE_NOT_SUPPORTED, "the key's curve is missing or unknown"))
     }
 
-    fn from_numbers(parameters: &[u8]) -> Option<&'static Self> {
-        explicit::find(parameters, &CURVES)
+    fn from_explicit(der: &[u8]) -> Option<&'static Self> {
+        explicit::find(der, &CURVES)
     }
 
     pub(crate) fn from_oid(oid: ObjectIdentifier) -> Result<&'static Self> {
-        Self::find(|curve| curve.oid == oid, &oid.to_string())
+        CURVES.iter().find(|curve| curve.oid == oid).ok_or_else(|| unsupported(CurveName::Oid(oid)))
     }
 
-    /// Returns the DER encoding of the OID, the usual `CKA_EC_PARAMS`.
+    pub(crate) fn from_name(name: &str) -> Result<&'static Self> {
+        CURVES.iter().find(|curve| curve.has_name(name)).ok_or_else(|| unsupported(CurveName::Name(name)))
+    }
+
+    fn has_name(&self, name: &str) -> bool {
+        [self.name].iter().chain(self.aliases).any(|known| known.eq_ignore_ascii_case(name))
+    }
+
+    /// Returns the default value of `CKA_EC_PARAMS`: the DER encoding of the curve's OID.
     pub fn params(&self) -> Vec<u8> {
         // A parsed OID can always be encoded, because its length is bounded.
         self.oid.to_der().unwrap_or_default()
     }
 
-    pub(crate) fn from_name(name: &str) -> Result<&'static Self> {
-        let called = |known: &str| known.eq_ignore_ascii_case(name);
-        Self::find(|curve| called(curve.name) || curve.aliases.iter().any(|alias| called(alias)), name)
+    /// Returns the algorithm identifier of keys on this curve, for PKCS#8 and SubjectPublicKeyInfo.
+    pub(crate) fn algorithm_identifier(&self) -> AlgorithmIdentifierRef<'_> {
+        AlgorithmIdentifierRef {
+            oid: p256::elliptic_curve::ALGORITHM_OID,
+            parameters: Some(AnyRef::from(&self.oid)),
+        }
     }
+}
 
-    fn find(is_it: impl Fn(&Self) -> bool, asked: &str) -> Result<&'static Self> {
-        CURVES.iter().find(|curve| is_it(curve)).ok_or_else(|| {
-            Error::new(
-                ReturnCode::CURVE_NOT_SUPPORTED,
-                format!(
-                    "the curve {asked} isn't supported: use P-192 to P-521, secp256k1 or a Brainpool curve"
-                ),
-            )
-        })
-    }
+fn unsupported(name: CurveName<'_>) -> Error {
+    Error::new(
+        ReturnCode::CURVE_NOT_SUPPORTED,
+        format!("the curve {name} isn't supported: use P-192 to P-521, secp256k1 or a Brainpool curve"),
+    )
 }

@@ -1,62 +1,76 @@
-//! Curves in `CKA_EC_PARAMS` and in keys that are written as numbers (X9.62 `ECParameters`; RFC 3279 section 2.3.5).
+//! Explicit curve parameters, which spell out a curve's numbers instead of naming the curve (`ECParameters`
+//! of X9.62; RFC 3279 section 2.3.5).
 //!
-//! Only the numbers of a known curve are accepted, because others can be chosen so that a key reveals its private value.
+//! Only the parameters of a known curve are accepted. An attacker could choose other parameters so that using
+//! a key reveals its private value.
 
 use p256::pkcs8::der::asn1::{BitStringRef, ObjectIdentifier, OctetStringRef, UintRef};
 use p256::pkcs8::der::{self, Decode, Reader, SliceReader, Tag};
 use strongroom_model::{ReturnCode, without_leading_zeros};
 
 use super::{Curve, parse_point};
-use crate::ffi::Failed;
+use crate::ffi::AwsLcError;
 
-/// The OID of prime fields.
+/// The `prime-field` object identifier of X9.62.
 const PRIME_FIELD: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.1.1");
 
-/// The numbers of a curve, without leading zeros, and its generator in any form.
+/// Returns the curve in `known` that has the DER-encoded explicit parameters.
+pub(super) fn find<'c>(der: &[u8], known: &'c [Curve]) -> Option<&'c Curve> {
+    let parameters = EcParameters::decode(der).ok()?;
+    known.iter().find(|curve| parameters.describes(curve).unwrap_or(false))
+}
+
+/// The fields of `ECParameters` that identify a curve.
 struct EcParameters<'a> {
-    /// p, a, b and the order.
+    /// The prime p, the coefficients a and b, and the order, each without leading zeros.
     numbers: [&'a [u8]; 4],
+    /// The generator, compressed or uncompressed.
     generator: &'a [u8],
 }
 
 impl<'a> EcParameters<'a> {
     fn decode(der: &'a [u8]) -> der::Result<Self> {
         let mut reader = SliceReader::new(der)?;
-        let parameters = reader.sequence(|reader| -> der::Result<Self> {
-            let _version = u8::decode(reader)?;
-            let p = reader.sequence(|reader| -> der::Result<_> {
-                if ObjectIdentifier::decode(reader)? != PRIME_FIELD {
-                    return Err(Tag::ObjectIdentifier.value_error().into());
-                }
-                UintRef::decode(reader)
-            })?;
-            let [a, b] = reader.sequence(|reader| -> der::Result<_> {
-                let coefficients = [<&OctetStringRef>::decode(reader)?, <&OctetStringRef>::decode(reader)?];
-                let _seed = Option::<BitStringRef<'a>>::decode(reader)?;
-                Ok(coefficients.map(OctetStringRef::as_bytes))
-            })?;
-            let generator = <&OctetStringRef>::decode(reader)?.as_bytes();
-            let order = UintRef::decode(reader)?;
-            let _cofactor = Option::<UintRef<'a>>::decode(reader)?;
-            let numbers = [p.as_bytes(), a, b, order.as_bytes()].map(without_leading_zeros);
-            Ok(Self { numbers, generator })
-        })?;
+        let parameters = reader.sequence(Self::decode_fields)?;
         reader.finish()?;
         Ok(parameters)
     }
 
-    fn are_of(&self, curve: &Curve) -> Result<bool, Failed> {
+    fn decode_fields(reader: &mut SliceReader<'a>) -> der::Result<Self> {
+        let _version = u8::decode(reader)?;
+        let p = reader.sequence(decode_field_id)?;
+        let [a, b] = reader.sequence(decode_coefficients)?;
+        let generator = <&OctetStringRef>::decode(reader)?.as_bytes();
+        let order = UintRef::decode(reader)?;
+        let _cofactor = Option::<UintRef<'a>>::decode(reader)?;
+
+        let numbers = [p.as_bytes(), a, b, order.as_bytes()].map(without_leading_zeros);
+        Ok(Self { numbers, generator })
+    }
+
+    fn describes(&self, curve: &Curve) -> Result<bool, AwsLcError> {
         let numbers = curve.group.numbers()?;
         if !numbers.iter().zip(self.numbers).all(|(known, given)| known.to_bytes()[..] == *given) {
             return Ok(false);
         }
+
         let generator = parse_point(curve, self.generator, ReturnCode::DOMAIN_PARAMS_INVALID);
         Ok(generator.is_ok_and(|point| point.is_generator().unwrap_or(false)))
     }
 }
 
-/// Returns the known curve with these parameters.
-pub(super) fn find<'c>(der: &[u8], known: &'c [Curve]) -> Option<&'c Curve> {
-    let parameters = EcParameters::decode(der).ok()?;
-    known.iter().find(|curve| parameters.are_of(curve).unwrap_or(false))
+/// Decodes a `FieldID`, and returns the prime. Only prime fields are supported.
+fn decode_field_id<'a>(reader: &mut SliceReader<'a>) -> der::Result<UintRef<'a>> {
+    if ObjectIdentifier::decode(reader)? != PRIME_FIELD {
+        return Err(Tag::ObjectIdentifier.value_error().into());
+    }
+    UintRef::decode(reader)
+}
+
+/// Decodes the ASN.1 type `Curve`, and returns the coefficients a and b.
+fn decode_coefficients<'a>(reader: &mut SliceReader<'a>) -> der::Result<[&'a [u8]; 2]> {
+    let a = <&OctetStringRef>::decode(reader)?.as_bytes();
+    let b = <&OctetStringRef>::decode(reader)?.as_bytes();
+    let _seed = Option::<BitStringRef<'a>>::decode(reader)?;
+    Ok([a, b])
 }

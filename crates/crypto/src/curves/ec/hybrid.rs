@@ -1,121 +1,115 @@
-//! `CKM_ECDH_AES_KEY_WRAP` and similar mechanisms (PKCS#11 3.2 section 6.3). They generate a key pair for each wrapped key, and
-//! agree on an AES key with it. The new public key comes before the wrapped data.
+//! `CKM_ECDH_AES_KEY_WRAP` and its variants (PKCS#11 3.2 section 6.3).
+//!
+//! Each mechanism generates an ephemeral key pair for each wrapped key, and derives an AES key from its ECDH
+//! secret with the wrapping key. The result is the ephemeral public key, followed by the AES-wrapped key.
 
-use strongroom_model::{AgreementKdf, Blob, Error, MechanismType, Params, Result, ReturnCode};
+use strongroom_model::{AgreementKdf, Blob, MechanismType, Params, Result, ReturnCode};
 
 use super::{EcPrivate, octet_string};
 use crate::curves::montgomery::MontgomeryPrivate;
-use crate::operations::family::Job;
+use crate::operations::family::{Operation, bad_params};
 use crate::symmetric::hybrid_wrap;
 use crate::{Key, kdf};
 
-/// Wraps data. The new public key has the format of `CKA_EC_POINT`: the bytes of RFC 7748 on Montgomery curves, else a DER OCTET
-/// STRING of the uncompressed point.
-pub(super) fn wrap(job: &Job<'_>, plain: &[u8]) -> Result<Blob> {
-    if !matches!(job.key, Key::EcPublic(_) | Key::MontgomeryPublic(_)) {
-        return Err(job.wrong_key());
+/// Wraps a key. The ephemeral public key is encoded as in `CKA_EC_POINT`: as the raw bytes of RFC 7748 on a
+/// Montgomery curve, and otherwise as a DER OCTET STRING of the uncompressed point.
+pub(super) fn wrap(op: &Operation<'_>, plain: &[u8]) -> Result<Blob> {
+    if !matches!(op.key, Key::EcPublic(_) | Key::MontgomeryPublic(_)) {
+        return Err(op.wrong_key());
     }
-    let how = How::new(job)?;
-    // These keys are wiped when they go out of scope.
-    let (mut wrapped, secret) = match job.key {
-        Key::EcPublic(key) if how.kind != MechanismType::ECDH_X_AES_KEY_WRAP => {
-            let ours = EcPrivate::generate(key.curve())?;
-            let secret = ours.agree(&key.public_point()?, ReturnCode::FUNCTION_FAILED)?;
-            (Blob::from(octet_string(&ours.public_point()?)), secret)
+    let derivation = AesKeyDerivation::new(op)?;
+
+    // The ephemeral private key is wiped when it goes out of scope.
+    let (mut wrapped, secret) = match op.key {
+        Key::EcPublic(key) if op.spec.kind != MechanismType::ECDH_X_AES_KEY_WRAP => {
+            let ephemeral = EcPrivate::generate(key.curve())?;
+            let secret = ephemeral.agree(&key.public_point()?, ReturnCode::FUNCTION_FAILED)?;
+            (Blob::from(octet_string(&ephemeral.public_point()?)), secret)
         }
-        Key::MontgomeryPublic(key) if how.kind != MechanismType::ECDH_COF_AES_KEY_WRAP => {
-            let ours = MontgomeryPrivate::generate(key.curve())?;
-            let secret = ours.agree(key.bytes(), ReturnCode::FUNCTION_FAILED)?;
-            (Blob::from(ours.public_bytes()), secret)
+        Key::MontgomeryPublic(key) if op.spec.kind != MechanismType::ECDH_COF_AES_KEY_WRAP => {
+            let ephemeral = MontgomeryPrivate::generate(key.curve())?;
+            let secret = ephemeral.agree(key.bytes(), ReturnCode::FUNCTION_FAILED)?;
+            (Blob::from(ephemeral.public_bytes()), secret)
         }
-        _ => return Err(job.wrong_key()),
+        _ => return Err(op.wrong_key()),
     };
-    wrapped.extend(&hybrid_wrap::wrap(&how.key(&secret)?, plain)?);
+
+    wrapped.extend(&hybrid_wrap::wrap(&derivation.derive(&secret)?, plain)?);
     Ok(wrapped)
 }
 
-/// Unwraps data. Also accepts a point without an OCTET STRING and a compressed one, because other modules write them.
-pub(super) fn unwrap(job: &Job<'_>, wrapped: &[u8]) -> Result<Blob> {
-    if !matches!(job.key, Key::EcPrivate(_) | Key::MontgomeryPrivate(_)) {
-        return Err(job.wrong_key());
+/// Unwraps a key. The ephemeral point may also be compressed or have no OCTET STRING around it, because other
+/// PKCS#11 modules write those forms.
+pub(super) fn unwrap(op: &Operation<'_>, wrapped: &[u8]) -> Result<Blob> {
+    if !matches!(op.key, Key::EcPrivate(_) | Key::MontgomeryPrivate(_)) {
+        return Err(op.wrong_key());
     }
-    let how = How::new(job)?;
-    let (secret, rest) = match job.key {
-        Key::EcPrivate(key) if how.kind != MechanismType::ECDH_X_AES_KEY_WRAP => {
-            let (point, rest) = split(wrapped, key.curve().group.len())?;
-            (key.agree(point, ReturnCode::WRAPPED_KEY_INVALID), rest)
+    let derivation = AesKeyDerivation::new(op)?;
+
+    let (secret, aes_wrapped) = match op.key {
+        Key::EcPrivate(key) if op.spec.kind != MechanismType::ECDH_X_AES_KEY_WRAP => {
+            let (point, aes_wrapped) = split_point(wrapped, key.curve().group.len())?;
+            (key.agree(point, ReturnCode::WRAPPED_KEY_INVALID), aes_wrapped)
         }
-        Key::MontgomeryPrivate(key) if how.kind != MechanismType::ECDH_COF_AES_KEY_WRAP => {
-            let (point, rest) = wrapped
-                .split_at_checked(key.curve().len)
-                .filter(|(_, rest)| hybrid_wrap::has_fitting_len(rest))
-                .ok_or_else(|| hybrid_wrap::wrong_len(wrapped.len()))?;
-            (key.agree(point, ReturnCode::WRAPPED_KEY_INVALID), rest)
+        Key::MontgomeryPrivate(key) if op.spec.kind != MechanismType::ECDH_COF_AES_KEY_WRAP => {
+            let (point, aes_wrapped) = hybrid_wrap::split(wrapped, &[key.curve().len])?;
+            (key.agree(point, ReturnCode::WRAPPED_KEY_INVALID), aes_wrapped)
         }
-        _ => return Err(job.wrong_key()),
+        _ => return Err(op.wrong_key()),
     };
-    hybrid_wrap::unwrap(&how.key(&secret.map_err(|_| hybrid_wrap::invalid())?)?, rest)
+
+    let secret = secret.map_err(|_| hybrid_wrap::invalid())?;
+    hybrid_wrap::unwrap(&derivation.derive(&secret)?, aes_wrapped)
 }
 
-/// Splits the wrapped data into the point and the rest. The rest consists of complete half blocks, so the total length shows
-/// whether the point is in an OCTET STRING, which has 2 or 3 more bytes.
-fn split(wrapped: &[u8], len: usize) -> Result<(&[u8], &[u8])> {
-    let uncompressed = 1 + 2 * len;
-    let forms: &[usize] = match wrapped.first() {
-        Some(2 | 3) => &[1 + len],
-        Some(4) => &[header(uncompressed) + uncompressed, uncompressed],
+/// Splits wrapped data into the ephemeral point and the AES-wrapped key.
+///
+/// An uncompressed point and an OCTET STRING both start with the byte 4. The total length distinguishes them,
+/// because the AES-wrapped key is a multiple of 8 bytes, and the OCTET STRING's header adds 2 or 3 bytes.
+fn split_point(wrapped: &[u8], field_len: usize) -> Result<(&[u8], &[u8])> {
+    let uncompressed_len = 1 + 2 * field_len;
+    let header_len = if uncompressed_len < 0x80 { 2 } else { 3 };
+
+    let point_lens: &[usize] = match wrapped.first() {
+        Some(2 | 3) => &[1 + field_len],
+        Some(4) => &[header_len + uncompressed_len, uncompressed_len],
         _ => &[],
     };
-    let parts = forms.iter().find_map(|form| {
-        wrapped.split_at_checked(*form).filter(|(_, rest)| hybrid_wrap::has_fitting_len(rest))
-    });
-    parts.ok_or_else(|| hybrid_wrap::wrong_len(wrapped.len()))
+    hybrid_wrap::split(wrapped, point_lens)
 }
 
-/// Returns the length of an OCTET STRING's header.
-const fn header(content: usize) -> usize {
-    if content < 0x80 { 2 } else { 3 }
-}
-
-/// The derivation of the AES key from the shared secret.
-struct How<'a> {
-    kind: MechanismType,
+/// The validated parameters for deriving the AES key from the ECDH secret.
+struct AesKeyDerivation<'a> {
     key_len: usize,
     kdf: Option<AgreementKdf>,
-    shared: &'a [u8],
+    shared_data: &'a [u8],
 }
 
-impl<'a> How<'a> {
-    fn new(job: &Job<'a>) -> Result<Self> {
-        match job.params {
-            Params::EcdhAesWrap { key_len: len @ (16 | 24 | 32), kdf, shared }
-                if kdf.is_some() || shared.is_empty() =>
-            {
-                Ok(Self { kind: job.spec.kind, key_len: usize::from(*len), kdf: *kdf, shared })
-            }
-            _ => Err(Error::new(
-                ReturnCode::MECHANISM_PARAM_INVALID,
-                format!(
-                    "{} takes CK_ECDH_AES_KEY_WRAP_PARAMS with 128, 192 or 256 bits, and shared data only with a KDF",
-                    job.spec.name
-                ),
-            )),
+impl<'a> AesKeyDerivation<'a> {
+    fn new(op: &Operation<'a>) -> Result<Self> {
+        if let Params::EcdhAesWrap { key_len: key_len @ (16 | 24 | 32), kdf, shared } = op.params
+            && (kdf.is_some() || shared.is_empty())
+        {
+            return Ok(Self { key_len: usize::from(*key_len), kdf: *kdf, shared_data: shared });
         }
+
+        Err(bad_params(format!(
+            "{} takes CK_ECDH_AES_KEY_WRAP_PARAMS with 128, 192 or 256 bits, and shared data only with a KDF",
+            op.spec.name
+        )))
     }
 
-    /// Derives the AES key.
-    fn key(&self, secret: &[u8]) -> Result<Blob> {
+    /// Derives the AES key. Without a KDF, the key is the leading bytes of the secret.
+    fn derive(&self, secret: &[u8]) -> Result<Blob> {
         if let Some(kdf) = self.kdf {
-            return kdf::agreed(kdf, secret, self.shared, self.key_len);
+            return kdf::from_shared_secret(kdf, secret, self.shared_data, Some(self.key_len));
         }
+
         secret.get(..self.key_len).map(Blob::from).ok_or_else(|| {
-            Error::new(
-                ReturnCode::MECHANISM_PARAM_INVALID,
-                format!(
-                    "without KDF the curve's secret of {} bytes is too short for the AES key",
-                    secret.len()
-                ),
-            )
+            bad_params(format!(
+                "without KDF the curve's secret of {} bytes is too short for the AES key",
+                secret.len()
+            ))
         })
     }
 }

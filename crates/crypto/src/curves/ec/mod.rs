@@ -1,4 +1,4 @@
-//! Elliptic curves: keys, ECDSA and ECDH.
+//! Keys on Weierstrass curves, with ECDSA and ECDH.
 
 mod curve;
 mod explicit;
@@ -10,28 +10,26 @@ use std::sync::Arc;
 
 use p256::pkcs8::der::asn1::OctetStringRef;
 use p256::pkcs8::der::{Decode, Encode};
-use strongroom_model::{
-    AttributeType, Attributes, Blob, Error, MechanismSpec, Params, Result, ReturnCode, leniency,
-};
+use strongroom_model::{AttributeType, Attributes, Blob, Error, Params, Result, ReturnCode, leniency};
 
 pub use curve::Curve;
 pub(crate) use curve::CurveName;
 
 use crate::ffi::bignum::Number;
 use crate::ffi::ec::{EcKey, Point};
-use crate::operations::family::{AlgorithmFamily, Job, Order, no_params};
+use crate::operations::family::{AlgorithmFamily, KeyGeneration, Operation, bad_params, check_no_params};
 use crate::operations::one_shot::Input;
 use crate::operations::stream::StreamKind;
-use crate::{Key, KeyPair, digest, kdf};
+use crate::{Key, KeyPair, kdf};
 
-/// A private key on an elliptic curve.
+/// A private key on a Weierstrass curve.
 #[derive(Clone)]
 pub struct EcPrivate {
     curve: &'static Curve,
     key: Arc<EcKey>,
 }
 
-/// A public key on an elliptic curve.
+/// A public key on a Weierstrass curve.
 #[derive(Clone)]
 pub struct EcPublic {
     curve: &'static Curve,
@@ -53,25 +51,18 @@ impl fmt::Debug for EcPublic {
 impl EcPrivate {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
         let curve = Curve::from_attributes(attributes)?;
-        let value = attributes.bytes(AttributeType::VALUE).ok_or_else(|| {
-            Error::new(ReturnCode::TEMPLATE_INCOMPLETE, "a private key on an elliptic curve needs CKA_VALUE")
-        })?;
-        Self::new(curve, value)
+        Self::new(curve, required_private_value(attributes)?)
     }
 
+    /// Creates a key from its big-endian private value.
     pub(crate) fn new(curve: &'static Curve, value: &[u8]) -> Result<Self> {
-        let invalid = || {
-            Error::new(
-                ReturnCode::ATTRIBUTE_VALUE_INVALID,
-                format!("the private value must be more than 0 and less than the order of {}", curve.name),
-            )
-        };
-        // A longer value has leading zeros or is too large.
+        // The length limit is generous, to allow leading zeros. AWS-LC checks the exact range.
         if value.len() > 2 * curve.group.len() {
-            return Err(invalid());
+            return Err(value_out_of_range(curve));
         }
+
         let value = Number::from_bytes(value)?;
-        let key = EcKey::from_private(curve.group, &value).map_err(|_| invalid())?;
+        let key = EcKey::from_private(curve.group, &value).map_err(|_| value_out_of_range(curve))?;
         Ok(Self { curve, key: Arc::new(key) })
     }
 
@@ -79,225 +70,219 @@ impl EcPrivate {
         Ok(Self { curve, key: Arc::new(EcKey::generate(curve.group)?) })
     }
 
-    /// Returns the curve.
+    /// Returns the curve that the key is on.
     pub fn curve(&self) -> &'static Curve {
         self.curve
     }
 
-    /// Returns the private value, as long as the order.
+    /// Returns the private value, padded to the length of the order.
     pub(crate) fn value(&self) -> Result<Blob> {
         Ok(self.key.private_value()?)
     }
 
-    /// Returns the public point, uncompressed.
+    /// Returns the public point in uncompressed form.
     pub(crate) fn public_point(&self) -> Result<Vec<u8>> {
         Ok(self.key.public_point()?)
     }
 
-    /// Computes the shared secret with another public key. `refusal` is the code for an invalid one.
-    fn agree(&self, public: &[u8], refusal: ReturnCode) -> Result<Blob> {
-        let peer = parse_point(self.curve, public, refusal)?;
-        let unusable = |_| Error::new(refusal, "the peer's public point can't be used");
-        self.key.agree(&peer).map_err(unusable)
+    /// Computes the ECDH secret with a peer's public point. Fails with `error_code` if the point is invalid.
+    fn agree(&self, public: &[u8], error_code: ReturnCode) -> Result<Blob> {
+        let peer = parse_point(self.curve, public, error_code)?;
+        self.key.agree(&peer).map_err(|_| Error::new(error_code, "the peer's public point can't be used"))
     }
 }
 
 impl EcPublic {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
         let curve = Curve::from_attributes(attributes)?;
-        let point = attributes.bytes(AttributeType::EC_POINT).ok_or_else(|| {
-            Error::new(
-                ReturnCode::TEMPLATE_INCOMPLETE,
-                "a public key on an elliptic curve needs CKA_EC_POINT",
-            )
-        })?;
-        Self::new(curve, point, ReturnCode::ATTRIBUTE_VALUE_INVALID)
+        Self::new(curve, required_point(attributes)?, ReturnCode::ATTRIBUTE_VALUE_INVALID)
     }
 
-    /// Creates a public key. `refusal` is the code for an invalid point.
-    pub(crate) fn new(curve: &'static Curve, point: &[u8], refusal: ReturnCode) -> Result<Self> {
-        let key = EcKey::from_public(&parse_point(curve, point, refusal)?)?;
+    /// Creates a key from an encoded point. Fails with `error_code` if the point is invalid.
+    pub(crate) fn new(curve: &'static Curve, point: &[u8], error_code: ReturnCode) -> Result<Self> {
+        let key = EcKey::from_public(&parse_point(curve, point, error_code)?)?;
         Ok(Self { curve, key: Arc::new(key) })
     }
 
-    /// Returns the curve.
+    /// Returns the curve that the key is on.
     pub fn curve(&self) -> &'static Curve {
         self.curve
     }
 
-    /// Returns the public point, uncompressed.
+    /// Returns the public point in uncompressed form.
     pub(crate) fn public_point(&self) -> Result<Vec<u8>> {
         Ok(self.key.public_point()?)
     }
 }
 
-/// ECDSA, ECDH, and keys for them.
+/// The family of ECDSA, ECDH and key generation on Weierstrass curves.
 pub(crate) struct Ec;
 
 impl AlgorithmFamily for Ec {
-    fn sign(&self, job: &Job<'_>, input: Input<'_>) -> Result<Blob> {
-        match job.key {
-            Key::EcPrivate(key) => sign(key, job.spec, job.params, input),
-            _ => Err(job.wrong_key()),
-        }
+    /// Signs a digest of any length. ECDSA truncates the digest to the bit length of the order (FIPS 186-5
+    /// section 6.4.1).
+    fn sign(&self, op: &Operation<'_>, input: Input<'_>) -> Result<Blob> {
+        let Key::EcPrivate(key) = op.key else { return Err(op.wrong_key()) };
+        Ok(key.key.sign(&digest_to_sign(op, input)?)?)
     }
 
-    fn verify(&self, job: &Job<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
-        match job.key {
-            Key::EcPublic(key) => verify(key, job.spec, job.params, input, signature),
-            _ => Err(job.wrong_key()),
-        }
-    }
+    /// Verifies a signature that consists of r and s. Both halves have the same length, which may be shorter
+    /// than the order (PKCS#11 3.2 section 6.3.1).
+    fn verify(&self, op: &Operation<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
+        let Key::EcPublic(key) = op.key else { return Err(op.wrong_key()) };
+        let digest = digest_to_sign(op, input)?;
 
-    fn derive(&self, job: &Job<'_>, len: Option<usize>) -> Result<Blob> {
-        derive(job, len)
-    }
-
-    fn wrap(&self, job: &Job<'_>, plain: &[u8]) -> Result<Blob> {
-        hybrid::wrap(job, plain)
-    }
-
-    fn unwrap(&self, job: &Job<'_>, wrapped: &[u8], _lengths: &[usize]) -> Result<Blob> {
-        hybrid::unwrap(job, wrapped)
-    }
-
-    fn generate_pair(&self, order: &Order<'_>, public_template: &Attributes) -> Result<KeyPair> {
-        no_params(order.params)?;
-        // `CKM_EC_KEY_PAIR_GEN_W_EXTRA_BITS` generates the private value with another method (FIPS 186-5 appendix A.2), which
-        // reduces a bias. AWS-LC's method has no bias, because it generates values until one is below the order.
-        pair(public_template)
-    }
-
-    fn check(&self, kind: StreamKind, job: &Job<'_>) -> Result<()> {
-        match (kind, job.key) {
-            (StreamKind::Sign, Key::EcPrivate(_)) | (StreamKind::Verify, Key::EcPublic(_)) => job.no_params(),
-            _ => Err(job.wrong_key()),
-        }
-    }
-}
-
-fn pair(template: &Attributes) -> Result<KeyPair> {
-    let curve = Curve::from_attributes(template)?;
-    // The caller's own encoding: an OID or a name.
-    let params = template.bytes(AttributeType::EC_PARAMS).unwrap_or_default();
-    let key = EcPrivate::generate(curve)?;
-    let point = key.public_point()?;
-    Ok(KeyPair {
-        public: Attributes::new()
-            .with(AttributeType::EC_PARAMS, params)
-            .with(AttributeType::EC_POINT, octet_string(&point)),
-        private: Attributes::new()
-            .with(AttributeType::EC_PARAMS, params)
-            .with(AttributeType::VALUE, key.value()?),
-        public_key: Key::EcPublic(EcPublic::new(curve, &point, ReturnCode::FUNCTION_FAILED)?),
-        key: Key::EcPrivate(key),
-    })
-}
-
-/// Signs a digest of any length with ECDSA. Only as many leading bits count as the order has (FIPS 186-5 section 6.4.1).
-pub(crate) fn sign(key: &EcPrivate, spec: &MechanismSpec, params: &Params, input: Input<'_>) -> Result<Blob> {
-    Ok(key.key.sign(&to_sign(spec, params, input)?)?)
-}
-
-/// Verifies a signature: r and s in halves of equal length, which can be shorter than the order (PKCS#11 3.2 section 6.3.1).
-pub(crate) fn verify(
-    key: &EcPublic,
-    spec: &MechanismSpec,
-    params: &Params,
-    input: Input<'_>,
-    signature: &[u8],
-) -> Result<()> {
-    let digest = to_sign(spec, params, input)?;
-    if signature.is_empty() || signature.len() % 2 == 1 || signature.len() > 2 * key.curve.group.len() {
-        return Err(Error::new(
-            ReturnCode::SIGNATURE_LEN_RANGE,
-            format!("a signature on {} has {} bytes", key.curve.name, 2 * key.curve.group.len()),
-        ));
-    }
-    let (r, s) = signature.split_at(signature.len() / 2);
-    if key.key.verify(&digest, Number::from_bytes(r)?, Number::from_bytes(s)?) {
-        Ok(())
-    } else {
-        Err(ReturnCode::SIGNATURE_INVALID.into())
-    }
-}
-
-/// Derives a secret with ECDH, also on Montgomery curves, with `CKD_NULL` or a KDF (PKCS#11 3.2 section 6.3, ECDH key
-/// derivation). Without a KDF a shorter result is the shared secret without its leading bytes.
-fn derive(job: &Job<'_>, len: Option<usize>) -> Result<Blob> {
-    let Params::Ecdh { kdf, shared, public } = job.params else {
-        return Err(Error::new(ReturnCode::MECHANISM_PARAM_INVALID, "ECDH needs CK_ECDH1_DERIVE_PARAMS"));
-    };
-    let refusal = ReturnCode::MECHANISM_PARAM_INVALID;
-    let (secret, curve) = match job.key {
-        Key::EcPrivate(key) => (key.agree(public, refusal)?, key.curve.name),
-        Key::MontgomeryPrivate(key) => (key.agree(public, refusal)?, key.curve().name),
-        _ => return Err(job.wrong_key()),
-    };
-    match (kdf, len) {
-        (Some(_), None) => Err(Error::new(
-            ReturnCode::TEMPLATE_INCOMPLETE,
-            "with a KDF the new key's length must be given, by its type or by CKA_VALUE_LEN",
-        )),
-        (Some(kdf), Some(len)) => kdf::agreed(*kdf, &secret, shared, len),
-        (None, _) if !shared.is_empty() => {
-            Err(Error::new(ReturnCode::MECHANISM_PARAM_INVALID, "CKD_NULL takes no shared data"))
-        }
-        (None, None) => Ok(secret),
-        (None, Some(len)) => match secret.len().checked_sub(len) {
-            Some(leading) if len > 0 => Ok(Blob::from(&secret[leading..])),
-            _ => Err(Error::new(
-                ReturnCode::KEY_SIZE_RANGE,
-                format!("ECDH on {curve} without KDF yields 1 to {} bytes, not {len}", secret.len()),
-            )),
-        },
-    }
-}
-
-/// Encodes a point as DER OCTET STRING, as `CKA_EC_POINT` has it.
-pub(crate) fn octet_string(point: &[u8]) -> Vec<u8> {
-    // This can't fail, because points are short.
-    OctetStringRef::new(point).and_then(|string| string.to_der()).unwrap_or_default()
-}
-
-/// Parses a point of SEC 1, uncompressed or compressed, raw or in a DER OCTET STRING. The lengths of these four forms differ, so
-/// they're unambiguous.
-fn parse_point(curve: &Curve, bytes: &[u8], refusal: ReturnCode) -> Result<Point> {
-    let refused = |why: &str| Error::new(refusal, format!("the public point {why}"));
-    let len = curve.group.len();
-    let has_form = |bytes: &[u8]| match bytes.first() {
-        Some(4) => bytes.len() == 1 + 2 * len,
-        Some(2 | 3) => bytes.len() == 1 + len,
-        _ => false,
-    };
-    let point = if bytes.len() == 1 + len || bytes.len() == 1 + 2 * len {
-        bytes
-    } else {
-        <&OctetStringRef>::from_der(bytes)
-            .map_err(|_| refused(&format!("has no form or length that {} knows", curve.name)))?
-            .as_bytes()
-    };
-    if !has_form(point) {
-        return Err(refused(&format!("is neither compressed nor uncompressed, or isn't for {}", curve.name)));
-    }
-    Point::from_bytes(curve.group, point).map_err(|_| refused(&format!("isn't on {}", curve.name)))
-}
-
-/// Returns the digest that a mechanism signs.
-pub(crate) fn to_sign<'a>(spec: &MechanismSpec, params: &Params, input: Input<'a>) -> Result<Cow<'a, [u8]>> {
-    no_params(params)?;
-    let digest = match (input, spec.hash) {
-        (Input::Message(message), Some(hash)) => return Ok(digest::digest(hash, &[message]).into()),
-        (Input::Digest(digest), Some(hash)) if digest.len() != hash.len() => {
+        let max_len = 2 * key.curve.group.len();
+        if signature.is_empty() || signature.len() % 2 == 1 || signature.len() > max_len {
             return Err(Error::new(
-                ReturnCode::DATA_LEN_RANGE,
-                format!("a digest by {hash:?} has {} bytes, not {}", hash.len(), digest.len()),
+                ReturnCode::SIGNATURE_LEN_RANGE,
+                format!("a signature on {} has {max_len} bytes", key.curve.name),
             ));
         }
-        (Input::Digest(digest) | Input::Message(digest), _) => digest,
-    };
+
+        let (r, s) = signature.split_at(signature.len() / 2);
+        let is_valid = key.key.verify(&digest, Number::from_bytes(r)?, Number::from_bytes(s)?);
+        if is_valid { Ok(()) } else { Err(ReturnCode::SIGNATURE_INVALID.into()) }
+    }
+
+    /// Derives a secret with ECDH on a Weierstrass or Montgomery curve, either with a KDF or with `CKD_NULL`
+    /// (PKCS#11 3.2 section 6.3, "Elliptic Curve Diffie-Hellman key derivation").
+    fn derive(&self, op: &Operation<'_>, len: Option<usize>) -> Result<Blob> {
+        let Params::Ecdh { kdf, shared, public } = op.params else {
+            return Err(bad_params("ECDH needs CK_ECDH1_DERIVE_PARAMS"));
+        };
+
+        let error_code = ReturnCode::MECHANISM_PARAM_INVALID;
+        let (secret, curve_name) = match op.key {
+            Key::EcPrivate(key) => (key.agree(public, error_code)?, key.curve.name),
+            Key::MontgomeryPrivate(key) => (key.agree(public, error_code)?, key.curve().name),
+            _ => return Err(op.wrong_key()),
+        };
+        if let Some(kdf) = kdf {
+            return kdf::from_shared_secret(*kdf, &secret, shared, len);
+        }
+
+        if !shared.is_empty() {
+            return Err(bad_params("CKD_NULL takes no shared data"));
+        }
+        let Some(len) = len else { return Ok(secret) };
+        kdf::truncate_shared_secret(&secret, len).ok_or_else(|| {
+            Error::new(
+                ReturnCode::KEY_SIZE_RANGE,
+                format!("ECDH on {curve_name} without KDF yields 1 to {} bytes, not {len}", secret.len()),
+            )
+        })
+    }
+
+    fn wrap(&self, op: &Operation<'_>, plain: &[u8]) -> Result<Blob> {
+        hybrid::wrap(op, plain)
+    }
+
+    fn unwrap(&self, op: &Operation<'_>, wrapped: &[u8], _lengths: &[usize]) -> Result<Blob> {
+        hybrid::unwrap(op, wrapped)
+    }
+
+    fn generate_pair(&self, keygen: &KeyGeneration<'_>, public_template: &Attributes) -> Result<KeyPair> {
+        check_no_params(keygen.params)?;
+        let curve = Curve::from_attributes(public_template)?;
+        let params = ec_params(public_template);
+
+        // `CKM_EC_KEY_PAIR_GEN_W_EXTRA_BITS` needs no separate code. Its method (FIPS 186-5 appendix A.2)
+        // reduces the bias of the private value, and AWS-LC's rejection sampling has no bias at all.
+        let key = EcPrivate::generate(curve)?;
+        let point = key.public_point()?;
+
+        Ok(KeyPair {
+            public: Attributes::new()
+                .with(AttributeType::EC_PARAMS, params)
+                .with(AttributeType::EC_POINT, octet_string(&point)),
+            private: Attributes::new()
+                .with(AttributeType::EC_PARAMS, params)
+                .with(AttributeType::VALUE, key.value()?),
+            public_key: Key::EcPublic(EcPublic::new(curve, &point, ReturnCode::FUNCTION_FAILED)?),
+            key: Key::EcPrivate(key),
+        })
+    }
+
+    fn check(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+        match (kind, op.key) {
+            (StreamKind::Sign, Key::EcPrivate(_)) | (StreamKind::Verify, Key::EcPublic(_)) => {
+                op.check_no_params()
+            }
+            _ => Err(op.wrong_key()),
+        }
+    }
+}
+
+/// Returns the digest that an ECDSA or DSA mechanism signs. A mechanism without a hash treats its input as
+/// the digest.
+pub(crate) fn digest_to_sign<'a>(op: &Operation<'_>, input: Input<'a>) -> Result<Cow<'a, [u8]>> {
+    op.check_no_params()?;
+    if let Some(hash) = op.spec.hash {
+        return input.to_digest(hash);
+    }
+
+    let digest = input.bytes();
     if digest.is_empty() && !leniency::is_enabled() {
         return Err(Error::new(ReturnCode::DATA_LEN_RANGE, "there is no digest to sign"));
     }
     Ok(digest.into())
+}
+
+/// Returns a template's `CKA_EC_PARAMS`. Generated keys copy this value, so that they name their curve in the
+/// same way as the caller did: by OID or by name.
+pub(super) fn ec_params(template: &Attributes) -> &[u8] {
+    template.bytes(AttributeType::EC_PARAMS).unwrap_or_default()
+}
+
+pub(super) fn required_private_value(attributes: &Attributes) -> Result<&[u8]> {
+    attributes.bytes(AttributeType::VALUE).ok_or_else(|| {
+        Error::new(ReturnCode::TEMPLATE_INCOMPLETE, "a private key on an elliptic curve needs CKA_VALUE")
+    })
+}
+
+pub(super) fn required_point(attributes: &Attributes) -> Result<&[u8]> {
+    attributes.bytes(AttributeType::EC_POINT).ok_or_else(|| {
+        Error::new(ReturnCode::TEMPLATE_INCOMPLETE, "a public key on an elliptic curve needs CKA_EC_POINT")
+    })
+}
+
+/// Wraps a point or a key in a DER OCTET STRING, which is the format of `CKA_EC_POINT`.
+pub(crate) fn octet_string(bytes: &[u8]) -> Vec<u8> {
+    // Encoding fails only for input that is far longer than any point.
+    OctetStringRef::new(bytes).and_then(|string| string.to_der()).unwrap_or_default()
+}
+
+/// Parses a SEC 1 point that is compressed or uncompressed, and either raw or in a DER OCTET STRING. The four
+/// forms have different lengths, so they're unambiguous. Fails with `error_code` if the point is invalid.
+fn parse_point(curve: &Curve, bytes: &[u8], error_code: ReturnCode) -> Result<Point> {
+    let invalid = |problem: String| Error::new(error_code, format!("the public point {problem}"));
+    let compressed_len = 1 + curve.group.len();
+    let uncompressed_len = 1 + 2 * curve.group.len();
+
+    let point = if bytes.len() == compressed_len || bytes.len() == uncompressed_len {
+        bytes
+    } else {
+        <&OctetStringRef>::from_der(bytes)
+            .map_err(|_| invalid(format!("has no form or length that {} knows", curve.name)))?
+            .as_bytes()
+    };
+
+    let has_valid_form = match point.first() {
+        Some(2 | 3) => point.len() == compressed_len,
+        Some(4) => point.len() == uncompressed_len,
+        _ => false,
+    };
+    if !has_valid_form {
+        return Err(invalid(format!("is neither compressed nor uncompressed, or isn't for {}", curve.name)));
+    }
+
+    Point::from_bytes(curve.group, point).map_err(|_| invalid(format!("isn't on {}", curve.name)))
+}
+
+fn value_out_of_range(curve: &Curve) -> Error {
+    Error::new(
+        ReturnCode::ATTRIBUTE_VALUE_INVALID,
+        format!("the private value must be more than 0 and less than the order of {}", curve.name),
+    )
 }

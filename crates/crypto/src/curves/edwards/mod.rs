@@ -1,6 +1,6 @@
-//! EdDSA (RFC 8032): Ed25519 and Ed448, pure, with a context, or of a message that is hashed first.
+//! EdDSA (RFC 8032): Ed25519 and Ed448, each in its pure, context and prehash variants.
 //!
-//! AWS-LC computes Ed25519. It doesn't have Ed448, which the crate `ed448-goldilocks` computes.
+//! AWS-LC implements Ed25519. It has no Ed448, so the `ed448-goldilocks` crate implements that curve.
 
 mod point;
 
@@ -14,17 +14,16 @@ use ed448_goldilocks::{PreHasherXof, Signature, SigningKey, VerifyingKey};
 use strongroom_model::algorithm_sizes::MAX_CONTEXT;
 use strongroom_model::{Attributes, Blob, Error, Hash, Params, Result, ReturnCode, limits};
 
-use crate::curves::byte_curve::{ByteCurve, Form, stated_params, stated_point};
+use crate::curves::byte_curve::{self, ByteCurve, CurveForm};
+use crate::curves::ec::{ec_params, required_point};
 use crate::ffi::curve25519::{self, Ed25519, Scheme};
-use crate::operations::family::{AlgorithmFamily, Job, Order, no_params};
+use crate::operations::family::{AlgorithmFamily, KeyGeneration, Operation, bad_params, check_no_params};
 use crate::operations::one_shot::Input;
-use crate::operations::stream::{self, Running, StreamKind};
+use crate::operations::stream::{self, Multipart, StreamKind};
 use crate::{Key, KeyPair, digest, random};
 
-/// The most data of a signature in parts, in bytes. The pure schemes hash it twice, so all of it is kept.
-const MAX_GATHERED: usize = limits::MAX_DATA;
-/// Length of an Ed448 signature in bytes.
-const ED448_SIGNATURE: usize = 114;
+/// The length of an Ed448 signature in bytes.
+const ED448_SIGNATURE_LEN: usize = 114;
 
 /// A private key on an Edwards curve.
 #[derive(Clone)]
@@ -35,7 +34,7 @@ pub struct EdwardsPrivate {
 
 enum Private {
     Ed25519(Ed25519),
-    // Boxed, because moving it would leave copies that aren't wiped.
+    // The key is boxed, because moving it would leave unwiped copies.
     Ed448(Box<SigningKey>),
 }
 
@@ -47,7 +46,7 @@ pub struct EdwardsPublic {
 }
 
 enum Public {
-    Ed25519([u8; curve25519::LEN]),
+    Ed25519([u8; curve25519::KEY_LEN]),
     Ed448(Box<VerifyingKey>),
 }
 
@@ -65,27 +64,27 @@ impl fmt::Debug for EdwardsPublic {
 
 impl EdwardsPrivate {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
-        let curve = ByteCurve::from_attributes(Form::Edwards, attributes)?;
+        let curve = ByteCurve::from_attributes(CurveForm::Edwards, attributes)?;
         Self::new(curve, curve.private_bytes(attributes)?)
     }
 
-    /// Creates a private key. Every value of the right length is one.
+    /// Creates a private key from its raw bytes. Every value of the correct length is a valid key.
     fn new(curve: &'static ByteCurve, value: &[u8]) -> Result<Self> {
-        let key = match <&[u8; curve25519::LEN]>::try_from(value) {
+        let key = match <&[u8; curve25519::KEY_LEN]>::try_from(value) {
             Ok(seed) => Private::Ed25519(Ed25519::from_seed(seed)),
-            Err(_) => Private::Ed448(Box::new(SigningKey::try_from(value).map_err(|why| {
-                Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, format!("this isn't an Ed448 key: {why}"))
+            Err(_) => Private::Ed448(Box::new(SigningKey::try_from(value).map_err(|error| {
+                Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, format!("this isn't an Ed448 key: {error}"))
             })?)),
         };
         Ok(Self { curve, key: Arc::new(key) })
     }
 
-    /// Returns the curve.
+    /// Returns the curve that the key is on.
     pub fn curve(&self) -> &'static ByteCurve {
         self.curve
     }
 
-    /// Returns the private key's bytes.
+    /// Returns the raw private key, as `CKA_VALUE` holds it.
     pub(crate) fn value(&self) -> Blob {
         match &*self.key {
             Private::Ed25519(key) => Blob::from(key.seed()),
@@ -93,7 +92,7 @@ impl EdwardsPrivate {
         }
     }
 
-    /// Returns the public key's bytes.
+    /// Returns the public key in the encoding of RFC 8032.
     pub(crate) fn public_bytes(&self) -> Vec<u8> {
         match &*self.key {
             Private::Ed25519(key) => key.public().to_vec(),
@@ -101,21 +100,23 @@ impl EdwardsPrivate {
         }
     }
 
-    fn sign(&self, way: Way<'_>, input: Input<'_>) -> Result<Blob> {
+    fn sign(&self, params: EddsaParams<'_>, input: Input<'_>) -> Result<Blob> {
         match &*self.key {
             Private::Ed25519(key) => {
-                let (scheme, message) = way.ed25519(input)?;
+                let (scheme, message) = params.ed25519_input(input)?;
                 Ok(Blob::from(&key.sign(scheme, &message)?[..]))
             }
             Private::Ed448(key) => {
-                let message = way.message(input)?;
-                let signature = if way.prehash {
-                    key.sign_prehashed::<PreHasherXof<Shake256>>(Some(way.context), shake256(message))
+                let message = params.ed448_message(input)?;
+                let signature = if params.prehash {
+                    key.sign_prehashed::<PreHasherXof<Shake256>>(Some(params.context), shake256(message))
                 } else {
-                    key.sign_ctx(way.context, message)
+                    key.sign_ctx(params.context, message)
                 };
-                let failed = |_| Error::new(ReturnCode::FUNCTION_FAILED, "Ed448 made no signature");
-                Ok(Blob::from(&signature.map_err(failed)?.to_bytes()[..]))
+
+                let signature = signature
+                    .map_err(|_| Error::new(ReturnCode::FUNCTION_FAILED, "Ed448 made no signature"))?;
+                Ok(Blob::from(&signature.to_bytes()[..]))
             }
         }
     }
@@ -123,31 +124,34 @@ impl EdwardsPrivate {
 
 impl EdwardsPublic {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
-        let curve = ByteCurve::from_attributes(Form::Edwards, attributes)?;
-        Self::new(curve, stated_point(attributes)?)
+        let curve = ByteCurve::from_attributes(CurveForm::Edwards, attributes)?;
+        Self::new(curve, required_point(attributes)?)
     }
 
-    /// Creates a public key. Refuses points that aren't on the curve, aren't encoded as in RFC 8032, or have a small order,
-    /// because signatures by such a key prove nothing.
+    /// Creates a public key. Rejects points that aren't on the curve, aren't canonically encoded (RFC 8032),
+    /// or have a small order, because a signature by such a key proves nothing.
     fn new(curve: &'static ByteCurve, bytes: &[u8]) -> Result<Self> {
-        let refusal = ReturnCode::ATTRIBUTE_VALUE_INVALID;
-        let bytes = curve.public_bytes(bytes, refusal)?;
-        let key = match <[u8; curve25519::LEN]>::try_from(bytes) {
-            Ok(bytes) => point::is_public_25519(&bytes)?.then_some(Public::Ed25519(bytes)),
-            Err(_) => point::public_448(bytes).map(|key| Public::Ed448(Box::new(key))),
+        let error_code = ReturnCode::ATTRIBUTE_VALUE_INVALID;
+        let bytes = curve.public_bytes(bytes, error_code)?;
+
+        let key = match <[u8; curve25519::KEY_LEN]>::try_from(bytes) {
+            Ok(bytes) if point::is_valid_ed25519_key(&bytes)? => Some(Public::Ed25519(bytes)),
+            Ok(_) => None,
+            Err(_) => point::parse_ed448_key(bytes).map(|key| Public::Ed448(Box::new(key))),
         };
         let key = key.ok_or_else(|| {
-            Error::new(refusal, format!("the public key isn't a valid point of {}", curve.name))
+            Error::new(error_code, format!("the public key isn't a valid point of {}", curve.name))
         })?;
+
         Ok(Self { curve, key: Arc::new(key) })
     }
 
-    /// Returns the curve.
+    /// Returns the curve that the key is on.
     pub fn curve(&self) -> &'static ByteCurve {
         self.curve
     }
 
-    /// Returns the public key's bytes.
+    /// Returns the public key in the encoding of RFC 8032.
     pub(crate) fn bytes(&self) -> &[u8] {
         match &*self.key {
             Public::Ed25519(bytes) => bytes,
@@ -155,129 +159,140 @@ impl EdwardsPublic {
         }
     }
 
-    fn verify(&self, way: Way<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
-        let wrong_length = || {
-            let bytes = 2 * self.curve.len;
-            Error::new(
-                ReturnCode::SIGNATURE_LEN_RANGE,
-                format!("an {} signature has {bytes} bytes, not {}", self.curve.name, signature.len()),
-            )
-        };
-        let good = match &*self.key {
+    fn verify(&self, params: EddsaParams<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
+        let is_valid = match &*self.key {
             Public::Ed25519(key) => {
-                let signature = signature.try_into().map_err(|_| wrong_length())?;
-                let (scheme, message) = way.ed25519(input)?;
-                curve25519::verifies(key, scheme, &message, signature)
+                let signature = signature.try_into().map_err(|_| self.wrong_signature_len(signature))?;
+                let (scheme, message) = params.ed25519_input(input)?;
+                curve25519::verify(key, scheme, &message, signature)
             }
-            Public::Ed448(_) if signature.len() != ED448_SIGNATURE => return Err(wrong_length()),
-            Public::Ed448(key) => way.verifies_448(key, way.message(input)?, signature),
+            Public::Ed448(key) => {
+                if signature.len() != ED448_SIGNATURE_LEN {
+                    return Err(self.wrong_signature_len(signature));
+                }
+                params.verify_ed448(key, params.ed448_message(input)?, signature)
+            }
         };
-        if good { Ok(()) } else { Err(ReturnCode::SIGNATURE_INVALID.into()) }
+        if is_valid { Ok(()) } else { Err(ReturnCode::SIGNATURE_INVALID.into()) }
+    }
+
+    fn wrong_signature_len(&self, signature: &[u8]) -> Error {
+        let expected = 2 * self.curve.len;
+        Error::new(
+            ReturnCode::SIGNATURE_LEN_RANGE,
+            format!("an {} signature has {expected} bytes, not {}", self.curve.name, signature.len()),
+        )
     }
 }
 
-/// EdDSA, and keys for it.
+/// The family of EdDSA signatures and key generation on Edwards curves.
 pub(crate) struct Edwards;
 
 impl AlgorithmFamily for Edwards {
-    fn sign(&self, job: &Job<'_>, input: Input<'_>) -> Result<Blob> {
-        match job.key {
-            Key::EdwardsPrivate(key) => key.sign(Way::new(job.params)?, input),
-            _ => Err(job.wrong_key()),
-        }
+    fn sign(&self, op: &Operation<'_>, input: Input<'_>) -> Result<Blob> {
+        let Key::EdwardsPrivate(key) = op.key else { return Err(op.wrong_key()) };
+        key.sign(EddsaParams::new(op.params)?, input)
     }
 
-    fn verify(&self, job: &Job<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
-        match job.key {
-            Key::EdwardsPublic(key) => key.verify(Way::new(job.params)?, input, signature),
-            _ => Err(job.wrong_key()),
-        }
+    fn verify(&self, op: &Operation<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
+        let Key::EdwardsPublic(key) = op.key else { return Err(op.wrong_key()) };
+        key.verify(EddsaParams::new(op.params)?, input, signature)
     }
 
-    fn generate_pair(&self, order: &Order<'_>, public_template: &Attributes) -> Result<KeyPair> {
-        no_params(order.params)?;
-        let curve = ByteCurve::from_attributes(Form::Edwards, public_template)?;
-        // The caller's own encoding: an OID or a name.
-        let params = stated_params(public_template);
+    fn generate_pair(&self, keygen: &KeyGeneration<'_>, public_template: &Attributes) -> Result<KeyPair> {
+        check_no_params(keygen.params)?;
+        let curve = ByteCurve::from_attributes(CurveForm::Edwards, public_template)?;
+        let params = ec_params(public_template);
+
         let value = random::blob(curve.len);
         let key = EdwardsPrivate::new(curve, &value)?;
         let public = key.public_bytes();
+
         Ok(KeyPair {
-            public: curve.public_attributes(params, &public),
-            private: curve.private_attributes(params, &value),
+            public: byte_curve::public_attributes(params, &public),
+            private: byte_curve::private_attributes(params, &value),
             public_key: Key::EdwardsPublic(EdwardsPublic::new(curve, &public)?),
             key: Key::EdwardsPrivate(key),
         })
     }
 
-    fn check(&self, kind: StreamKind, job: &Job<'_>) -> Result<()> {
-        way(kind, job).map(|_| ())
+    fn check(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+        curve_and_params(kind, op).map(|_| ())
     }
 
-    fn open(&self, kind: StreamKind, job: &Job<'_>) -> Result<Box<dyn Running>> {
-        let (curve, way) = way(kind, job)?;
-        if way.prehash && curve.len == curve25519::LEN {
-            return Ok(stream::hashed(job, Hash::Sha512));
+    fn open(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
+        let (curve, params) = curve_and_params(kind, op)?;
+        let is_ed25519ph = params.prehash && curve.len == curve25519::KEY_LEN;
+        if is_ed25519ph {
+            return Ok(stream::hashing(op, Hash::Sha512));
         }
-        Ok(stream::gathered(kind, job, MAX_GATHERED))
+
+        // The pure variants hash the message twice, and Ed448ph is computed from the message rather than from
+        // its digest, so the stream must buffer the whole message.
+        Ok(stream::buffered(kind, op, limits::MAX_DATA))
     }
 }
 
-fn way<'a>(kind: StreamKind, job: &Job<'a>) -> Result<(&'static ByteCurve, Way<'a>)> {
-    let curve = match (kind, job.key) {
+/// Validates the key and the parameters of a multi-part operation.
+fn curve_and_params<'a>(
+    kind: StreamKind,
+    op: &Operation<'a>,
+) -> Result<(&'static ByteCurve, EddsaParams<'a>)> {
+    let curve = match (kind, op.key) {
         (StreamKind::Sign, Key::EdwardsPrivate(key)) => key.curve,
         (StreamKind::Verify, Key::EdwardsPublic(key)) => key.curve,
-        _ => return Err(job.wrong_key()),
+        _ => return Err(op.wrong_key()),
     };
-    Ok((curve, Way::new(job.params)?))
+    Ok((curve, EddsaParams::new(op.params)?))
 }
 
-/// The schemes (PKCS#11 3.2 section 6.3.14).
+/// The validated `CK_EDDSA_PARAMS`, which select the variant of EdDSA (PKCS#11 3.2 section 6.3.14).
 #[derive(Clone, Copy)]
-struct Way<'a> {
+struct EddsaParams<'a> {
     prehash: bool,
     context: &'a [u8],
 }
 
-impl<'a> Way<'a> {
-    /// Reads the parameters. Without any it's the pure scheme, also for Ed448, for which the standard requires an empty context. So is
-    /// Ed25519 with an empty context, which Ed25519ctx can't have (RFC 8032 section 8.3).
+impl<'a> EddsaParams<'a> {
+    /// Validates the mechanism's parameters.
+    ///
+    /// Missing parameters select the pure variant. That also applies to Ed448, although PKCS#11 requires
+    /// parameters with an empty context there.
     fn new(params: &'a Params) -> Result<Self> {
-        let invalid = |why| Err(Error::new(ReturnCode::MECHANISM_PARAM_INVALID, why));
         match params {
             Params::None => Ok(Self { prehash: false, context: &[] }),
             Params::Eddsa { context, .. } if context.len() > MAX_CONTEXT => {
-                invalid("a context has up to 255 bytes")
+                Err(bad_params("a context has up to 255 bytes"))
             }
             Params::Eddsa { prehash, context } => Ok(Self { prehash: *prehash, context }),
-            _ => invalid("CKM_EDDSA takes CK_EDDSA_PARAMS"),
+            _ => Err(bad_params("CKM_EDDSA takes CK_EDDSA_PARAMS")),
         }
     }
 
-    /// Returns the scheme, and the data that it signs: the message, or its SHA-512 with prehash.
-    fn ed25519(self, input: Input<'a>) -> Result<(Scheme<'a>, Cow<'a, [u8]>)> {
-        Ok(match input {
-            Input::Digest(digest) if self.prehash && digest.len() != curve25519::PREHASH => {
+    /// Returns the variant of Ed25519 and the data that it signs: the message, or its SHA-512 for Ed25519ph.
+    fn ed25519_input(self, input: Input<'a>) -> Result<(Scheme<'a>, Cow<'a, [u8]>)> {
+        if !self.prehash {
+            // Ed25519ctx needs a non-empty context (RFC 8032 section 8.3), so an empty one selects pure
+            // Ed25519.
+            let scheme = if self.context.is_empty() { Scheme::Pure } else { Scheme::Context(self.context) };
+            return Ok((scheme, input.bytes().into()));
+        }
+
+        let digest = match input {
+            Input::Message(message) => digest::digest(Hash::Sha512, &[message]).into(),
+            Input::Digest(digest) if digest.len() == curve25519::PREHASH_LEN => digest.into(),
+            Input::Digest(digest) => {
                 return Err(Error::new(
                     ReturnCode::DATA_LEN_RANGE,
                     format!("Ed25519ph signs a SHA-512 of 64 bytes, not {}", digest.len()),
                 ));
             }
-            Input::Digest(digest) if self.prehash => (Scheme::Prehash(self.context), digest.into()),
-            Input::Message(message) if self.prehash => {
-                (Scheme::Prehash(self.context), digest::digest(Hash::Sha512, &[message]).into())
-            }
-            Input::Digest(message) | Input::Message(message) if self.context.is_empty() => {
-                (Scheme::Pure, message.into())
-            }
-            Input::Digest(message) | Input::Message(message) => {
-                (Scheme::Context(self.context), message.into())
-            }
-        })
+        };
+        Ok((Scheme::Prehash(self.context), digest))
     }
 
-    /// Returns the message that Ed448 signs.
-    fn message(self, input: Input<'a>) -> Result<&'a [u8]> {
+    /// Returns the message that Ed448 signs. Fails for a precomputed digest with Ed448ph.
+    fn ed448_message(self, input: Input<'a>) -> Result<&'a [u8]> {
         match input {
             Input::Digest(_) if self.prehash => {
                 Err(Error::new(ReturnCode::DATA_INVALID, "Ed448ph takes the message, not its digest"))
@@ -286,12 +301,14 @@ impl<'a> Way<'a> {
         }
     }
 
-    fn verifies_448(self, key: &VerifyingKey, message: &[u8], signature: &[u8]) -> bool {
-        // Seven bits of R are unused and must be zero (RFC 8032 section 5.2.3). The crate doesn't check them.
-        if signature.get(ED448_SIGNATURE / 2 - 1).is_none_or(|last| last & 0x7f != 0) {
+    fn verify_ed448(self, key: &VerifyingKey, message: &[u8], signature: &[u8]) -> bool {
+        // The low seven bits of R's last byte are unused and must be zero (RFC 8032 section 5.2.3). The
+        // parser below ignores these bits.
+        if signature.get(ED448_SIGNATURE_LEN / 2 - 1).is_none_or(|last| last & 0x7f != 0) {
             return false;
         }
-        // Here or in the crate, invalid points and numbers above the order are refused.
+
+        // Parsing or verifying the signature rejects an invalid point R, and a scalar S above the order.
         let Ok(signature) = Signature::from_slice(signature) else { return false };
         let verified = if self.prehash {
             key.verify_prehashed::<PreHasherXof<Shake256>>(&signature, Some(self.context), shake256(message))
@@ -302,7 +319,7 @@ impl<'a> Way<'a> {
     }
 }
 
-/// Hashes a message for Ed448ph. The crate reads the 64 bytes that it needs.
+/// Hashes a message for Ed448ph. `ed448-goldilocks` reads the 64 bytes of output that it needs.
 fn shake256(message: &[u8]) -> PreHasherXof<Shake256> {
     PreHasherXof::new(Shake256::default().chain(message))
 }

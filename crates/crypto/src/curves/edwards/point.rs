@@ -1,59 +1,70 @@
-//! Checks public keys on Edwards curves. Nothing here is secret, so nothing runs in constant time.
+//! Validates public keys on Edwards curves. Public keys aren't secret, so the code needn't run in constant
+//! time.
 
 use ed448_goldilocks::VerifyingKey;
 use ed448_goldilocks::elliptic_curve::group::GroupEncoding;
 use strongroom_model::Result;
 
 use crate::ffi::bignum::Number;
-use crate::ffi::curve25519::LEN;
+use crate::ffi::curve25519::KEY_LEN;
 
-/// p = 2^255 - 19.
-const P: [u8; LEN] = {
-    let mut p = [0xff; LEN];
+/// The field prime of edwards25519, p = 2^255 - 19, in big-endian order.
+const P: [u8; KEY_LEN] = {
+    let mut p = [0xff; KEY_LEN];
     p[0] = 0x7f;
-    p[LEN - 1] = 0xed;
+    p[KEY_LEN - 1] = 0xed;
     p
 };
-/// d of edwards25519 (RFC 8032 section 5.1).
-const D: [u8; LEN] = [
+
+/// The constant d in the equation of edwards25519 (RFC 8032 section 5.1), in big-endian order.
+const D: [u8; KEY_LEN] = [
     0x52, 0x03, 0x6c, 0xee, 0x2b, 0x6f, 0xfe, 0x73, 0x8c, 0xc7, 0x40, 0x79, 0x77, 0x79, 0xe8, 0x98, 0x00,
     0x70, 0x0a, 0x4d, 0x41, 0x41, 0xd8, 0xab, 0x75, 0xeb, 0x4d, 0xca, 0x13, 0x59, 0x78, 0xa3,
 ];
 
-/// Returns whether bytes are a public key of Ed25519: the canonical encoding of a point of edwards25519 (RFC 8032 section 5.1.3),
-/// and none of the eight points of small order.
-pub(super) fn is_public_25519(bytes: &[u8; LEN]) -> Result<bool> {
+/// Returns whether `bytes` is a valid Ed25519 public key: the canonical encoding of a point on edwards25519
+/// (RFC 8032 section 5.1.3) that isn't one of the eight points of small order.
+pub(super) fn is_valid_ed25519_key(bytes: &[u8; KEY_LEN]) -> Result<bool> {
+    // The encoding is y in little-endian order, with the sign of x in the highest bit.
     let mut big_endian = *bytes;
     big_endian.reverse();
     big_endian[0] &= 0x7f;
-    let (p, y) = (Number::from_bytes(&P)?, Number::from_bytes(&big_endian)?);
+    let p = Number::from_bytes(&P)?;
+    let y = Number::from_bytes(&big_endian)?;
+
+    // The points with y = 1, y = -1 and y = 0 have the orders 1, 2 and 4.
     let zero = Number::from_bytes(&[])?;
-    // y = 0 is a point of order 4; y = 1 and y = -1 are those of order 1 and 2.
-    if y >= p || y == zero || y.is_one() || y == p.minus(1)? {
+    if y >= p || y == zero || y.is_one() || y == p.sub_u64(1)? {
         return Ok(false);
     }
-    let square = y.times_modulo(&y, &p)?;
-    let scaled = Number::from_bytes(&D)?.times_modulo(&square, &p)?;
-    // x^2 = (y^2 - 1) / (d y^2 + 1) has a root if (y^2 - 1) (d y^2 + 1) has one. Neither is 0: y isn't 1 or -1, and
-    // -1/d is no square.
-    let one = Number::from_u64(1)?;
-    let (numerator, denominator) = (square.minus(1)?, scaled.plus(&one)?);
-    let half = p.minus(1)?.halved()?;
-    if !numerator.times_modulo(&denominator, &p)?.power_modulo(&half, &p)?.is_one() {
+
+    // The point is on the curve if x^2 = (y^2 - 1) / (d y^2 + 1) has a root, which is the case if the product
+    // of the numerator and the denominator is a square (Euler's criterion). Neither factor is 0, because y
+    // isn't 1 or -1, and -1/d isn't a square.
+    let y2 = y.mod_mul(&y, &p)?;
+    let dy2 = Number::from_bytes(&D)?.mod_mul(&y2, &p)?;
+    let numerator = y2.sub_u64(1)?;
+    let denominator = dy2.add(&Number::from_u64(1)?)?;
+    let exponent = p.sub_u64(1)?.halved()?;
+    if !numerator.mod_mul(&denominator, &p)?.mod_exp(&exponent, &p)?.is_one() {
         return Ok(false);
     }
-    // The double of a point of order 8 is one of order 4, whose y is 0. So x^2 + y^2 = 0, with which the curve's equation
-    // becomes d y^4 + 2 y^2 = 1.
-    let quartic = scaled.times_modulo(&square, &p)?;
-    Ok(!quartic.plus(&square)?.plus(&square)?.modulo(&p)?.is_one())
+
+    // Doubling a point of order 8 yields a point of order 4, whose y is 0. That implies x^2 + y^2 = 0, which
+    // turns the curve's equation into d y^4 + 2 y^2 = 1.
+    let dy4 = dy2.mod_mul(&y2, &p)?;
+    let has_order_8 = dy4.add(&y2)?.add(&y2)?.modulo(&p)?.is_one();
+    Ok(!has_order_8)
 }
 
-/// Parses a public key of Ed448: the canonical encoding of a point of edwards448 (RFC 8032 section 5.2.3) in the prime-order
-/// group, and not the neutral element.
-pub(super) fn public_448(bytes: &[u8]) -> Option<VerifyingKey> {
+/// Parses an Ed448 public key. Returns `None` unless `bytes` is the canonical encoding of a point on
+/// edwards448 (RFC 8032 section 5.2.3) that is in the prime-order group and isn't the neutral element.
+pub(super) fn parse_ed448_key(bytes: &[u8]) -> Option<VerifyingKey> {
     let key = VerifyingKey::from_bytes(bytes.try_into().ok()?).ok()?;
-    // The crate accepts encodings that aren't canonical.
-    (key.to_edwards().to_bytes()[..] == *bytes).then_some(key)
+
+    // Parsing doesn't require a canonical encoding, so the point is encoded again and compared.
+    let is_canonical = key.to_edwards().to_bytes()[..] == *bytes;
+    if is_canonical { Some(key) } else { None }
 }
 
 #[cfg(test)]
@@ -64,9 +75,9 @@ mod tests {
 
     fn is_public(hex: &str) -> bool {
         let bytes = unhex(hex);
-        match <&[u8; LEN]>::try_from(&bytes[..]) {
-            Ok(bytes) => is_public_25519(bytes).unwrap(),
-            Err(_) => public_448(&bytes).is_some(),
+        match <&[u8; KEY_LEN]>::try_from(&bytes[..]) {
+            Ok(bytes) => is_valid_ed25519_key(bytes).unwrap(),
+            Err(_) => parse_ed448_key(&bytes).is_some(),
         }
     }
 
@@ -84,8 +95,8 @@ mod tests {
         }
     }
 
-    /// All points of order 1, 2, 4 and 8, in every way in which decoders have taken them; numbers that aren't less than
-    /// p; a number that no point has.
+    /// All points of order 1, 2, 4 and 8, in every way in which decoders have taken them; numbers that aren't
+    /// less than p; a number that no point has.
     #[test]
     fn invalid_point_is_refused() {
         for key in [

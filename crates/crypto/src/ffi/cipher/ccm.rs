@@ -1,117 +1,159 @@
-//! AES-CCM (NIST SP 800-38C, RFC 3610) for all data at once.
+//! Single-part AES-CCM (NIST SP 800-38C, RFC 3610).
 
 use std::os::raw::{c_int, c_void};
 use std::ptr::{self, NonNull};
 
 use aws_lc_sys as c;
 
-use crate::ffi::{Failed, check, failed, non_null};
+use crate::ffi::{AwsLcError, check, non_null, take_error};
 
-/// A key, a nonce of 7 to 13 bytes, additional data.
+/// The inputs of an AES-CCM operation, apart from the data.
 #[derive(Clone, Copy)]
 pub(crate) struct Ccm<'a> {
     pub(crate) key: &'a [u8],
+    /// The nonce, of 7 to 13 bytes.
     pub(crate) nonce: &'a [u8],
+    /// The additional authenticated data.
     pub(crate) aad: &'a [u8],
 }
 
 impl Ccm<'_> {
-    /// Encrypts `data` into `out`, which has the same length, and writes the MAC: 4 to 16 bytes, in steps of 2.
-    pub(crate) fn seal(self, data: &[u8], out: &mut [u8], mac: &mut [u8]) -> Result<(), Failed> {
+    /// Encrypts `data` into `out`, which must have the same length, and fills `mac`. A MAC has an even length
+    /// of 4 to 16 bytes.
+    pub(crate) fn seal(self, data: &[u8], out: &mut [u8], mac: &mut [u8]) -> Result<(), AwsLcError> {
         let context = Context::new(self, true, mac.len(), None)?;
-        context.begin(self.aad, data.len())?;
-        context.run(data, out)?;
-        context.control(c::EVP_CTRL_AEAD_GET_TAG, mac.len(), mac.as_mut_ptr().cast())
+        context.start(self.aad, data.len())?;
+        context.process(data, out)?;
+
+        // SAFETY: The command writes `mac.len()` bytes, and the pointer comes from the same slice.
+        unsafe { context.control(c::EVP_CTRL_AEAD_GET_TAG, mac.len(), mac.as_mut_ptr().cast()) }
     }
 
-    /// Decrypts `data` into `out`, which has the same length. Fails and wipes `out` unless the MAC is right.
-    pub(crate) fn open(self, data: &[u8], mac: &[u8], out: &mut [u8]) -> Result<(), Failed> {
+    /// Decrypts `data` into `out`, which must have the same length. If the MAC is wrong, wipes `out` and
+    /// fails.
+    pub(crate) fn open(self, data: &[u8], mac: &[u8], out: &mut [u8]) -> Result<(), AwsLcError> {
         let context = Context::new(self, false, mac.len(), Some(mac))?;
-        context.begin(self.aad, data.len())?;
-        context.run(data, out)
+        context.start(self.aad, data.len())?;
+        context.process(data, out)
     }
 }
 
+/// An `EVP_CIPHER_CTX` that is set up for one CCM operation.
 struct Context(NonNull<c::EVP_CIPHER_CTX>);
 
 impl Context {
-    fn new(ccm: Ccm<'_>, encrypt: bool, mac_len: usize, mac: Option<&[u8]>) -> Result<Self, Failed> {
+    /// Creates a context. For decryption, `expected_mac` is the MAC to verify, of `mac_len` bytes.
+    fn new(
+        ccm: Ccm<'_>,
+        encrypt: bool,
+        mac_len: usize,
+        expected_mac: Option<&[u8]>,
+    ) -> Result<Self, AwsLcError> {
         if !(7..=13).contains(&ccm.nonce.len()) {
-            return Err(Failed);
+            return Err(AwsLcError);
         }
-        // SAFETY: these return pointers to static data and have no preconditions.
-        let kind = unsafe {
+
+        // SAFETY: The `EVP_aes_*` getters have no preconditions, and return pointers to static data.
+        let cipher = unsafe {
             match ccm.key.len() {
                 16 => c::EVP_aes_128_ccm(),
                 24 => c::EVP_aes_192_ccm(),
                 32 => c::EVP_aes_256_ccm(),
-                _ => return Err(Failed),
+                _ => return Err(AwsLcError),
             }
         };
-        // SAFETY: no preconditions; null is checked for.
+        // SAFETY: `EVP_CIPHER_CTX_new` has no preconditions.
         let context = Self(non_null(unsafe { c::EVP_CIPHER_CTX_new() })?);
-        let (pointer, direction, none) = (context.0.as_ptr(), c_int::from(encrypt), ptr::null_mut());
-        // SAFETY: the context is live.
-        check(unsafe { c::EVP_CipherInit_ex(pointer, kind, none, ptr::null(), ptr::null(), direction) })?;
-        context.control(c::EVP_CTRL_AEAD_SET_IVLEN, ccm.nonce.len(), ptr::null_mut())?;
-        let mut tag = [0; 16];
-        let tag_at = match mac {
-            Some(mac) if mac.len() <= tag.len() => {
-                tag[..mac.len()].copy_from_slice(mac);
-                tag.as_mut_ptr().cast()
-            }
-            Some(_) => return Err(Failed),
-            None => ptr::null_mut(),
-        };
-        context.control(c::EVP_CTRL_AEAD_SET_TAG, mac_len, tag_at)?;
-        // SAFETY: the context is live; the key has the length that `kind` was chosen by, and the nonce the one that was
-        // set just before.
+        let raw = context.0.as_ptr();
+        let no_engine = ptr::null_mut();
+        let direction = c_int::from(encrypt);
+
+        // The lengths of the nonce and the MAC must be set after the cipher, but before the key and the
+        // nonce.
+        // SAFETY: `context` owns `raw`, and `cipher` is static. A null key and a null nonce aren't read.
+        check(unsafe { c::EVP_CipherInit_ex(raw, cipher, no_engine, ptr::null(), ptr::null(), direction) })?;
+        // SAFETY: `EVP_CTRL_AEAD_SET_IVLEN` takes only a length, so its buffer may be null.
+        unsafe { context.control(c::EVP_CTRL_AEAD_SET_IVLEN, ccm.nonce.len(), ptr::null_mut()) }?;
+        context.set_mac(mac_len, expected_mac)?;
+
+        // SAFETY: `context` owns `raw`. `cipher` was chosen by the length of the key, and the length of the
+        // nonce was set on the context, so AWS-LC reads exactly these two slices.
         check(unsafe {
-            let (key, nonce) = (ccm.key.as_ptr(), ccm.nonce.as_ptr());
-            c::EVP_CipherInit_ex(pointer, ptr::null(), none, key, nonce, direction)
+            c::EVP_CipherInit_ex(raw, ptr::null(), no_engine, ccm.key.as_ptr(), ccm.nonce.as_ptr(), direction)
         })?;
         Ok(context)
     }
 
-    /// Sets the length of the data, and adds the additional data.
-    fn begin(&self, aad: &[u8], len: usize) -> Result<(), Failed> {
-        // SAFETY: with neither input nor output the length is only noted.
-        unsafe { self.update(ptr::null_mut(), ptr::null(), len)? };
+    /// Sets the length of the MAC and, for decryption, the MAC to verify.
+    fn set_mac(&self, len: usize, expected: Option<&[u8]>) -> Result<(), AwsLcError> {
+        let mut copy = [0; 16];
+        let buffer = match expected {
+            Some(mac) if mac.len() <= copy.len() => {
+                copy[..mac.len()].copy_from_slice(mac);
+                copy.as_mut_ptr().cast()
+            }
+            Some(_) => return Err(AwsLcError),
+            None => ptr::null_mut(),
+        };
+
+        // SAFETY: `buffer` is null, which sets only the length, or points to the 16 bytes of `copy`. AWS-LC
+        // rejects a `len` above 16 before it reads the buffer.
+        unsafe { self.control(c::EVP_CTRL_AEAD_SET_TAG, len, buffer) }
+    }
+
+    /// Declares the length of the data, which CCM needs in advance, and authenticates the additional data.
+    fn start(&self, aad: &[u8], data_len: usize) -> Result<(), AwsLcError> {
+        // SAFETY: Both pointers are null, in which case AWS-LC only records the length.
+        unsafe { self.update(ptr::null_mut(), ptr::null(), data_len)? };
+
         if !aad.is_empty() {
-            // SAFETY: without output the input is additional data, of which `aad.len()` bytes are read.
+            // SAFETY: The input pointer and the length come from `aad`. A null output marks the input as
+            // additional data.
             unsafe { self.update(ptr::null_mut(), aad.as_ptr(), aad.len())? };
         }
         Ok(())
     }
 
-    fn run(&self, data: &[u8], out: &mut [u8]) -> Result<(), Failed> {
+    /// Encrypts or decrypts all of the data.
+    fn process(&self, data: &[u8], out: &mut [u8]) -> Result<(), AwsLcError> {
         assert_eq!(data.len(), out.len(), "the output is as long as the data");
-        // SAFETY: reads and writes `data.len()` bytes, which both slices have.
+        // SAFETY: The assertion above ensures that both slices have `data.len()` bytes.
         unsafe { self.update(out.as_mut_ptr(), data.as_ptr(), data.len()) }
     }
 
+    /// Calls `EVP_CipherUpdate`, and checks that all `len` bytes were processed.
+    ///
     /// # Safety
     ///
-    /// `input` and `out` are null or have `len` bytes to read and to write.
-    unsafe fn update(&self, out: *mut u8, input: *const u8, len: usize) -> Result<(), Failed> {
+    /// `input` must be null or valid for reads of `len` bytes, and `out` must be null or valid for writes of
+    /// `len` bytes.
+    unsafe fn update(&self, out: *mut u8, input: *const u8, len: usize) -> Result<(), AwsLcError> {
         let mut written = 0;
-        let len = c_int::try_from(len).map_err(|_| Failed)?;
-        // SAFETY: the context is live, and for the rest as the caller promises.
+        let len = c_int::try_from(len).map_err(|_| AwsLcError)?;
+
+        // SAFETY: `self` owns the context, and the caller guarantees that `input` and `out` are null or valid
+        // for `len` bytes.
         check(unsafe { c::EVP_CipherUpdate(self.0.as_ptr(), out, &raw mut written, input, len) })?;
-        if written == len { Ok(()) } else { Err(failed()) }
+        if written == len { Ok(()) } else { Err(take_error()) }
     }
 
-    fn control(&self, command: c_int, len: usize, at: *mut c_void) -> Result<(), Failed> {
-        let len = c_int::try_from(len).map_err(|_| Failed)?;
-        // SAFETY: the context is live; `at` is null or has `len` bytes, as the commands used here need.
-        check(unsafe { c::EVP_CIPHER_CTX_ctrl(self.0.as_ptr(), command, len, at) })
+    /// Calls `EVP_CIPHER_CTX_ctrl`.
+    ///
+    /// # Safety
+    ///
+    /// `buffer` must be valid for the bytes that `command` reads or writes with this `len`. It may be null
+    /// only if the command allows that.
+    unsafe fn control(&self, command: c_int, len: usize, buffer: *mut c_void) -> Result<(), AwsLcError> {
+        let len = c_int::try_from(len).map_err(|_| AwsLcError)?;
+        // SAFETY: `self` owns the context, and the caller guarantees that `buffer` is valid for the command.
+        check(unsafe { c::EVP_CIPHER_CTX_ctrl(self.0.as_ptr(), command, len, buffer) })
     }
 }
 
 impl Drop for Context {
     fn drop(&mut self) {
-        // SAFETY: the context came from EVP_CIPHER_CTX_new, and nothing uses it after this. AWS-LC
-        // wipes what it frees.
+        // SAFETY: `self` is the only owner of the context, and nothing uses the pointer after `drop`. AWS-LC
+        // wipes the memory that it frees.
         unsafe { c::EVP_CIPHER_CTX_free(self.0.as_ptr()) };
     }
 }

@@ -1,23 +1,26 @@
-//! ChaCha20 and ChaCha20-Poly1305 (RFC 8439).
+//! ChaCha20, Poly1305 and ChaCha20-Poly1305 (RFC 8439).
 
 use std::ptr::{self, NonNull};
 
 use aws_lc_sys as c;
 use strongroom_model::algorithm_sizes::{CHACHA20_BLOCK, POLY1305_TAG};
 
-use crate::ffi::{Failed, check, failed, non_null};
+use crate::ffi::{AwsLcError, check, non_null, take_error};
 
 /// The length of a key in bytes.
-pub(crate) const KEY: usize = 32;
+pub(crate) const KEY_LEN: usize = 32;
 /// The length of a block of the key stream in bytes.
-pub(crate) const BLOCK: usize = CHACHA20_BLOCK;
+pub(crate) const BLOCK_LEN: usize = CHACHA20_BLOCK;
 /// The length of a tag in bytes.
-pub(crate) const TAG: usize = POLY1305_TAG;
+pub(crate) const TAG_LEN: usize = POLY1305_TAG;
 
-/// Encrypts or decrypts `data`, beginning with block `counter`. `out` has the same length. Block 0 follows block 2^32 - 1.
-pub(crate) fn apply(key: &[u8; KEY], nonce: &[u8; 12], counter: u32, data: &[u8], out: &mut [u8]) {
+/// XORs `data` with the key stream that starts at block `counter`, and writes the result to `out`, which must
+/// have the same length. The counter wraps around from 2^32 - 1 to 0.
+pub(crate) fn apply(key: &[u8; KEY_LEN], nonce: &[u8; 12], counter: u32, data: &[u8], out: &mut [u8]) {
     assert_eq!(data.len(), out.len(), "the output is as long as the data");
-    // SAFETY: reads and writes `data.len()` bytes, which both slices have; key and nonce have their lengths.
+
+    // SAFETY: The assertion above ensures that both slices have `data.len()` bytes. The array types give the
+    // key and the nonce the lengths that AWS-LC reads.
     unsafe {
         c::CRYPTO_chacha_20(
             out.as_mut_ptr(),
@@ -30,29 +33,38 @@ pub(crate) fn apply(key: &[u8; KEY], nonce: &[u8; 12], counter: u32, data: &[u8]
     }
 }
 
-/// ChaCha20-Poly1305 with a key; with a nonce of 24 bytes XChaCha20-Poly1305.
+/// A keyed ChaCha20-Poly1305 cipher, or XChaCha20-Poly1305 if the nonce has 24 bytes.
 pub(crate) struct Aead(NonNull<c::EVP_AEAD_CTX>);
 
 impl Aead {
-    /// Fails unless the nonce has 12 or 24 bytes.
-    pub(crate) fn new(key: &[u8; KEY], nonce_len: usize) -> Result<Self, Failed> {
-        // SAFETY: these return pointers to static data and have no preconditions.
-        let kind = unsafe {
+    /// Creates the cipher for nonces of `nonce_len` bytes. Fails unless that length is 12 or 24.
+    pub(crate) fn new(key: &[u8; KEY_LEN], nonce_len: usize) -> Result<Self, AwsLcError> {
+        // SAFETY: The `EVP_aead_*` getters have no preconditions, and return pointers to static data.
+        let algorithm = unsafe {
             match nonce_len {
                 12 => c::EVP_aead_chacha20_poly1305(),
                 24 => c::EVP_aead_xchacha20_poly1305(),
-                _ => return Err(Failed),
+                _ => return Err(AwsLcError),
             }
         };
-        // SAFETY: the key has the length that both take; null is checked for.
-        non_null(unsafe { c::EVP_AEAD_CTX_new(kind, key.as_ptr(), key.len(), TAG) }).map(Self)
+
+        // SAFETY: `algorithm` is static, and the pointer and the length come from `key`.
+        non_null(unsafe { c::EVP_AEAD_CTX_new(algorithm, key.as_ptr(), key.len(), TAG_LEN) }).map(Self)
     }
 
-    /// Encrypts. `out` has room for the data and the tag.
-    pub(crate) fn seal(&self, nonce: &[u8], aad: &[u8], data: &[u8], out: &mut [u8]) -> Result<(), Failed> {
-        assert_eq!(data.len() + TAG, out.len(), "the output has room for the tag");
+    /// Writes the ciphertext of `data` and then the tag to `out`, which must be exactly that long.
+    pub(crate) fn seal(
+        &self,
+        nonce: &[u8],
+        aad: &[u8],
+        data: &[u8],
+        out: &mut [u8],
+    ) -> Result<(), AwsLcError> {
+        assert_eq!(data.len() + TAG_LEN, out.len(), "the output has room for the tag");
+
         let mut written = 0;
-        // SAFETY: the context is live; the slices are read or written within their lengths, and don't overlap.
+        // SAFETY: `self` owns the context. Each pointer is passed with the length of its slice, and `out`
+        // can't overlap the inputs, because it's borrowed mutably.
         check(unsafe {
             c::EVP_AEAD_CTX_seal(
                 self.0.as_ptr(),
@@ -67,18 +79,27 @@ impl Aead {
                 aad.len(),
             )
         })?;
-        if written == out.len() { Ok(()) } else { Err(failed()) }
+        if written == out.len() { Ok(()) } else { Err(take_error()) }
     }
 
-    /// Decrypts. Fails and writes nothing unless the tag at the end of the data is right. `out` is as long as the data without
-    /// the tag.
-    pub(crate) fn open(&self, nonce: &[u8], aad: &[u8], data: &[u8], out: &mut [u8]) -> Result<(), Failed> {
-        assert_eq!(data.len(), out.len() + TAG, "the data ends in the tag");
-        let mut written = 0;
+    /// Decrypts `data`, which ends with the tag, into `out`, which must be as long as the data without the
+    /// tag. If the tag is wrong, fails and leaves no plaintext in `out`.
+    pub(crate) fn open(
+        &self,
+        nonce: &[u8],
+        aad: &[u8],
+        data: &[u8],
+        out: &mut [u8],
+    ) -> Result<(), AwsLcError> {
+        assert_eq!(data.len(), out.len() + TAG_LEN, "the data ends in the tag");
+
         // AWS-LC needs a valid pointer even for empty output.
-        let mut nowhere = [0; 1];
-        let target = if out.is_empty() { nowhere.as_mut_ptr() } else { out.as_mut_ptr() };
-        // SAFETY: as for `seal`.
+        let mut placeholder = [0; 1];
+        let target = if out.is_empty() { placeholder.as_mut_ptr() } else { out.as_mut_ptr() };
+
+        let mut written = 0;
+        // SAFETY: `self` owns the context. `target` is valid for writes of `out.len()` bytes and overlaps no
+        // input, and each input pointer is passed with the length of its slice.
         check(unsafe {
             c::EVP_AEAD_CTX_open(
                 self.0.as_ptr(),
@@ -93,36 +114,36 @@ impl Aead {
                 aad.len(),
             )
         })?;
-        if written == out.len() { Ok(()) } else { Err(failed()) }
+        if written == out.len() { Ok(()) } else { Err(take_error()) }
     }
 }
 
 impl Drop for Aead {
     fn drop(&mut self) {
-        // SAFETY: the context came from EVP_AEAD_CTX_new, and nothing uses it after this.
+        // SAFETY: `self` is the only owner of the context, and nothing uses the pointer after `drop`.
         unsafe { c::EVP_AEAD_CTX_free(self.0.as_ptr()) };
     }
 }
 
-/// A running Poly1305.
+/// An incremental Poly1305 computation. Its state is wiped on drop.
 pub(crate) struct Poly1305(Box<c::poly1305_state>);
 
 impl Poly1305 {
-    pub(crate) fn new(key: &[u8; KEY]) -> Self {
+    pub(crate) fn new(key: &[u8; KEY_LEN]) -> Self {
         let mut state = Box::new([0; size_of::<c::poly1305_state>()]);
-        // SAFETY: the state is there to be filled in; the key has its length.
+        // SAFETY: `state` has the size of a `poly1305_state`, and `key` has the 32 bytes that AWS-LC reads.
         unsafe { c::CRYPTO_poly1305_init(ptr::from_mut(&mut *state), key.as_ptr()) };
         Self(state)
     }
 
     pub(crate) fn update(&mut self, data: &[u8]) {
-        // SAFETY: the state was filled in; reads `data`.
+        // SAFETY: `new` has initialized the state, and the pointer and the length come from `data`.
         unsafe { c::CRYPTO_poly1305_update(ptr::from_mut(&mut *self.0), data.as_ptr(), data.len()) };
     }
 
-    pub(crate) fn finish(mut self) -> [u8; TAG] {
-        let mut tag = [0; TAG];
-        // SAFETY: the state was filled in; a tag has 16 bytes.
+    pub(crate) fn finish(mut self) -> [u8; TAG_LEN] {
+        let mut tag = [0; TAG_LEN];
+        // SAFETY: `new` has initialized the state, and `tag` has the 16 bytes that AWS-LC writes.
         unsafe { c::CRYPTO_poly1305_finish(ptr::from_mut(&mut *self.0), tag.as_mut_ptr()) };
         tag
     }

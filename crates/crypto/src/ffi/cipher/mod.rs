@@ -1,4 +1,4 @@
-//! The AES block cipher and its modes; DES in ECB and CBC.
+//! Symmetric ciphers: AES as a block cipher and in its modes, and DES in ECB and CBC mode.
 
 pub(crate) mod ccm;
 pub(crate) mod chacha;
@@ -11,15 +11,15 @@ use aws_lc_sys as c;
 use strongroom_model::algorithm_sizes::{AES_BLOCK, DES_BLOCK};
 use zeroize::{Zeroize, Zeroizing};
 
-use super::{Failed, check, failed, non_null};
+use super::{AwsLcError, check, non_null, take_error};
 
-/// The length of a block of AES in bytes.
-pub(crate) const BLOCK: usize = AES_BLOCK;
+/// The length of an AES block in bytes.
+pub(crate) const BLOCK_LEN: usize = AES_BLOCK;
 
-/// The most data in one call of AWS-LC, whose lengths are C ints.
-const CHUNK: usize = 1 << 30;
+/// The maximum number of bytes in one call to AWS-LC, which takes lengths as a C `int`.
+const MAX_CHUNK_LEN: usize = 1 << 30;
 
-/// A mode of operation.
+/// A block cipher and its mode of operation. The cipher is AES unless the name says DES.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
     Ecb,
@@ -30,105 +30,117 @@ pub(crate) enum Mode {
     Cfb1,
     Cfb8,
     Cfb128,
-    /// DES, with a key of 8, 16 or 24 bytes.
+    /// DES in ECB mode. Both DES modes take a key of 8, 16 or 24 bytes.
     DesEcb,
     DesCbc,
 }
 
 impl Mode {
-    /// Returns the length of a block, or 1 for modes that accept incomplete blocks.
-    pub(crate) const fn block(self) -> usize {
+    /// Returns the block length in bytes, or 1 for modes that accept incomplete blocks.
+    pub(crate) const fn block_len(self) -> usize {
         match self {
-            Self::Ecb | Self::Cbc => BLOCK,
+            Self::Ecb | Self::Cbc => BLOCK_LEN,
             Self::DesEcb | Self::DesCbc => DES_BLOCK,
             Self::Ctr | Self::Gcm | Self::Ofb | Self::Cfb1 | Self::Cfb8 | Self::Cfb128 => 1,
         }
     }
+
+    /// Returns whether the mode takes an IV of `len` bytes.
+    const fn accepts_iv_len(self, len: usize) -> bool {
+        match self {
+            Self::Ecb | Self::DesEcb => len == 0,
+            Self::Gcm => len > 0,
+            Self::DesCbc => len == DES_BLOCK,
+            Self::Cbc | Self::Ctr | Self::Ofb | Self::Cfb1 | Self::Cfb8 | Self::Cfb128 => len == BLOCK_LEN,
+        }
+    }
 }
 
-/// A running operation with AES or DES in one mode and direction. It doesn't pad.
+/// An incremental encryption or decryption with AES or DES. The caller is responsible for padding.
 pub(crate) struct Cipher {
     context: NonNull<c::EVP_CIPHER_CTX>,
     mode: Mode,
-    /// The number of bytes of an incomplete block in the context.
+    /// The number of bytes of an incomplete block that AWS-LC has buffered.
     pending: usize,
 }
 
-// SAFETY: the context owns all that it points to and has no ties to a thread; methods that change it
-// take `&mut self`.
+// SAFETY: A `Cipher` is the only owner of its context. The context owns everything that it points to, and
+// isn't tied to a thread.
 unsafe impl Send for Cipher {}
 
 impl Cipher {
-    /// Fails if the key isn't 16, 24 or 32 bytes long (DES: 8, 16 or 24), or if the IV's length isn't that of the mode:
-    /// none for ECB, 1 or more for GCM, a block for the others.
-    pub(crate) fn new(mode: Mode, encrypt: bool, key: &[u8], iv: &[u8]) -> Result<Self, Failed> {
-        let iv_fits = match mode {
-            Mode::Ecb | Mode::DesEcb => iv.is_empty(),
-            Mode::Gcm => !iv.is_empty(),
-            Mode::DesCbc => iv.len() == DES_BLOCK,
-            Mode::Cbc | Mode::Ctr | Mode::Ofb | Mode::Cfb1 | Mode::Cfb8 | Mode::Cfb128 => iv.len() == BLOCK,
-        };
-        let tripled;
+    /// Starts an operation. Fails unless the key has 16, 24 or 32 bytes (8, 16 or 24 for DES), and the IV
+    /// fits the mode: empty for ECB, at least 1 byte for GCM, and one block otherwise.
+    pub(crate) fn new(mode: Mode, encrypt: bool, key: &[u8], iv: &[u8]) -> Result<Self, AwsLcError> {
+        let des3_key;
         let key = if matches!(mode, Mode::DesEcb | Mode::DesCbc) {
-            tripled = triple(key).ok_or(Failed)?;
-            &tripled[..]
+            des3_key = to_des3_key(key).ok_or(AwsLcError)?;
+            &des3_key[..]
         } else {
             key
         };
-        let kind = evp_cipher(mode, key.len()).filter(|_| iv_fits).ok_or(Failed)?;
-        let iv_len = c_int::try_from(iv.len()).map_err(|_| Failed)?;
-        let direction = c_int::from(encrypt);
-        // SAFETY: no preconditions; null is checked for.
+        let algorithm = evp_cipher(mode, key.len()).ok_or(AwsLcError)?;
+
+        if !mode.accepts_iv_len(iv.len()) {
+            return Err(AwsLcError);
+        }
+        let iv_len = c_int::try_from(iv.len()).map_err(|_| AwsLcError)?;
+
+        // SAFETY: `EVP_CIPHER_CTX_new` has no preconditions.
         let context = non_null(unsafe { c::EVP_CIPHER_CTX_new() })?;
         let cipher = Self { context, mode, pending: 0 };
-        let context = context.as_ptr();
-        let none = ptr::null_mut();
-        // SAFETY: the context is live. `key` has the length that `kind` was chosen by. The IV is read when
-        // it is given with the key; its length is the mode's own, or was set on the context just before.
+        let raw = context.as_ptr();
+        let no_engine = ptr::null_mut();
+        let direction = c_int::from(encrypt);
+
+        // SAFETY: `cipher` owns the context, and `algorithm` was chosen by the length of `key`. AWS-LC reads
+        // `iv.len()` bytes of the IV: `accepts_iv_len` has checked the fixed lengths, and for GCM the length
+        // is set on the context before the IV is passed.
         unsafe {
             if mode == Mode::Gcm {
-                check(c::EVP_CipherInit_ex(context, kind, none, ptr::null(), ptr::null(), direction))?;
-                check(c::EVP_CIPHER_CTX_ctrl(context, c::EVP_CTRL_AEAD_SET_IVLEN, iv_len, ptr::null_mut()))?;
+                check(c::EVP_CipherInit_ex(raw, algorithm, no_engine, ptr::null(), ptr::null(), direction))?;
+                check(c::EVP_CIPHER_CTX_ctrl(raw, c::EVP_CTRL_AEAD_SET_IVLEN, iv_len, ptr::null_mut()))?;
                 check(c::EVP_CipherInit_ex(
-                    context,
+                    raw,
                     ptr::null(),
-                    none,
+                    no_engine,
                     key.as_ptr(),
                     iv.as_ptr(),
                     direction,
                 ))?;
             } else {
-                check(c::EVP_CipherInit_ex(context, kind, none, key.as_ptr(), iv.as_ptr(), direction))?;
-                check(c::EVP_CIPHER_CTX_set_padding(context, 0))?;
+                check(c::EVP_CipherInit_ex(raw, algorithm, no_engine, key.as_ptr(), iv.as_ptr(), direction))?;
+                check(c::EVP_CIPHER_CTX_set_padding(raw, 0))?;
             }
         }
         Ok(cipher)
     }
 
-    /// Returns how many bytes of an incomplete block wait in the context.
+    /// Returns how many bytes of an incomplete block AWS-LC has buffered.
     pub(crate) fn pending(&self) -> usize {
         self.pending
     }
 
     /// Returns how many bytes [`Self::update`] will write for `len` more bytes.
     pub(crate) fn output_len(&self, len: usize) -> usize {
-        let block = self.mode.block();
-        (self.pending + len) / block * block
+        let block_len = self.mode.block_len();
+        (self.pending + len) / block_len * block_len
     }
 
-    /// Returns the length of a block, or 1 for modes that accept incomplete blocks.
-    pub(crate) fn block(&self) -> usize {
-        self.mode.block()
+    /// Returns the block length in bytes, or 1 for modes that accept incomplete blocks.
+    pub(crate) fn block_len(&self) -> usize {
+        self.mode.block_len()
     }
 
-    /// Adds additional authenticated data (GCM only, before any other data).
-    pub(crate) fn aad(&mut self, aad: &[u8]) -> Result<(), Failed> {
+    /// Adds additional authenticated data. Only GCM supports this, and only before [`Self::update`].
+    pub(crate) fn aad(&mut self, aad: &[u8]) -> Result<(), AwsLcError> {
         assert_eq!(self.mode, Mode::Gcm, "only GCM has additional data");
-        for chunk in aad.chunks(CHUNK) {
+
+        for chunk in aad.chunks(MAX_CHUNK_LEN) {
             let mut written = 0;
-            let len = c_int::try_from(chunk.len()).map_err(|_| Failed)?;
-            // SAFETY: the context is live; a null output marks the input as additional data, so that
-            // nothing is written but the length.
+            let len = c_int::try_from(chunk.len()).map_err(|_| AwsLcError)?;
+            // SAFETY: `self` owns the context, and `len` is the length of `chunk`. A null output marks the
+            // input as additional data, so AWS-LC writes only to `written`.
             check(unsafe {
                 c::EVP_CipherUpdate(
                     self.context.as_ptr(),
@@ -142,19 +154,24 @@ impl Cipher {
         Ok(())
     }
 
-    /// Processes data. Writes [`Self::output_len`] bytes to the start of `out`, which must be that long, and returns their
-    /// number.
-    pub(crate) fn update(&mut self, data: &[u8], out: &mut [u8]) -> Result<usize, Failed> {
+    /// Encrypts or decrypts `data` into the start of `out`, and returns the number of bytes written.
+    ///
+    /// # Panics
+    ///
+    /// If `out` is shorter than [`Self::output_len`] for this data.
+    pub(crate) fn update(&mut self, data: &[u8], out: &mut [u8]) -> Result<usize, AwsLcError> {
         assert!(out.len() >= self.output_len(data.len()), "output too short");
+
         let mut total = 0;
-        for chunk in data.chunks(CHUNK) {
+        for chunk in data.chunks(MAX_CHUNK_LEN) {
             let expected = self.output_len(chunk.len());
             let mut written = 0;
-            let len = c_int::try_from(chunk.len()).map_err(|_| Failed)?;
-            // SAFETY: the context is live. With padding off, AWS-LC writes whole blocks of what it has
-            // taken in (block modes) or as many bytes as it takes in (stream modes): `expected` bytes; the
-            // sum over all chunks was checked against the output's length above. Input and output are
-            // different slices and don't overlap.
+            let len = c_int::try_from(chunk.len()).map_err(|_| AwsLcError)?;
+
+            // SAFETY: `self` owns the context, and `len` is the length of `chunk`. With padding off, AWS-LC
+            // writes `expected` bytes: all complete blocks so far, or the whole input in a stream mode. The
+            // assertion above ensures that `out` holds the sum over all chunks. `out` is borrowed mutably,
+            // so it can't overlap `data`.
             check(unsafe {
                 c::EVP_CipherUpdate(
                     self.context.as_ptr(),
@@ -165,88 +182,97 @@ impl Cipher {
                 )
             })?;
             if usize::try_from(written) != Ok(expected) {
-                return Err(failed());
+                return Err(take_error());
             }
-            self.pending = (self.pending + chunk.len()) % self.mode.block();
+
+            self.pending = (self.pending + chunk.len()) % self.mode.block_len();
             total += expected;
         }
         Ok(total)
     }
 
-    /// Replaces data with its result (GCM only).
-    pub(crate) fn update_in_place(&mut self, data: &mut [u8]) -> Result<(), Failed> {
+    /// Encrypts or decrypts `data` in place. Only GCM supports this.
+    pub(crate) fn update_in_place(&mut self, data: &mut [u8]) -> Result<(), AwsLcError> {
         assert_eq!(self.mode, Mode::Gcm, "other modes can write more than they read");
-        for chunk in data.chunks_mut(CHUNK) {
-            let len = c_int::try_from(chunk.len()).map_err(|_| Failed)?;
+
+        for chunk in data.chunks_mut(MAX_CHUNK_LEN) {
+            let len = c_int::try_from(chunk.len()).map_err(|_| AwsLcError)?;
             let start = chunk.as_mut_ptr();
-            // SAFETY: The context is live. GCM writes as many bytes as it reads, and AWS-LC allows input and
-            // output to be the same.
+            // SAFETY: `self` owns the context, and `len` is the length of `chunk`. GCM writes as many bytes
+            // as it reads, and AWS-LC allows the input and the output to be the same buffer.
             check(unsafe { c::EVP_CipherUpdate(self.context.as_ptr(), start, &mut 0, start, len) })?;
         }
         Ok(())
     }
 
-    /// Ends a GCM encryption: writes the tag's first `tag.len()` bytes (at most 16).
-    pub(crate) fn write_tag(self, tag: &mut [u8]) -> Result<(), Failed> {
+    /// Finishes a GCM encryption, and fills `tag` (at most 16 bytes) with the leading bytes of the tag.
+    pub(crate) fn write_tag(self, tag: &mut [u8]) -> Result<(), AwsLcError> {
         assert!(self.mode == Mode::Gcm && tag.len() <= 16, "a GCM tag has at most 16 bytes");
-        self.end()?;
-        if tag.is_empty() { Ok(()) } else { self.control(c::EVP_CTRL_AEAD_GET_TAG, tag) }
+
+        self.finalize()?;
+        if tag.is_empty() { Ok(()) } else { self.transfer_tag(c::EVP_CTRL_AEAD_GET_TAG, tag) }
     }
 
-    /// Ends a GCM decryption. Fails unless the tag (1 to 16 bytes) is right. Before that, the decrypted data must not be used.
-    pub(crate) fn check_tag(self, tag: &[u8]) -> Result<(), Failed> {
+    /// Finishes a GCM decryption, and fails unless `tag` (1 to 16 bytes) is correct. The caller must not use
+    /// the decrypted data until this check has succeeded.
+    pub(crate) fn check_tag(self, tag: &[u8]) -> Result<(), AwsLcError> {
         assert!(self.mode == Mode::Gcm && tag.len() <= 16, "a GCM tag has at most 16 bytes");
         if tag.is_empty() {
-            return Err(Failed);
+            return Err(AwsLcError);
         }
 
         let mut copy = [0; 16];
         copy[..tag.len()].copy_from_slice(tag);
-        self.control(c::EVP_CTRL_AEAD_SET_TAG, &mut copy[..tag.len()])?;
-        self.end()
+        self.transfer_tag(c::EVP_CTRL_AEAD_SET_TAG, &mut copy[..tag.len()])?;
+        self.finalize()
     }
 
-    fn control(&self, command: c_int, tag: &mut [u8]) -> Result<(), Failed> {
-        let len = c_int::try_from(tag.len()).map_err(|_| Failed)?;
+    /// Runs `EVP_CTRL_AEAD_GET_TAG` or `EVP_CTRL_AEAD_SET_TAG` on `tag`.
+    fn transfer_tag(&self, command: c_int, tag: &mut [u8]) -> Result<(), AwsLcError> {
+        let len = c_int::try_from(tag.len()).map_err(|_| AwsLcError)?;
         let tag = tag.as_mut_ptr().cast::<c_void>();
-        // SAFETY: the context is live; the two tag commands read or write exactly `len` bytes.
+        // SAFETY: `self` owns the context. Both callers pass a tag command, which reads or writes exactly
+        // `len` bytes, the length of `tag`.
         check(unsafe { c::EVP_CIPHER_CTX_ctrl(self.context.as_ptr(), command, len, tag) })
     }
 
-    fn end(&self) -> Result<(), Failed> {
-        let mut block = [0; BLOCK];
+    fn finalize(&self) -> Result<(), AwsLcError> {
+        let mut block = [0; BLOCK_LEN];
         let mut written = 0;
-        // SAFETY: the context is live; GCM writes nothing at the end, and no mode writes more than a block.
+        // SAFETY: `self` owns the context. GCM writes no final output, and no mode writes more than `block`
+        // holds.
         check(unsafe { c::EVP_CipherFinal_ex(self.context.as_ptr(), block.as_mut_ptr(), &raw mut written) })
     }
 }
 
 impl Drop for Cipher {
     fn drop(&mut self) {
-        // SAFETY: the context came from EVP_CIPHER_CTX_new, and nothing uses it after this. AWS-LC
-        // wipes what it frees.
+        // SAFETY: `self` is the only owner of the context, and nothing uses the pointer after `drop`. AWS-LC
+        // wipes the memory that it frees.
         unsafe { c::EVP_CIPHER_CTX_free(self.context.as_ptr()) };
     }
 }
 
-/// Returns a DES key of triple length that is equivalent to one of any length.
-pub(super) fn triple(key: &[u8]) -> Option<Zeroizing<[u8; 24]>> {
+/// Expands a DES key of 8, 16 or 24 bytes to the equivalent three-key Triple DES key. Returns `None` for any
+/// other length.
+pub(super) fn to_des3_key(key: &[u8]) -> Option<Zeroizing<[u8; 24]>> {
     let parts = match key.len() {
         8 => [key, key, key],
         16 => [&key[..8], &key[8..], &key[..8]],
         24 => [&key[..8], &key[8..16], &key[16..]],
         _ => return None,
     };
-    let mut tripled = Zeroizing::new([0; 24]);
-    for (place, part) in tripled.as_chunks_mut::<8>().0.iter_mut().zip(parts) {
-        place.copy_from_slice(part);
+
+    let mut des3_key = Zeroizing::new([0; 24]);
+    for (target, part) in des3_key.as_chunks_mut::<8>().0.iter_mut().zip(parts) {
+        target.copy_from_slice(part);
     }
-    Some(tripled)
+    Some(des3_key)
 }
 
-/// Returns AWS-LC's description of a cipher with a key of `key_len` bytes; `None` if there's none.
+/// Returns AWS-LC's static descriptor of a cipher, or `None` if the mode has no keys of `key_len` bytes.
 fn evp_cipher(mode: Mode, key_len: usize) -> Option<*const c::EVP_CIPHER> {
-    // SAFETY: these return pointers to static data and have no preconditions.
+    // SAFETY: The `EVP_*` cipher getters have no preconditions, and return pointers to static data.
     Some(unsafe {
         match (mode, key_len) {
             (Mode::Ecb, 16) => c::EVP_aes_128_ecb(),
@@ -278,9 +304,9 @@ fn evp_cipher(mode: Mode, key_len: usize) -> Option<*const c::EVP_CIPHER> {
     })
 }
 
-/// Returns AWS-LC's description of AES-CBC, which also determines the block cipher of CMAC.
+/// Returns AWS-LC's static descriptor of AES-CBC for a key length. CMAC uses it to select the block cipher.
 pub(super) fn evp_cbc(key_len: usize) -> Option<*const c::EVP_CIPHER> {
-    // SAFETY: these return pointers to static data and have no preconditions.
+    // SAFETY: The `EVP_aes_*` getters have no preconditions, and return pointers to static data.
     Some(unsafe {
         match key_len {
             16 => c::EVP_aes_128_cbc(),
@@ -293,25 +319,28 @@ pub(super) fn evp_cbc(key_len: usize) -> Option<*const c::EVP_CIPHER> {
 
 /// The AES block cipher with its key expanded for one direction.
 pub(crate) struct BlockCipher {
-    /// Boxed, so that moving the cipher leaves no copies.
+    /// The key schedule. It's boxed, so that moving the cipher leaves no unwiped copies.
     key: Box<c::AES_KEY>,
     encrypt: bool,
 }
 
 impl BlockCipher {
-    /// Fails if the key isn't 16, 24 or 32 bytes long.
-    pub(crate) fn new(encrypt: bool, key: &[u8]) -> Result<Self, Failed> {
+    /// Expands a key for encryption or decryption. Fails unless the key has 16, 24 or 32 bytes.
+    pub(crate) fn new(encrypt: bool, key: &[u8]) -> Result<Self, AwsLcError> {
         let bits = match key.len() {
             16 => 128,
             24 => 192,
             32 => 256,
-            _ => return Err(Failed),
+            _ => return Err(AwsLcError),
         };
-        // SAFETY: plain integers, for which zeros are valid.
+
+        // SAFETY: `AES_KEY` consists of plain integers, so all zeros is a valid value.
         let key_schedule = unsafe { MaybeUninit::<c::AES_KEY>::zeroed().assume_init() };
         let mut cipher = Self { key: Box::new(key_schedule), encrypt };
         let expanded = &raw mut *cipher.key;
-        // SAFETY: `key` holds `bits` bits; `expanded` is a key to be filled in. These return 0 for success.
+
+        // SAFETY: `bits` is the length of `key` in bits, and `expanded` points to the `AES_KEY` that `cipher`
+        // owns.
         let code = unsafe {
             if encrypt {
                 c::AES_set_encrypt_key(key.as_ptr(), bits, expanded)
@@ -319,14 +348,16 @@ impl BlockCipher {
                 c::AES_set_decrypt_key(key.as_ptr(), bits, expanded)
             }
         };
-        if code == 0 { Ok(cipher) } else { Err(failed()) }
+
+        // Unlike most AWS-LC functions, the key expansion returns 0 on success.
+        if code == 0 { Ok(cipher) } else { Err(take_error()) }
     }
 
     /// Encrypts or decrypts one block in place.
-    pub(crate) fn apply(&self, block: &mut [u8; BLOCK]) {
+    pub(crate) fn apply(&self, block: &mut [u8; BLOCK_LEN]) {
         let block = block.as_mut_ptr();
-        // SAFETY: the key was expanded for this direction; input and output are one block, and may be the
-        // same one.
+        // SAFETY: `new` has expanded the key for this direction. `block` points to one whole block, and
+        // AWS-LC allows the input and the output to be the same buffer.
         unsafe {
             if self.encrypt {
                 c::AES_encrypt(block, block, &raw const *self.key);

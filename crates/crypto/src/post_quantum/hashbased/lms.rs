@@ -1,47 +1,24 @@
-//! Verifies signatures of HSS and LMS (RFC 8554, with the parameter sets of NIST SP 800-208).
+//! Verifies HSS signatures (RFC 8554, with the parameter sets of NIST SP 800-208).
+//!
+//! HSS is a hierarchy of LMS trees. Each tree signs the public key of the tree below it, and the lowest tree
+//! signs the message. The leaves of a tree are the public keys of one-time signatures (LM-OTS).
 
-use super::{Fields, Hasher};
+use super::{Hasher, Reader};
 
-/// Domain separators (RFC 8554 section 7.1): of one-time public keys, messages, leaves and inner nodes.
-const PUBLIC: [u8; 2] = [0x80, 0x80];
-const MESSAGE: [u8; 2] = [0x81, 0x81];
-const LEAF: [u8; 2] = [0x82, 0x82];
-const INNER: [u8; 2] = [0x83, 0x83];
-/// The most levels of trees.
+// The domain separators of RFC 8554 section 7.1, for hashing one-time public keys, messages, leaves and
+// interior nodes.
+const D_PBLC: [u8; 2] = [0x80, 0x80];
+const D_MESG: [u8; 2] = [0x81, 0x81];
+const D_LEAF: [u8; 2] = [0x82, 0x82];
+const D_INTR: [u8; 2] = [0x83, 0x83];
+
+/// The maximum number of trees in the hierarchy.
 const MAX_LEVELS: u32 = 8;
+/// The length of a tree's identifier I in bytes.
+const IDENTIFIER_LEN: usize = 16;
 
-/// An HSS public key.
-pub(super) struct Hss<'a> {
-    pub(super) levels: u32,
-    pub(super) top: Lms<'a>,
-}
-
-/// An LMS public key.
-pub(super) struct Lms<'a> {
-    pub(super) kind: u32,
-    pub(super) ots_kind: u32,
-    tree: Tree,
-    ots: Ots,
-    identifier: &'a [u8],
-    root: &'a [u8],
-}
-
-/// The parameters of a tree.
-#[derive(Clone, Copy)]
-struct Tree {
-    hasher: Hasher,
-    height: u32,
-}
-
-/// The parameters of a one-time signature.
-#[derive(Clone, Copy)]
-struct Ots {
-    hasher: Hasher,
-    /// Bits of a digit.
-    width: u32,
-}
-
-/// The hash functions in the order of both registries: SHA-256, SHA-256/192, SHAKE256/256, SHAKE256/192.
+/// The hash functions in the order of IANA's LMS and LM-OTS registries: SHA-256, SHA-256/192, SHAKE256/256
+/// and SHAKE256/192.
 const HASHERS: [Hasher; 4] = [
     Hasher::Sha256 { len: 32 },
     Hasher::Sha256 { len: 24 },
@@ -49,135 +26,206 @@ const HASHERS: [Hasher; 4] = [
     Hasher::Shake256 { len: 24 },
 ];
 
-impl Tree {
-    /// Returns the parameters of a number in the registry. From 5 on there are five heights for each hash function.
-    fn of(kind: u32) -> Option<Self> {
-        let at = kind.checked_sub(5)?;
-        let hasher = *HASHERS.get(at as usize / 5)?;
-        Some(Self { hasher, height: 5 * (at % 5 + 1) })
-    }
-}
-
-impl Ots {
-    /// Returns the parameters of a number in the registry. From 1 on there are four widths for each hash function.
-    fn of(kind: u32) -> Option<Self> {
-        let at = kind.checked_sub(1)?;
-        let hasher = *HASHERS.get(at as usize / 4)?;
-        Some(Self { hasher, width: 1 << (at % 4) })
-    }
-
-    /// Returns the number of digits of a message's hash, and of their checksum (RFC 8554 appendix B).
-    fn digits(self) -> (u32, u32) {
-        let of_hash = (8 * self.hasher.len() as u32).div_ceil(self.width);
-        let most = ((1 << self.width) - 1) * of_hash;
-        (of_hash, (most.ilog2() + 1).div_ceil(self.width))
-    }
+/// An HSS public key.
+pub(super) struct Hss<'a> {
+    pub(super) levels: u32,
+    /// The public key of the highest tree.
+    pub(super) top: Lms<'a>,
 }
 
 impl<'a> Hss<'a> {
-    /// Parses a public key.
+    /// Parses a public key. Returns `None` if the key is malformed or has an unknown parameter set.
     pub(super) fn parse(bytes: &'a [u8]) -> Option<Self> {
-        let mut fields = Fields(bytes);
-        let levels = fields.word()?;
-        let top = Lms::read(&mut fields)?;
-        ((1..=MAX_LEVELS).contains(&levels) && fields.is_empty()).then_some(Self { levels, top })
-    }
+        let mut reader = Reader(bytes);
+        let levels = reader.u32()?;
+        let top = Lms::read(&mut reader)?;
 
-    /// Returns whether a signature is valid (RFC 8554 section 6.3); `None` if it's malformed.
-    pub(super) fn verify(&self, message: &[u8], signature: &'a [u8]) -> Option<bool> {
-        let mut fields = Fields(signature);
-        if fields.word()? + 1 != self.levels {
+        if !(1..=MAX_LEVELS).contains(&levels) || !reader.is_empty() {
             return None;
         }
-        let mut key = Lms { ..self.top };
-        for _ in 1..self.levels {
-            let signed = OneSignature::read(&mut fields, &key)?;
-            let before = fields.0;
-            let next = Lms::read(&mut fields)?;
-            if !key.verify(&before[..before.len() - fields.0.len()], &signed) {
+        Some(Self { levels, top })
+    }
+
+    /// Returns whether a signature is valid (RFC 8554 section 6.3), or `None` if the signature is malformed.
+    pub(super) fn verify(&self, message: &[u8], signature: &'a [u8]) -> Option<bool> {
+        let mut reader = Reader(signature);
+        let signed_keys = reader.u32()?;
+        if signed_keys + 1 != self.levels {
+            return None;
+        }
+
+        // Follow the chain of signed public keys down to the lowest tree.
+        let mut key = self.top;
+        for _ in 0..signed_keys {
+            let key_signature = LmsSignature::read(&mut reader, &key)?;
+            let unread = reader.0;
+            let child = Lms::read(&mut reader)?;
+            let encoded_child = &unread[..unread.len() - reader.0.len()];
+
+            if !key.verify(encoded_child, &key_signature) {
                 return Some(false);
             }
-            key = next;
+            key = child;
         }
-        let last = OneSignature::read(&mut fields, &key)?;
-        fields.is_empty().then(|| key.verify(message, &last))
+
+        let message_signature = LmsSignature::read(&mut reader, &key)?;
+        if !reader.is_empty() {
+            return None;
+        }
+        Some(key.verify(message, &message_signature))
     }
 }
 
-/// A signature by one tree.
-struct OneSignature<'a> {
-    leaf: u32,
-    randomizer: &'a [u8],
-    chains: &'a [u8],
-    path: &'a [u8],
-}
-
-impl<'a> OneSignature<'a> {
-    fn read(fields: &mut Fields<'a>, key: &Lms<'_>) -> Option<Self> {
-        let (tree, ots) = (key.tree, key.ots);
-        let leaf = fields.word()?;
-        if fields.word()? != key.ots_kind {
-            return None;
-        }
-        let (of_hash, of_checksum) = ots.digits();
-        let randomizer = fields.take(ots.hasher.len())?;
-        let chains = fields.take((of_hash + of_checksum) as usize * ots.hasher.len())?;
-        if fields.word()? != key.kind || leaf >> tree.height != 0 {
-            return None;
-        }
-        let path = fields.take(tree.height as usize * tree.hasher.len())?;
-        Some(Self { leaf, randomizer, chains, path })
-    }
+/// The public key of one LMS tree.
+#[derive(Clone, Copy)]
+pub(super) struct Lms<'a> {
+    /// The typecode of the tree's parameter set.
+    pub(super) lms_type: u32,
+    /// The typecode of the one-time signatures' parameter set.
+    pub(super) ots_type: u32,
+    tree: TreeParams,
+    ots: OtsParams,
+    identifier: &'a [u8],
+    root: &'a [u8],
 }
 
 impl<'a> Lms<'a> {
-    fn read(fields: &mut Fields<'a>) -> Option<Self> {
-        let (kind, ots_kind) = (fields.word()?, fields.word()?);
-        let (tree, ots) = (Tree::of(kind)?, Ots::of(ots_kind)?);
-        let (identifier, root) = (fields.take(16)?, fields.take(tree.hasher.len())?);
-        // SP 800-208 section 4 requires one hash function for all of a tree.
-        (tree.hasher == ots.hasher).then_some(Self { kind, ots_kind, tree, ots, identifier, root })
+    fn read(reader: &mut Reader<'a>) -> Option<Self> {
+        let lms_type = reader.u32()?;
+        let ots_type = reader.u32()?;
+        let tree = TreeParams::from_typecode(lms_type)?;
+        let ots = OtsParams::from_typecode(ots_type)?;
+
+        // NIST SP 800-208 section 4 requires a tree and its one-time signatures to use the same hash
+        // function.
+        if tree.hasher != ots.hasher {
+            return None;
+        }
+
+        let identifier = reader.take(IDENTIFIER_LEN)?;
+        let root = reader.take(tree.hasher.len())?;
+        Some(Self { lms_type, ots_type, tree, ots, identifier, root })
     }
 
-    /// Verifies a signature by RFC 8554 algorithm 6a.
-    fn verify(&self, message: &[u8], signature: &OneSignature<'_>) -> bool {
+    /// Returns whether a signature's authentication path leads to this tree's root (RFC 8554 algorithm 6a).
+    fn verify(&self, message: &[u8], signature: &LmsSignature<'_>) -> bool {
         let hasher = self.tree.hasher;
-        let mut number = (1 << self.tree.height) + signature.leaf;
-        let leaf = self.one_time_key(message, signature);
-        let mut node = hasher.hash(&[self.identifier, &number.to_be_bytes(), &LEAF, &leaf]);
-        for other in signature.path.chunks_exact(hasher.len()) {
+        let ots_key = self.recover_ots_key(message, signature);
+
+        // The root is node 1, and the children of node r are the nodes 2r and 2r + 1.
+        let mut node_number = (1 << self.tree.height) + signature.leaf;
+        let mut node = hasher.hash(&[self.identifier, &node_number.to_be_bytes(), &D_LEAF, &ots_key]);
+        for sibling in signature.path.chunks_exact(hasher.len()) {
             let (left, right) =
-                if number % 2 == 1 { (other, node.as_slice()) } else { (node.as_slice(), other) };
-            number /= 2;
-            node = hasher.hash(&[self.identifier, &number.to_be_bytes(), &INNER, left, right]);
+                if node_number % 2 == 1 { (sibling, node.as_slice()) } else { (node.as_slice(), sibling) };
+            node_number /= 2;
+            node = hasher.hash(&[self.identifier, &node_number.to_be_bytes(), &D_INTR, left, right]);
         }
         node == self.root
     }
 
-    /// Returns the one-time public key for which the signature is valid (RFC 8554 algorithm 4b).
-    fn one_time_key(&self, message: &[u8], signature: &OneSignature<'_>) -> Vec<u8> {
-        let hasher = self.ots.hasher;
-        let (leaf, width) = (signature.leaf.to_be_bytes(), self.ots.width);
-        let mut digits = hasher.hash(&[self.identifier, &leaf, &MESSAGE, signature.randomizer, message]);
-        let (of_hash, of_checksum) = self.ots.digits();
-        let top = (1 << width) - 1;
-        let sum: u32 = (0..of_hash).map(|at| top - digit(&digits, at, width)).sum();
-        digits.extend(((sum << (16 - of_checksum * width)) as u16).to_be_bytes());
-        let mut ends = Vec::with_capacity(signature.chains.len());
-        for (chain, start) in (0..).zip(signature.chains.chunks_exact(hasher.len())) {
+    /// Computes the one-time public key under which the signature would be valid (RFC 8554 algorithm 4b).
+    fn recover_ots_key(&self, message: &[u8], signature: &LmsSignature<'_>) -> Vec<u8> {
+        let OtsParams { hasher, width } = self.ots;
+        let leaf = signature.leaf.to_be_bytes();
+        let max_digit = (1 << width) - 1;
+
+        // The signed digits are those of the message's hash, followed by those of a left-aligned checksum.
+        let mut digits = hasher.hash(&[self.identifier, &leaf, &D_MESG, signature.randomizer, message]);
+        let (hash_digits, checksum_digits) = self.ots.digit_counts();
+        let checksum: u32 = (0..hash_digits).map(|index| max_digit - digit(&digits, index, width)).sum();
+        digits.extend(((checksum << (16 - checksum_digits * width)) as u16).to_be_bytes());
+
+        // The signer has advanced each hash chain by its digit. The remaining steps lead to the chain's end.
+        let mut chain_ends = Vec::with_capacity(signature.chains.len());
+        for (chain, start) in (0u16..).zip(signature.chains.chunks_exact(hasher.len())) {
             let mut value = start.to_vec();
-            for step in digit(&digits, u32::from(chain), width)..top {
-                let place: [u8; 2] = u16::to_be_bytes(chain);
-                value = hasher.hash(&[self.identifier, &leaf, &place, &[step as u8], &value]);
+            for step in digit(&digits, u32::from(chain), width)..max_digit {
+                value = hasher.hash(&[self.identifier, &leaf, &chain.to_be_bytes(), &[step as u8], &value]);
             }
-            ends.extend(value);
+            chain_ends.extend(value);
         }
-        hasher.hash(&[self.identifier, &leaf, &PUBLIC, &ends])
+
+        hasher.hash(&[self.identifier, &leaf, &D_PBLC, &chain_ends])
     }
 }
 
-/// Returns a digit of `width` bits (RFC 8554 section 3.1.3).
-fn digit(bytes: &[u8], at: u32, width: u32) -> u32 {
-    let bit = at * width;
+/// The signature of one LMS tree.
+struct LmsSignature<'a> {
+    /// The index of the leaf whose one-time key has signed.
+    leaf: u32,
+    randomizer: &'a [u8],
+    /// One hash value for each digit of the one-time signature.
+    chains: &'a [u8],
+    /// The authentication path: the sibling of each node from the leaf up to the root.
+    path: &'a [u8],
+}
+
+impl<'a> LmsSignature<'a> {
+    /// Reads a signature, which must have the same parameter sets as `key`.
+    fn read(reader: &mut Reader<'a>, key: &Lms<'_>) -> Option<Self> {
+        let leaf = reader.u32()?;
+        if reader.u32()? != key.ots_type {
+            return None;
+        }
+
+        let (hash_digits, checksum_digits) = key.ots.digit_counts();
+        let randomizer = reader.take(key.ots.hasher.len())?;
+        let chains = reader.take((hash_digits + checksum_digits) as usize * key.ots.hasher.len())?;
+
+        if reader.u32()? != key.lms_type || leaf >> key.tree.height != 0 {
+            return None;
+        }
+        let path = reader.take(key.tree.height as usize * key.tree.hasher.len())?;
+        Some(Self { leaf, randomizer, chains, path })
+    }
+}
+
+/// The parameter set of an LMS tree.
+#[derive(Clone, Copy)]
+struct TreeParams {
+    hasher: Hasher,
+    height: u32,
+}
+
+impl TreeParams {
+    /// Decodes an LMS typecode. Typecodes start at 5, and each hash function has the heights 5, 10, 15, 20
+    /// and 25.
+    fn from_typecode(typecode: u32) -> Option<Self> {
+        let index = typecode.checked_sub(5)?;
+        let hasher = *HASHERS.get(index as usize / 5)?;
+        Some(Self { hasher, height: 5 * (index % 5 + 1) })
+    }
+}
+
+/// The parameter set of a one-time signature.
+#[derive(Clone, Copy)]
+struct OtsParams {
+    hasher: Hasher,
+    /// The Winternitz parameter w: the number of bits in a digit.
+    width: u32,
+}
+
+impl OtsParams {
+    /// Decodes an LM-OTS typecode. Typecodes start at 1, and each hash function has the widths 1, 2, 4 and 8.
+    fn from_typecode(typecode: u32) -> Option<Self> {
+        let index = typecode.checked_sub(1)?;
+        let hasher = *HASHERS.get(index as usize / 4)?;
+        Some(Self { hasher, width: 1 << (index % 4) })
+    }
+
+    /// Returns the number of digits in a message's hash, and the number in its checksum (RFC 8554 appendix
+    /// B).
+    fn digit_counts(self) -> (u32, u32) {
+        let hash_digits = (8 * self.hasher.len() as u32).div_ceil(self.width);
+        let max_checksum = ((1 << self.width) - 1) * hash_digits;
+        (hash_digits, (max_checksum.ilog2() + 1).div_ceil(self.width))
+    }
+}
+
+/// Treats `bytes` as digits of `width` bits, and returns the digit at `index` (`coef` in RFC 8554 section
+/// 3.1.3).
+fn digit(bytes: &[u8], index: u32, width: u32) -> u32 {
+    let bit = index * width;
     u32::from(bytes[bit as usize / 8]) >> (8 - width - bit % 8) & ((1 << width) - 1)
 }

@@ -1,8 +1,11 @@
-//! Verifies stateful hash-based signatures: HSS (RFC 8554), XMSS and XMSS^MT (RFC 8391), with the parameter sets of NIST SP
-//! 800-208 (PKCS#11 3.2 sections 6.65 and 6.66). It can't sign: a private key whose state is on several nodes or in a backup
-//! would sign twice from the same state, which breaks it.
+//! Verifies stateful hash-based signatures: HSS (RFC 8554), and XMSS and XMSS^MT (RFC 8391), with the
+//! parameter sets of NIST SP 800-208 (PKCS#11 3.2 sections 6.65 and 6.66).
 //!
-//! There is no well-kept crate for this, so it's Strongroom's own code. It handles no secrets.
+//! Signing is deliberately unsupported. A private key whose state exists on several nodes or in a backup
+//! could sign twice with the same one-time key, which breaks the scheme's security.
+//!
+//! No well-maintained crate implements these algorithms, so the code is Strongroom's own. It handles no
+//! secrets.
 
 mod lms;
 mod xmss;
@@ -16,8 +19,8 @@ use strongroom_model::{
 
 use crate::Key;
 use crate::digest::digest;
-use crate::ffi::shake::{Shake, Sponge};
-use crate::operations::family::{AlgorithmFamily, Job};
+use crate::ffi::shake::Shake;
+use crate::operations::family::{AlgorithmFamily, Operation};
 use crate::operations::one_shot::Input;
 use crate::operations::stream::StreamKind;
 use crate::post_quantum::parameter_set;
@@ -25,7 +28,7 @@ use crate::post_quantum::parameter_set;
 use lms::Hss;
 use xmss::Xmss;
 
-/// A public key of HSS, XMSS or XMSS^MT.
+/// An HSS, XMSS or XMSS^MT public key.
 #[derive(Clone)]
 pub struct HashBasedPublic {
     key_type: KeyType,
@@ -40,62 +43,67 @@ impl fmt::Debug for HashBasedPublic {
 
 impl HashBasedPublic {
     pub(crate) fn from_attributes(key_type: KeyType, attributes: &Attributes) -> Result<Self> {
-        Self::new(key_type, parameter_set::public_part(attributes)?)
+        Self::new(key_type, parameter_set::public_value(attributes)?)
     }
 
     pub(crate) fn new(key_type: KeyType, value: &[u8]) -> Result<Self> {
-        let parsed = match key_type {
+        let is_valid = match key_type {
             KeyType::Hss => Hss::parse(value).is_some(),
             _ => Xmss::parse(value, key_type == KeyType::XmssMt).is_some(),
         };
-        if parsed {
-            return Ok(Self { key_type, value: value.into() });
+        if !is_valid {
+            return Err(Error::new(
+                ReturnCode::ATTRIBUTE_VALUE_INVALID,
+                format!("CKA_VALUE isn't a public key of {key_type:?} with a known parameter set"),
+            ));
         }
-        Err(Error::new(
-            ReturnCode::ATTRIBUTE_VALUE_INVALID,
-            format!("CKA_VALUE isn't a public key of {key_type:?} with a known parameter set"),
-        ))
+
+        Ok(Self { key_type, value: value.into() })
     }
 
-    /// Returns the public key.
+    /// Returns the encoded public key, as `CKA_VALUE` holds it.
     pub(crate) fn value(&self) -> &[u8] {
         &self.value
     }
 
-    /// Returns the object identifier of such keys (RFC 9708 section 4, RFC 9802 section 4).
+    /// Returns the object identifier of the key's algorithm (RFC 9708 section 4, RFC 9802 section 4).
     pub(crate) fn oid(&self) -> &'static str {
         oid(self.key_type)
     }
 
-    /// Returns the attributes that follow from the value: `HSS_LEVELS`, `HSS_LMS_TYPE` and `HSS_LMOTS_TYPE`, or `PARAMETER_SET`.
+    /// Returns the attributes that describe the key's parameters: `HSS_LEVELS`, `HSS_LMS_TYPE` and
+    /// `HSS_LMOTS_TYPE` for HSS, or `PARAMETER_SET` for XMSS and XMSS^MT.
     pub(crate) fn attributes(&self) -> Attributes {
-        match self.key_type {
-            KeyType::Hss => Hss::parse(&self.value).map_or_else(Attributes::new, |key| {
+        let attributes = match self.key_type {
+            KeyType::Hss => Hss::parse(&self.value).map(|key| {
                 Attributes::new()
                     .with(AttributeType::HSS_LEVELS, u64::from(key.levels))
-                    .with(AttributeType::HSS_LMS_TYPE, u64::from(key.top.kind))
-                    .with(AttributeType::HSS_LMOTS_TYPE, u64::from(key.top.ots_kind))
+                    .with(AttributeType::HSS_LMS_TYPE, u64::from(key.top.lms_type))
+                    .with(AttributeType::HSS_LMOTS_TYPE, u64::from(key.top.ots_type))
             }),
-            _ => Xmss::parse(&self.value, self.key_type == KeyType::XmssMt)
-                .map_or_else(Attributes::new, |key| {
-                    Attributes::new().with(AttributeType::PARAMETER_SET, u64::from(key.number))
-                }),
-        }
+            _ => self.parse_xmss().map(|key| {
+                Attributes::new().with(AttributeType::PARAMETER_SET, u64::from(key.parameter_set))
+            }),
+        };
+        attributes.unwrap_or_default()
     }
 
     fn verify(&self, message: &[u8], signature: &[u8]) -> Result<()> {
-        let verdict = match self.key_type {
+        let is_valid = match self.key_type {
             KeyType::Hss => Hss::parse(&self.value).and_then(|key| key.verify(message, signature)),
-            _ => Xmss::parse(&self.value, self.key_type == KeyType::XmssMt)
-                .and_then(|key| key.verify(message, signature)),
+            _ => self.parse_xmss().and_then(|key| key.verify(message, signature)),
         };
-        if verdict == Some(true) { Ok(()) } else { Err(ReturnCode::SIGNATURE_INVALID.into()) }
+        if is_valid == Some(true) { Ok(()) } else { Err(ReturnCode::SIGNATURE_INVALID.into()) }
+    }
+
+    fn parse_xmss(&self) -> Option<Xmss<'_>> {
+        Xmss::parse(&self.value, self.key_type == KeyType::XmssMt)
     }
 }
 
-/// Returns the type of keys with an object identifier.
-pub(crate) fn from_oid(wanted: &str) -> Option<KeyType> {
-    [KeyType::Hss, KeyType::Xmss, KeyType::XmssMt].into_iter().find(|key_type| oid(*key_type) == wanted)
+/// Returns the hash-based key type with an object identifier in dotted form.
+pub(crate) fn key_type_from_oid(dotted: &str) -> Option<KeyType> {
+    [KeyType::Hss, KeyType::Xmss, KeyType::XmssMt].into_iter().find(|key_type| oid(*key_type) == dotted)
 }
 
 const fn oid(key_type: KeyType) -> &'static str {
@@ -106,45 +114,43 @@ const fn oid(key_type: KeyType) -> &'static str {
     }
 }
 
-/// Verification.
+/// The family of HSS, XMSS and XMSS^MT, which only verifies signatures.
 pub(crate) struct HashBased;
 
 impl AlgorithmFamily for HashBased {
-    fn verify(&self, job: &Job<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
-        self.check(StreamKind::Verify, job)?;
-        let Key::HashBasedPublic(key) = job.key else { return Err(job.wrong_key()) };
+    fn verify(&self, op: &Operation<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
+        self.check(StreamKind::Verify, op)?;
+        let Key::HashBasedPublic(key) = op.key else { return Err(op.wrong_key()) };
         key.verify(input.bytes(), signature)
     }
 
-    fn check(&self, kind: StreamKind, job: &Job<'_>) -> Result<()> {
-        job.no_params()?;
-        match (kind, job.key) {
-            (StreamKind::Verify, Key::HashBasedPublic(key)) if job.spec.key_type == Some(key.key_type) => {
+    fn check(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+        op.check_no_params()?;
+        match (kind, op.key) {
+            (StreamKind::Verify, Key::HashBasedPublic(key)) if op.spec.key_type == Some(key.key_type) => {
                 Ok(())
             }
-            _ => Err(job.wrong_key()),
+            _ => Err(op.wrong_key()),
         }
     }
 
-    /// The signature determines the prefix of the hashed message, and arrives last. So all data is kept.
-    fn most(&self, _spec: &MechanismSpec) -> usize {
+    /// The whole message must be buffered. Its hash starts with fields of the signature, which arrives last.
+    fn max_buffered_len(&self, _spec: &MechanismSpec) -> usize {
         limits::MAX_DATA
     }
 }
 
-/// A hash function of these signatures.
+/// A hash function of HSS or XMSS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Hasher {
-    /// SHA-256, truncated to this length.
-    Sha256 {
-        len: usize,
-    },
+    /// SHA-256, truncated to `len` bytes.
+    Sha256 { len: usize },
+    /// SHA-512, with its full output.
     Sha512,
     /// SHAKE128 with 32 bytes of output.
     Shake128,
-    Shake256 {
-        len: usize,
-    },
+    /// SHAKE256 with `len` bytes of output.
+    Shake256 { len: usize },
 }
 
 impl Hasher {
@@ -171,29 +177,27 @@ impl Hasher {
     }
 }
 
-/// Computes SHAKE. Panics only without memory, as digests do.
-fn shake(shake: Shake, parts: &[&[u8]], len: usize) -> Vec<u8> {
+/// Returns `len` bytes of SHAKE. Like [`digest`], panics only when memory is exhausted.
+fn shake(variant: Shake, parts: &[&[u8]], len: usize) -> Vec<u8> {
     let mut out = vec![0; len];
-    let mut sponge = Sponge::new(shake).expect("memory for a digest");
-    for part in parts {
-        sponge.update(part).expect("memory for a digest");
-    }
-    sponge.finish(&mut out).expect("memory for a digest");
+    variant.hash_into(parts, &mut out).expect("memory for a digest");
     out
 }
 
-/// The unread rest of an encoding.
+/// A cursor over the unread bytes of a key or a signature. Each method returns `None` if too few bytes
+/// remain.
 #[derive(Clone, Copy)]
-struct Fields<'a>(&'a [u8]);
+struct Reader<'a>(&'a [u8]);
 
-impl<'a> Fields<'a> {
+impl<'a> Reader<'a> {
     fn take(&mut self, len: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.0.split_at_checked(len)?;
         self.0 = rest;
         Some(taken)
     }
 
-    fn word(&mut self) -> Option<u32> {
+    /// Reads a big-endian 32-bit integer.
+    fn u32(&mut self) -> Option<u32> {
         self.take(4)?.try_into().ok().map(u32::from_be_bytes)
     }
 

@@ -1,30 +1,16 @@
-//! Verifies signatures of XMSS and XMSS^MT (RFC 8391, with the parameter sets of NIST SP 800-208).
+//! Verifies XMSS and XMSS^MT signatures (RFC 8391, with the parameter sets of NIST SP 800-208).
+//!
+//! XMSS is one Merkle tree whose leaves are the public keys of WOTS+ one-time signatures. XMSS^MT has several
+//! layers of such trees, and each tree signs the root of a tree in the layer below.
 
-use super::{Fields, Hasher};
+use super::{Hasher, Reader};
 
-/// Digits of a checksum, with digits of four bits: three for every hash that there is.
-const CHECKSUM: usize = 3;
-/// The values of a digit.
-const DIGITS: u16 = 16;
+/// The Winternitz parameter w: the number of values of a digit. All parameter sets have digits of four bits.
+const W: u16 = 16;
+/// The number of digits in a WOTS+ checksum, which is the same for all supported hash lengths.
+const CHECKSUM_DIGITS: usize = 3;
 
-/// Kinds of address (RFC 8391 section 2.5).
-const ONE_TIME: u32 = 0;
-const COMPRESSION: u32 = 1;
-const TREE: u32 = 2;
-
-/// A public key.
-pub(super) struct Xmss<'a> {
-    /// The number of its parameter set.
-    pub(super) number: u32,
-    hasher: Hasher,
-    /// Of all trees together.
-    height: u32,
-    layers: u32,
-    root: &'a [u8],
-    seed: &'a [u8],
-}
-
-/// The hash functions of the registry of XMSS, each of which has three heights.
+/// The hash functions in the order of IANA's XMSS and XMSS^MT registries.
 const HASHERS: [Hasher; 7] = [
     Hasher::Sha256 { len: 32 },
     Hasher::Sha512,
@@ -34,136 +20,220 @@ const HASHERS: [Hasher; 7] = [
     Hasher::Shake256 { len: 32 },
     Hasher::Shake256 { len: 24 },
 ];
-/// Heights and layers of XMSS^MT, for each hash function.
-const LAYERED: [(u32, u32); 8] = [(20, 2), (20, 4), (40, 2), (40, 4), (40, 8), (60, 3), (60, 6), (60, 12)];
+/// The height and the number of layers of each XMSS parameter set of one hash function, in registry order.
+const XMSS_SHAPES: &[(u32, u32)] = &[(10, 1), (16, 1), (20, 1)];
+/// The total height and the number of layers of each XMSS^MT parameter set of one hash function, in registry
+/// order.
+const XMSS_MT_SHAPES: &[(u32, u32)] =
+    &[(20, 2), (20, 4), (40, 2), (40, 4), (40, 8), (60, 3), (60, 6), (60, 12)];
+
+/// An XMSS or XMSS^MT public key.
+pub(super) struct Xmss<'a> {
+    /// The number of the key's parameter set in the registry.
+    pub(super) parameter_set: u32,
+    hasher: Hasher,
+    /// The total height of all layers.
+    height: u32,
+    layers: u32,
+    root: &'a [u8],
+    /// The public seed, from which the keys and bitmasks of all hash calls are derived.
+    seed: &'a [u8],
+}
 
 impl<'a> Xmss<'a> {
-    /// Parses a public key of one tree or, if `layered`, of layers of trees.
-    pub(super) fn parse(bytes: &'a [u8], layered: bool) -> Option<Self> {
-        let mut fields = Fields(bytes);
-        let number = fields.word()?;
-        let at = number.checked_sub(1)? as usize;
-        let (hasher, (height, layers)) = if layered {
-            (*HASHERS.get(at / LAYERED.len())?, LAYERED[at % LAYERED.len()])
-        } else {
-            (*HASHERS.get(at / 3)?, ([10, 16, 20][at % 3], 1))
-        };
-        let (root, seed) = (fields.take(hasher.len())?, fields.take(hasher.len())?);
-        fields.is_empty().then_some(Self { number, hasher, height, layers, root, seed })
+    /// Parses an XMSS public key, or an XMSS^MT public key if `multi_tree` is true. Returns `None` if the key
+    /// is malformed or has an unknown parameter set.
+    pub(super) fn parse(bytes: &'a [u8], multi_tree: bool) -> Option<Self> {
+        let mut reader = Reader(bytes);
+        let parameter_set = reader.u32()?;
+
+        // The registry numbers start at 1, and list all shapes for one hash function after another.
+        let index = parameter_set.checked_sub(1)? as usize;
+        let shapes = if multi_tree { XMSS_MT_SHAPES } else { XMSS_SHAPES };
+        let hasher = *HASHERS.get(index / shapes.len())?;
+        let (height, layers) = shapes[index % shapes.len()];
+
+        let root = reader.take(hasher.len())?;
+        let seed = reader.take(hasher.len())?;
+        if !reader.is_empty() {
+            return None;
+        }
+        Some(Self { parameter_set, hasher, height, layers, root, seed })
     }
 
-    /// Returns whether a signature is valid (RFC 8391 algorithms 14 and 17); `None` if it's malformed.
+    /// Returns whether a signature is valid (RFC 8391 algorithms 14 and 17), or `None` if the signature is
+    /// malformed.
     pub(super) fn verify(&self, message: &[u8], signature: &[u8]) -> Option<bool> {
-        let (len, per_layer) = (self.hasher.len(), self.height / self.layers);
-        let mut fields = Fields(signature);
+        let n = self.hasher.len();
+        let mut reader = Reader(signature);
+
         let index_len = if self.layers == 1 { 4 } else { self.height.div_ceil(8) as usize };
-        let index = fields.take(index_len)?.iter().fold(0_u64, |index, byte| index << 8 | u64::from(*byte));
+        let index = reader.take(index_len)?.iter().fold(0_u64, |index, byte| index << 8 | u64::from(*byte));
         if index >> self.height != 0 {
             return None;
         }
-        let randomizer = fields.take(len)?;
-        let mut place = vec![0; len];
-        place[len - 8..].copy_from_slice(&index.to_be_bytes());
-        let mut node = self.keyed(2, &[randomizer, self.root, &place, message]);
+
+        let randomizer = reader.take(n)?;
+        let mut padded_index = vec![0; n];
+        padded_index[n - 8..].copy_from_slice(&index.to_be_bytes());
+        let mut node = self.hash(Domain::Message, &[randomizer, self.root, &padded_index, message]);
+
+        // In each layer, the low bits of the index select a leaf, and the remaining bits select the tree.
+        let tree_height = self.height / self.layers;
         let mut tree = index;
         for layer in 0..self.layers {
-            let leaf = (tree & ((1 << per_layer) - 1)) as u32;
-            tree >>= per_layer;
-            let chains = fields.take((2 * len + CHECKSUM) * len)?;
-            let path = fields.take(per_layer as usize * len)?;
-            let address = Address::of(layer, tree);
-            node = self.root_of(address, leaf, chains, path, &node);
+            let leaf = (tree & ((1 << tree_height) - 1)) as u32;
+            tree >>= tree_height;
+
+            let chains = reader.take((2 * n + CHECKSUM_DIGITS) * n)?;
+            let path = reader.take(tree_height as usize * n)?;
+            node = self.recover_root(Address::new(layer, tree), leaf, chains, path, &node);
         }
-        fields.is_empty().then(|| node == self.root)
+
+        if !reader.is_empty() {
+            return None;
+        }
+        Some(node == self.root)
     }
 
-    /// Returns the root for which one layer of a signature is valid (RFC 8391 algorithm 13).
-    fn root_of(&self, address: Address, leaf: u32, chains: &[u8], path: &[u8], message: &[u8]) -> Vec<u8> {
-        let mut node = self.compressed(
-            address.kind(COMPRESSION).word(4, leaf),
-            self.one_time_key(address.kind(ONE_TIME).word(4, leaf), chains, message),
-        );
+    /// Computes the root under which one tree's signature would be valid (RFC 8391 algorithm 13).
+    fn recover_root(
+        &self,
+        address: Address,
+        leaf: u32,
+        chains: &[u8],
+        path: &[u8],
+        message: &[u8],
+    ) -> Vec<u8> {
+        let ots_key = self.recover_ots_key(address.ots(leaf), chains, message);
+        let mut node = self.l_tree_root(address.l_tree(leaf), ots_key);
+
         let mut index = leaf;
-        for (height, other) in (0..).zip(path.chunks_exact(self.hasher.len())) {
-            let (left, right) = if index.is_multiple_of(2) { (&node[..], other) } else { (other, &node[..]) };
+        for (height, sibling) in (0..).zip(path.chunks_exact(self.hasher.len())) {
+            let (left, right) =
+                if index.is_multiple_of(2) { (&node[..], sibling) } else { (sibling, &node[..]) };
             index /= 2;
-            node = self.joined(address.kind(TREE).word(5, height).word(6, index), left, right);
+            node = self.hash_nodes(address.hash_tree().node(height, index), left, right);
         }
         node
     }
 
-    /// Returns the one-time public key for which the signature is valid (RFC 8391 algorithm 6).
-    fn one_time_key(&self, address: Address, chains: &[u8], message: &[u8]) -> Vec<Vec<u8>> {
+    /// Computes the WOTS+ public key under which a one-time signature would be valid (RFC 8391 algorithm 6).
+    fn recover_ots_key(&self, address: Address, chains: &[u8], message: &[u8]) -> Vec<Vec<u8>> {
         let mut digits: Vec<u16> =
             message.iter().flat_map(|byte| [u16::from(byte >> 4), u16::from(byte & 15)]).collect();
-        let sum: u16 = digits.iter().map(|digit| DIGITS - 1 - digit).sum();
-        digits.extend([sum >> 8 & 15, sum >> 4 & 15, sum & 15]);
-        let starts = chains.chunks_exact(self.hasher.len());
-        let end = |((chain, start), digit): ((u32, &[u8]), u16)| {
-            (digit..DIGITS - 1).fold(start.to_vec(), |value, step| {
-                let address = address.word(5, chain).word(6, u32::from(step));
-                let (key, mask) = (self.random(address, 0), self.random(address, 1));
-                self.keyed(0, &[&key, &masked(&value, &mask)])
-            })
-        };
-        (0..).zip(starts).zip(digits).map(end).collect()
+        let checksum: u16 = digits.iter().map(|digit| W - 1 - digit).sum();
+        digits.extend([checksum >> 8 & 15, checksum >> 4 & 15, checksum & 15]);
+
+        (0..)
+            .zip(chains.chunks_exact(self.hasher.len()))
+            .zip(digits)
+            .map(|((chain, start), digit)| self.finish_chain(address, chain, start, digit))
+            .collect()
     }
 
-    /// Returns the root of an L-tree (RFC 8391 algorithm 8).
-    fn compressed(&self, address: Address, mut nodes: Vec<Vec<u8>>) -> Vec<u8> {
-        for height in 0.. {
-            if nodes.len() == 1 {
-                break;
-            }
-            let pair = |(index, pair): (u32, &[Vec<u8>])| match pair {
-                [left, right] => self.joined(address.word(5, height).word(6, index), left, right),
-                // The last of an odd number moves up as it is.
-                other => other.concat(),
-            };
-            nodes = (0..).zip(nodes.chunks(2)).map(pair).collect();
+    /// Advances a hash chain from the value `start` at position `digit` to the end of the chain.
+    fn finish_chain(&self, address: Address, chain: u32, start: &[u8], digit: u16) -> Vec<u8> {
+        let mut value = start.to_vec();
+        for step in digit..W - 1 {
+            let address = address.chain_step(chain, u32::from(step));
+            let key = self.prf(address, 0);
+            let mask = self.prf(address, 1);
+            value = self.hash(Domain::Chain, &[&key, &xor(&value, &mask)]);
+        }
+        value
+    }
+
+    /// Compresses a WOTS+ public key into a leaf, by hashing its elements in an unbalanced tree (RFC 8391
+    /// algorithm 8).
+    fn l_tree_root(&self, address: Address, mut nodes: Vec<Vec<u8>>) -> Vec<u8> {
+        let mut height = 0;
+        while nodes.len() > 1 {
+            nodes = (0..)
+                .zip(nodes.chunks(2))
+                .map(|(index, pair)| match pair {
+                    [left, right] => self.hash_nodes(address.node(height, index), left, right),
+                    // A last node without a sibling moves up unchanged.
+                    unpaired => unpaired.concat(),
+                })
+                .collect();
+            height += 1;
         }
         nodes.concat()
     }
 
-    /// Hashes two nodes by RFC 8391 algorithm 7.
-    fn joined(&self, address: Address, left: &[u8], right: &[u8]) -> Vec<u8> {
-        let [key, mask, other] = [0, 1, 2].map(|part| self.random(address, part));
-        self.keyed(1, &[&key, &masked(left, &mask), &masked(right, &other)])
+    /// Computes the parent of two nodes (`RAND_HASH`, RFC 8391 algorithm 7).
+    fn hash_nodes(&self, address: Address, left: &[u8], right: &[u8]) -> Vec<u8> {
+        let [key, left_mask, right_mask] = [0, 1, 2].map(|key_and_mask| self.prf(address, key_and_mask));
+        self.hash(Domain::Tree, &[&key, &xor(left, &left_mask), &xor(right, &right_mask)])
     }
 
-    /// Returns a key or a mask for an address.
-    fn random(&self, address: Address, part: u32) -> Vec<u8> {
-        self.keyed(3, &[self.seed, &address.word(7, part).0])
+    /// Derives the key (`key_and_mask` is 0) or a bitmask (1 or 2) of the hash call at an address.
+    fn prf(&self, address: Address, key_and_mask: u32) -> Vec<u8> {
+        self.hash(Domain::Prf, &[self.seed, &address.with_word(7, key_and_mask).0])
     }
 
-    /// Hashes with a domain separator, which is as long as the hash, or 4 bytes long for short hashes (SP 800-208 section 5).
-    fn keyed(&self, separator: u8, parts: &[&[u8]]) -> Vec<u8> {
+    /// Hashes the parts after a domain separator. The separator is as long as the hash, but has only 4 bytes
+    /// for hashes of 192 bits (NIST SP 800-208 section 5).
+    fn hash(&self, domain: Domain, parts: &[&[u8]]) -> Vec<u8> {
         let len = if self.hasher.len() == 24 { 4 } else { self.hasher.len() };
-        let mut padded = vec![0; len];
-        padded[len - 1] = separator;
-        self.hasher.hash(&[&[padded.as_slice()], parts].concat())
+        let mut separator = vec![0; len];
+        separator[len - 1] = domain as u8;
+
+        self.hasher.hash(&[&[separator.as_slice()], parts].concat())
     }
 }
 
-/// The address of a hash, eight words.
+/// The domain separators of the functions that RFC 8391 calls F, H, `H_msg` and PRF.
+#[derive(Clone, Copy)]
+enum Domain {
+    Chain = 0,
+    Tree = 1,
+    Message = 2,
+    Prf = 3,
+}
+
+/// The address that makes each hash call unique: eight big-endian words (RFC 8391 section 2.5). Word 3 is the
+/// type of the address, which determines the meaning of words 4 to 6.
 #[derive(Clone, Copy)]
 struct Address([u8; 32]);
 
 impl Address {
-    fn of(layer: u32, tree: u64) -> Self {
-        Self([0; 32]).word(0, layer).word(1, (tree >> 32) as u32).word(2, tree as u32)
+    fn new(layer: u32, tree: u64) -> Self {
+        Self([0; 32]).with_word(0, layer).with_word(1, (tree >> 32) as u32).with_word(2, tree as u32)
     }
 
-    fn kind(self, kind: u32) -> Self {
-        self.word(3, kind)
+    /// Returns the address of a leaf's one-time signature.
+    fn ots(self, leaf: u32) -> Self {
+        self.with_word(3, 0).with_word(4, leaf)
     }
 
-    fn word(mut self, at: usize, value: u32) -> Self {
-        self.0[4 * at..][..4].copy_from_slice(&value.to_be_bytes());
+    /// Returns the address of the L-tree that compresses a leaf's one-time public key.
+    fn l_tree(self, leaf: u32) -> Self {
+        self.with_word(3, 1).with_word(4, leaf)
+    }
+
+    /// Returns the address of the main Merkle tree.
+    fn hash_tree(self) -> Self {
+        self.with_word(3, 2)
+    }
+
+    /// Selects one step of one chain within the address of a one-time signature.
+    fn chain_step(self, chain: u32, step: u32) -> Self {
+        self.with_word(5, chain).with_word(6, step)
+    }
+
+    /// Selects one node within the address of an L-tree or of the main tree.
+    fn node(self, height: u32, index: u32) -> Self {
+        self.with_word(5, height).with_word(6, index)
+    }
+
+    fn with_word(mut self, index: usize, value: u32) -> Self {
+        self.0[4 * index..][..4].copy_from_slice(&value.to_be_bytes());
         self
     }
 }
 
-fn masked(bytes: &[u8], mask: &[u8]) -> Vec<u8> {
+fn xor(bytes: &[u8], mask: &[u8]) -> Vec<u8> {
     bytes.iter().zip(mask).map(|(byte, mask)| byte ^ mask).collect()
 }

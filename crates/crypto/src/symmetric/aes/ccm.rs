@@ -1,55 +1,82 @@
-//! CCM (NIST SP 800-38C, RFC 3610). The MAC covers the data's length, so the operation needs all data at once.
+//! AES-CCM (NIST SP 800-38C, RFC 3610). The MAC covers the length of the data, so CCM needs all data at once.
 
 use strongroom_model::{Blob, Params, Result};
 
-use super::{Action, bad_params, check_key};
+use super::{Action, check_key};
 use crate::ffi::cipher::ccm::Ccm;
+use crate::operations::family::bad_params;
 
-/// Encrypts or decrypts with CCM. The MAC follows the ciphertext. Decryption returns nothing unless the MAC is right.
-pub(super) fn ccm(action: Action, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
-    check_key(action, value)?;
-    let (stated, mac_len) = check_params(params)?;
-    let Params::Ccm { nonce, aad, .. } = params else { return Err(other_params()) };
-    let len = if action.encrypts() { Some(data.len()) } else { data.len().checked_sub(mac_len) };
-    let wraps = matches!(action, Action::Wrap | Action::Unwrap);
-    let fits = |len: &usize| (wraps || *len as u64 == stated) && is_countable(*len, nonce.len());
-    let len = len.filter(fits).ok_or_else(|| {
-        action.bad_length(format!(
-            "the data has {} bytes, but ulDataLen is {stated} and the MAC has {mac_len}",
-            data.len()
-        ))
-    })?;
-    let engine = Ccm { key: value, nonce, aad };
+/// Encrypts or decrypts with CCM. The MAC follows the ciphertext, and decryption returns no data unless the
+/// MAC is correct.
+pub(super) fn run(action: Action, key: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
+    check_key(action, key)?;
+    let params = CcmParams::new(params)?;
+    let len = params.plaintext_len(action, data.len())?;
+    let ccm = Ccm { key, nonce: params.nonce, aad: params.aad };
+
     if action.encrypts() {
-        let mut out = Blob::zeroed(len + mac_len);
+        let mut out = Blob::zeroed(len + params.mac_len);
         let (ciphertext, mac) = out.split_at_mut(len);
-        engine.seal(data, ciphertext, mac).map_err(|_| action.bad_length("too much data for CCM"))?;
+        ccm.seal(data, ciphertext, mac).map_err(|_| action.bad_length("too much data for CCM"))?;
         return Ok(out);
     }
+
     let (ciphertext, mac) = data.split_at(len);
     let mut plain = Blob::zeroed(len);
-    engine.open(ciphertext, mac, &mut plain).map_err(|_| action.corrupt())?;
+    ccm.open(ciphertext, mac, &mut plain).map_err(|_| action.corrupt())?;
     Ok(plain)
 }
 
-/// Returns the lengths of the data and of the MAC, if the parameters are CCM's.
-pub(super) fn check_params(params: &Params) -> Result<(u64, usize)> {
-    let Params::Ccm { data_len, nonce, mac_len, .. } = params else { return Err(other_params()) };
-    if !(7..=13).contains(&nonce.len()) {
-        return Err(bad_params(format!("the nonce of AES-CCM has 7 to 13 bytes, not {}", nonce.len())));
-    }
-    if !(4..=16).contains(mac_len) || !mac_len.is_multiple_of(2) {
-        return Err(bad_params(format!("the MAC of AES-CCM has 4 to 16 bytes in steps of 2, not {mac_len}")));
-    }
-    Ok((*data_len, usize::from(*mac_len)))
+/// The validated `CK_CCM_PARAMS`.
+pub(super) struct CcmParams<'a> {
+    /// The length of the plaintext that the caller has declared in `ulDataLen`.
+    declared_len: u64,
+    nonce: &'a [u8],
+    aad: &'a [u8],
+    mac_len: usize,
 }
 
-/// Returns whether a length fits into the bytes that the nonce leaves for it.
-fn is_countable(len: usize, nonce_len: usize) -> bool {
-    let bits = 8 * (15 - nonce_len) as u32;
-    bits >= usize::BITS || len >> bits == 0
-}
+impl<'a> CcmParams<'a> {
+    pub(super) fn new(params: &'a Params) -> Result<Self> {
+        let Params::Ccm { data_len, nonce, aad, mac_len } = params else {
+            return Err(bad_params(
+                "AES-CCM takes the data's length, a nonce, additional data and the MAC's length",
+            ));
+        };
 
-fn other_params() -> strongroom_model::Error {
-    bad_params("AES-CCM takes the data's length, a nonce, additional data and the MAC's length")
+        if !(7..=13).contains(&nonce.len()) {
+            return Err(bad_params(format!("the nonce of AES-CCM has 7 to 13 bytes, not {}", nonce.len())));
+        }
+        if !(4..=16).contains(mac_len) || !mac_len.is_multiple_of(2) {
+            return Err(bad_params(format!(
+                "the MAC of AES-CCM has 4 to 16 bytes in steps of 2, not {mac_len}"
+            )));
+        }
+        Ok(Self { declared_len: *data_len, nonce, aad, mac_len: usize::from(*mac_len) })
+    }
+
+    /// Returns the length of the plaintext for an input of `input_len` bytes. That length must equal the
+    /// declared length, except when wrapping or unwrapping a key.
+    fn plaintext_len(&self, action: Action, input_len: usize) -> Result<usize> {
+        let len = if action.encrypts() { Some(input_len) } else { input_len.checked_sub(self.mac_len) };
+        let is_key_wrapping = matches!(action, Action::Wrap | Action::Unwrap);
+
+        if let Some(len) = len
+            && (is_key_wrapping || len as u64 == self.declared_len)
+            && self.fits_length_field(len)
+        {
+            return Ok(len);
+        }
+
+        Err(action.bad_length(format!(
+            "the data has {input_len} bytes, but ulDataLen is {} and the MAC has {}",
+            self.declared_len, self.mac_len
+        )))
+    }
+
+    /// Returns whether CCM's length field can hold `len`. The field and the nonce share 15 bytes.
+    fn fits_length_field(&self, len: usize) -> bool {
+        let bits = 8 * (15 - self.nonce.len()) as u32;
+        bits >= usize::BITS || len >> bits == 0
+    }
 }

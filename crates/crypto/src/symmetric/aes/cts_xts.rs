@@ -1,157 +1,180 @@
-//! Modes with ciphertext stealing: CBC-CS1 (addendum to NIST SP 800-38A) and XTS (IEEE 1619, NIST SP 800-38E). An incomplete last
-//! block takes bytes from the block before it, so the stream holds back the data that may be needed.
+//! The AES modes with ciphertext stealing: CBC-CS1 (addendum to NIST SP 800-38A) and XTS (IEEE 1619, NIST SP
+//! 800-38E).
+//!
+//! If the last block is incomplete, these modes fill it with ciphertext from the block before. A stream
+//! therefore holds back the end of its data until it finishes.
 
 use strongroom_model::algorithm_sizes::MAX_DATA_UNIT;
 use strongroom_model::{Algorithm, Blob, MechanismSpec, Params, Result};
 use zeroize::Zeroizing;
 
-use super::stream::block_of;
-use super::{Action, bad_params, check_key, library_failed};
-use crate::ffi::cipher::{BLOCK, BlockCipher, Cipher, Mode};
-use crate::operations::stream::Running;
+use super::stream::check_iv_len;
+use super::{Action, check_key, library_error};
+use crate::ffi::cipher::{BLOCK_LEN, BlockCipher, Cipher, Mode};
+use crate::operations::family::bad_params;
+use crate::operations::stream::Multipart;
 
-/// The length of the parts that are processed at once, because XTS needs a copy of them.
-const CHUNK: usize = 4096;
+/// The number of bytes that XTS processes at a time. XTS works on a copy of its input, and this limit bounds
+/// the size of the copy.
+const CHUNK_LEN: usize = 4096;
 
-/// A running operation.
+/// An incremental encryption or decryption with CBC-CS1 or XTS.
 pub(super) struct CtsXtsStream {
     action: Action,
-    mode: Steals,
-    /// Data that waits for the following data.
+    mode: StealingMode,
+    /// The end of the input so far, which ciphertext stealing needs if no more input follows.
     held: Blob,
-    /// The number of bytes so far.
-    total: usize,
+    /// The number of input bytes so far.
+    total_len: usize,
 }
 
-enum Steals {
+enum StealingMode {
     Cts(Cts),
     Xts(Xts),
 }
 
 impl CtsXtsStream {
-    /// Begins an operation with CTS or XTS.
-    pub(super) fn start(action: Action, value: &[u8], spec: &MechanismSpec, params: &Params) -> Result<Self> {
+    pub(super) fn start(action: Action, key: &[u8], spec: &MechanismSpec, params: &Params) -> Result<Self> {
         let Params::Iv(iv) = params else {
             return Err(bad_params(format!("{} takes an initialization vector", spec.name)));
         };
-        let iv = block_of(iv, BLOCK)?;
+        let iv = check_iv_len(iv, BLOCK_LEN)?;
+
         let mode = if spec.algorithm == Algorithm::AesXts {
-            Steals::Xts(Xts::new(action, value, iv)?)
+            StealingMode::Xts(Xts::new(action, key, iv)?)
         } else {
-            check_key(action, value)?;
-            Steals::Cts(Cts::new(action, value, iv)?)
+            check_key(action, key)?;
+            StealingMode::Cts(Cts::new(action, key, iv)?)
         };
-        Ok(Self { action, mode, held: Blob::new(), total: 0 })
+        Ok(Self { action, mode, held: Blob::new(), total_len: 0 })
     }
 
-    /// Processes all data at once.
+    /// Processes all data of a single-part operation.
     pub(super) fn run(mut self, data: &[u8]) -> Result<Blob> {
-        let mut out = self.take(data)?;
-        out.extend(&self.end()?);
+        let mut out = self.update(data)?;
+        out.extend(&self.process_held()?);
         Ok(out)
     }
 
-    fn take(&mut self, data: &[u8]) -> Result<Blob> {
-        self.total = self.total.saturating_add(data.len());
-        if matches!(self.mode, Steals::Xts(_)) && self.total > MAX_DATA_UNIT {
-            return Err(self
-                .action
-                .bad_length(format!("a data unit of AES-XTS has {MAX_DATA_UNIT} bytes at most")));
-        }
-        let mut all = std::mem::take(&mut self.held);
-        all.extend(data);
-        // CTS needs the last two blocks if the last one is incomplete, which is unknown until the end. XTS needs the last
-        // complete one.
-        let least = if matches!(self.mode, Steals::Cts(_)) { BLOCK + 1 } else { BLOCK };
-        let ready = all.len().saturating_sub(least) / BLOCK * BLOCK;
-        self.held = Blob::from(&all[ready..]);
-        all.truncate(ready);
-        let mut out = Blob::zeroed(ready);
-        match &mut self.mode {
-            Steals::Cts(cts) => cts.blocks(&all, &mut out)?,
-            Steals::Xts(xts) => xts.blocks(&all, &mut out)?,
-        }
-        Ok(out)
-    }
-
-    fn end(self) -> Result<Blob> {
-        if self.held.len() < BLOCK {
+    /// Finishes the operation by processing the data that was held back.
+    fn process_held(self) -> Result<Blob> {
+        if self.held.len() < BLOCK_LEN {
             return Err(self.action.bad_length("the mode takes a block of 16 bytes or more"));
         }
+
         match self.mode {
-            Steals::Cts(cts) => cts.end(&self.held),
-            Steals::Xts(xts) => xts.end(&self.held),
+            StealingMode::Cts(cts) => cts.finish(&self.held),
+            StealingMode::Xts(xts) => xts.finish(&self.held),
         }
     }
 }
 
-impl Running for CtsXtsStream {
+impl Multipart for CtsXtsStream {
     fn update(&mut self, data: &[u8]) -> Result<Blob> {
-        self.take(data)
+        self.total_len = self.total_len.saturating_add(data.len());
+        if matches!(self.mode, StealingMode::Xts(_)) && self.total_len > MAX_DATA_UNIT {
+            let message = format!("a data unit of AES-XTS has {MAX_DATA_UNIT} bytes at most");
+            return Err(self.action.bad_length(message));
+        }
+
+        let mut input = std::mem::take(&mut self.held);
+        input.extend(data);
+
+        // CTS holds back the last two blocks, because only the end shows whether the last block is
+        // incomplete. XTS holds back the last complete block, and any bytes after it.
+        let min_held = if matches!(self.mode, StealingMode::Cts(_)) { BLOCK_LEN + 1 } else { BLOCK_LEN };
+        let ready_len = input.len().saturating_sub(min_held) / BLOCK_LEN * BLOCK_LEN;
+        self.held = Blob::from(&input[ready_len..]);
+        input.truncate(ready_len);
+
+        let mut out = Blob::zeroed(ready_len);
+        match &mut self.mode {
+            StealingMode::Cts(cts) => cts.process_blocks(&input, &mut out)?,
+            StealingMode::Xts(xts) => xts.process_blocks(&input, &mut out)?,
+        }
+        Ok(out)
     }
 
     fn finish(self: Box<Self>) -> Result<Blob> {
-        self.end()
+        self.process_held()
     }
 }
 
-/// CBC-CS1.
+/// CBC-CS1. If the last block of the plaintext is incomplete, the second-to-last block of the ciphertext is
+/// truncated to the same length.
 struct Cts {
     cbc: Cipher,
-    /// Decrypts the last block, whose chaining is undone last.
-    decrypting: Option<BlockCipher>,
+    /// When decrypting, the plain block cipher that decrypts the last block without chaining.
+    block_decryptor: Option<BlockCipher>,
 }
 
 impl Cts {
-    fn new(action: Action, value: &[u8], iv: &[u8]) -> Result<Self> {
+    fn new(action: Action, key: &[u8], iv: &[u8]) -> Result<Self> {
         let encrypts = action.encrypts();
-        let cbc = Cipher::new(Mode::Cbc, encrypts, value, iv).map_err(|_| library_failed())?;
-        let decrypting =
-            if encrypts { None } else { Some(BlockCipher::new(false, value).map_err(|_| library_failed())?) };
-        Ok(Self { cbc, decrypting })
+        let cbc = Cipher::new(Mode::Cbc, encrypts, key, iv).map_err(library_error)?;
+        let block_decryptor =
+            if encrypts { None } else { Some(BlockCipher::new(false, key).map_err(library_error)?) };
+        Ok(Self { cbc, block_decryptor })
     }
 
-    fn blocks(&mut self, data: &[u8], out: &mut [u8]) -> Result<()> {
-        self.cbc.update(data, out).map(|_| ()).map_err(|_| library_failed())
+    fn process_blocks(&mut self, data: &[u8], out: &mut [u8]) -> Result<()> {
+        self.cbc.update(data, out).map_err(library_error)?;
+        Ok(())
     }
 
-    /// Ends the operation with the last one to two blocks.
-    fn end(mut self, rest: &[u8]) -> Result<Blob> {
-        let mut out = Blob::zeroed(rest.len());
-        if rest.len().is_multiple_of(BLOCK) {
-            self.blocks(rest, &mut out)?;
-            return Ok(out);
+    /// Processes the last 16 to 32 bytes of the input.
+    fn finish(mut self, tail: &[u8]) -> Result<Blob> {
+        let mut out = Blob::zeroed(tail.len());
+        if tail.len().is_multiple_of(BLOCK_LEN) {
+            self.process_blocks(tail, &mut out)?;
+        } else if let Some(decryptor) = self.block_decryptor.take() {
+            self.decrypt_partial(&decryptor, tail, &mut out)?;
+        } else {
+            self.encrypt_partial(tail, &mut out)?;
         }
-        let (whole, stolen) = (&rest[..BLOCK], rest.len() - BLOCK);
-        let mut pair = Zeroizing::new([0; 2 * BLOCK]);
-        if let Some(decrypting) = &self.decrypting {
-            // The first `stolen` bytes belong to the last block but one. The complete last block follows.
-            let (cut, last) = rest.split_at(stolen);
-            let mut mixed = Zeroizing::new([0; BLOCK]);
-            mixed.copy_from_slice(last);
-            decrypting.apply(&mut mixed);
-            let mut before = Zeroizing::new([0; BLOCK]);
-            before[..stolen].copy_from_slice(cut);
-            before[stolen..].copy_from_slice(&mixed[stolen..]);
-            self.blocks(&*before, &mut pair[..BLOCK])?;
-            out[..BLOCK].copy_from_slice(&pair[..BLOCK]);
-            for (place, (a, b)) in out[BLOCK..].iter_mut().zip(mixed.iter().zip(cut)) {
-                *place = a ^ b;
-            }
-            return Ok(out);
-        }
-        let mut padded = Zeroizing::new([0; BLOCK]);
-        padded[..stolen].copy_from_slice(&rest[BLOCK..]);
-        self.blocks(whole, &mut pair[..BLOCK])?;
-        let (first, second) = pair.split_at_mut(BLOCK);
-        self.blocks(&*padded, second)?;
-        out[..stolen].copy_from_slice(&first[..stolen]);
-        out[stolen..].copy_from_slice(second);
         Ok(out)
+    }
+
+    /// Encrypts a complete block that is followed by an incomplete block.
+    fn encrypt_partial(&mut self, tail: &[u8], out: &mut [u8]) -> Result<()> {
+        let (complete, partial) = tail.split_at(BLOCK_LEN);
+        let mut padded = Zeroizing::new([0; BLOCK_LEN]);
+        padded[..partial.len()].copy_from_slice(partial);
+
+        let mut ciphertext = Zeroizing::new([0; 2 * BLOCK_LEN]);
+        let (second_to_last, last) = ciphertext.split_at_mut(BLOCK_LEN);
+        self.process_blocks(complete, second_to_last)?;
+        self.process_blocks(&*padded, last)?;
+
+        out[..partial.len()].copy_from_slice(&second_to_last[..partial.len()]);
+        out[partial.len()..].copy_from_slice(last);
+        Ok(())
+    }
+
+    /// Decrypts a truncated block that is followed by a complete block.
+    fn decrypt_partial(&mut self, decryptor: &BlockCipher, tail: &[u8], out: &mut [u8]) -> Result<()> {
+        let (truncated, last) = tail.split_at(tail.len() - BLOCK_LEN);
+
+        // Without chaining, the last block decrypts to the zero-padded plaintext XOR the previous ciphertext
+        // block.
+        let mut unchained = Zeroizing::new([0; BLOCK_LEN]);
+        unchained.copy_from_slice(last);
+        decryptor.apply(&mut unchained);
+
+        // Where the plaintext was padding, that result contains the missing bytes of the truncated block.
+        let mut restored = Zeroizing::new([0; BLOCK_LEN]);
+        restored[..truncated.len()].copy_from_slice(truncated);
+        restored[truncated.len()..].copy_from_slice(&unchained[truncated.len()..]);
+        self.process_blocks(&*restored, &mut out[..BLOCK_LEN])?;
+
+        for (plain, (byte, mask)) in out[BLOCK_LEN..].iter_mut().zip(unchained.iter().zip(truncated)) {
+            *plain = byte ^ mask;
+        }
+        Ok(())
     }
 }
 
-/// XTS.
+/// XTS, built from ECB: each block is XORed with its tweak both before and after the block cipher.
 struct Xts {
     ecb: Cipher,
     /// The tweak of the next block.
@@ -160,65 +183,77 @@ struct Xts {
 }
 
 impl Xts {
-    /// `value` has both keys. The second one is for the tweak.
-    fn new(action: Action, value: &[u8], unit: &[u8]) -> Result<Self> {
-        let (first, second) = value.split_at(value.len() / 2);
-        check_key(action, first)?;
-        let mut tweak = [0; BLOCK];
-        tweak.copy_from_slice(unit);
-        BlockCipher::new(true, second).map_err(|_| library_failed())?.apply(&mut tweak);
+    /// Starts the data unit with the number `data_unit`. The first half of `key` encrypts the data, and the
+    /// second half encrypts the number into the first tweak.
+    fn new(action: Action, key: &[u8], data_unit: &[u8]) -> Result<Self> {
+        let (data_key, tweak_key) = key.split_at(key.len() / 2);
+        check_key(action, data_key)?;
+
+        let mut tweak = [0; BLOCK_LEN];
+        tweak.copy_from_slice(data_unit);
+        BlockCipher::new(true, tweak_key).map_err(library_error)?.apply(&mut tweak);
+
         let encrypts = action.encrypts();
-        let ecb = Cipher::new(Mode::Ecb, encrypts, first, &[]).map_err(|_| library_failed())?;
+        let ecb = Cipher::new(Mode::Ecb, encrypts, data_key, &[]).map_err(library_error)?;
         Ok(Self { ecb, tweak: u128::from_le_bytes(tweak), encrypts })
     }
 
-    fn blocks(&mut self, data: &[u8], out: &mut [u8]) -> Result<()> {
-        for (data, out) in data.chunks(CHUNK).zip(out.chunks_mut(CHUNK)) {
-            let mut mixed = Blob::from(data);
-            let first = self.tweak;
-            self.mix(&mut mixed);
-            self.ecb.update(&mixed, out).map_err(|_| library_failed())?;
-            self.tweak = first;
-            self.mix(out);
+    fn process_blocks(&mut self, data: &[u8], out: &mut [u8]) -> Result<()> {
+        for (data, out) in data.chunks(CHUNK_LEN).zip(out.chunks_mut(CHUNK_LEN)) {
+            let first_tweak = self.tweak;
+            let mut masked = Blob::from(data);
+            self.xor_tweaks(&mut masked);
+
+            self.ecb.update(&masked, out).map_err(library_error)?;
+
+            self.tweak = first_tweak;
+            self.xor_tweaks(out);
         }
         Ok(())
     }
 
-    /// XORs complete blocks with their tweaks.
-    fn mix(&mut self, blocks: &mut [u8]) {
-        for block in blocks.as_chunks_mut::<BLOCK>().0 {
+    /// XORs each complete block with its tweak, and advances the tweak past those blocks.
+    fn xor_tweaks(&mut self, blocks: &mut [u8]) {
+        for block in blocks.as_chunks_mut::<BLOCK_LEN>().0 {
             for (byte, tweak) in block.iter_mut().zip(self.tweak.to_le_bytes()) {
                 *byte ^= tweak;
             }
-            self.tweak = next(self.tweak);
+            self.tweak = next_tweak(self.tweak);
         }
     }
 
-    /// Ends the operation with the last block, and the incomplete one that may follow it.
-    fn end(mut self, rest: &[u8]) -> Result<Blob> {
-        let mut out = Blob::zeroed(rest.len());
-        let (whole, part) = rest.split_at(BLOCK);
-        if part.is_empty() {
-            self.blocks(whole, &mut out)?;
+    /// Processes the last complete block, and the incomplete block that may follow it.
+    fn finish(mut self, tail: &[u8]) -> Result<Blob> {
+        let mut out = Blob::zeroed(tail.len());
+        let (complete, partial) = tail.split_at(BLOCK_LEN);
+        if partial.is_empty() {
+            self.process_blocks(complete, &mut out)?;
             return Ok(out);
         }
-        // For decryption the two tweaks are swapped.
-        let (first, second) = (self.tweak, next(self.tweak));
-        let (of_whole, of_mixed) = if self.encrypts { (first, second) } else { (second, first) };
-        let mut done = Zeroizing::new([0; BLOCK]);
-        self.tweak = of_whole;
-        self.blocks(whole, &mut *done)?;
-        let mut mixed = Zeroizing::new([0; BLOCK]);
-        mixed[..part.len()].copy_from_slice(part);
-        mixed[part.len()..].copy_from_slice(&done[part.len()..]);
-        self.tweak = of_mixed;
-        self.blocks(&*mixed, &mut out[..BLOCK])?;
-        out[BLOCK..].copy_from_slice(&done[..part.len()]);
+
+        // Decryption undoes the two steps below in reverse order, so it swaps their tweaks.
+        let mut tweaks = [self.tweak, next_tweak(self.tweak)];
+        if !self.encrypts {
+            tweaks.reverse();
+        }
+
+        // The start of the complete block's result becomes the incomplete last block of the output.
+        let mut processed = Zeroizing::new([0; BLOCK_LEN]);
+        self.tweak = tweaks[0];
+        self.process_blocks(complete, &mut *processed)?;
+        out[BLOCK_LEN..].copy_from_slice(&processed[..partial.len()]);
+
+        // The rest of that result fills up the incomplete input block.
+        let mut filled = Zeroizing::new([0; BLOCK_LEN]);
+        filled[..partial.len()].copy_from_slice(partial);
+        filled[partial.len()..].copy_from_slice(&processed[partial.len()..]);
+        self.tweak = tweaks[1];
+        self.process_blocks(&*filled, &mut out[..BLOCK_LEN])?;
         Ok(out)
     }
 }
 
-/// Multiplies by the primitive element of GF(2^128) in constant time.
-const fn next(tweak: u128) -> u128 {
+/// Multiplies a tweak by the primitive element of GF(2^128), in constant time.
+const fn next_tweak(tweak: u128) -> u128 {
     (tweak << 1) ^ ((tweak >> 127) * 0x87)
 }

@@ -1,59 +1,72 @@
-//! CFB with segments of 64 bits (NIST SP 800-38A section 6.3), which AWS-LC doesn't have.
+//! AES-CFB with segments of 64 bits (NIST SP 800-38A section 6.3). AWS-LC doesn't have this segment size, so
+//! the mode is built on the plain block cipher.
 
 use strongroom_model::{Blob, Params, Result};
 use zeroize::Zeroizing;
 
-use super::stream::block_of;
-use super::{Action, bad_params, check_key, library_failed};
-use crate::ffi::cipher::{BLOCK, BlockCipher};
-use crate::operations::stream::Running;
+use super::stream::check_iv_len;
+use super::{Action, check_key, library_error};
+use crate::ffi::cipher::{BLOCK_LEN, BlockCipher};
+use crate::operations::family::bad_params;
+use crate::operations::stream::Multipart;
 
 /// The length of a segment in bytes.
-const SEGMENT: usize = 8;
+const SEGMENT_LEN: usize = 8;
 
-/// A running operation.
-pub(super) struct Feedback {
+/// An incremental encryption or decryption with AES-CFB64.
+pub(super) struct Cfb64 {
     cipher: BlockCipher,
     encrypts: bool,
-    /// The next input of the block cipher.
-    register: [u8; BLOCK],
-    /// The key stream of this segment.
-    stream: Zeroizing<[u8; BLOCK]>,
-    /// The number of used bytes of the segment.
+    /// The shift register, whose encryption is the key stream of the next segment.
+    register: [u8; BLOCK_LEN],
+    /// The key stream of the current segment. Only the first `SEGMENT_LEN` bytes are used.
+    key_stream: Zeroizing<[u8; BLOCK_LEN]>,
+    /// The number of bytes of the current segment that have been processed.
     used: usize,
 }
 
-impl Feedback {
-    pub(super) fn start(action: Action, value: &[u8], params: &Params) -> Result<Self> {
-        check_key(action, value)?;
+impl Cfb64 {
+    pub(super) fn start(action: Action, key: &[u8], params: &Params) -> Result<Self> {
+        check_key(action, key)?;
         let Params::Iv(iv) = params else { return Err(bad_params("AES-CFB takes an initialization vector")) };
-        let mut register = [0; BLOCK];
-        register.copy_from_slice(block_of(iv, BLOCK)?);
-        // Both directions encrypt the register.
-        let cipher = BlockCipher::new(true, value).map_err(|_| library_failed())?;
-        let stream = Zeroizing::new([0; BLOCK]);
-        Ok(Self { cipher, encrypts: action.encrypts(), register, stream, used: SEGMENT })
+        let mut register = [0; BLOCK_LEN];
+        register.copy_from_slice(check_iv_len(iv, BLOCK_LEN)?);
+
+        // CFB uses the block cipher's encryption in both directions.
+        let cipher = BlockCipher::new(true, key).map_err(library_error)?;
+        let key_stream = Zeroizing::new([0; BLOCK_LEN]);
+        Ok(Self { cipher, encrypts: action.encrypts(), register, key_stream, used: SEGMENT_LEN })
     }
 
+    /// Encrypts or decrypts the next part of the data, which can have any length.
     pub(super) fn apply(&mut self, data: &[u8]) -> Blob {
         let mut out = Blob::from(data);
         for byte in out.iter_mut() {
-            if self.used == SEGMENT {
-                self.stream.copy_from_slice(&self.register);
-                self.cipher.apply(&mut self.stream);
-                self.register.copy_within(SEGMENT.., 0);
-                self.used = 0;
+            if self.used == SEGMENT_LEN {
+                self.start_segment();
             }
-            let given = *byte;
-            *byte ^= self.stream[self.used];
-            self.register[BLOCK - SEGMENT + self.used] = if self.encrypts { *byte } else { given };
+
+            let input = *byte;
+            *byte ^= self.key_stream[self.used];
+
+            let ciphertext = if self.encrypts { *byte } else { input };
+            self.register[BLOCK_LEN - SEGMENT_LEN + self.used] = ciphertext;
             self.used += 1;
         }
         out
     }
+
+    /// Computes the key stream of the next segment, and shifts the register to receive that segment's
+    /// ciphertext.
+    fn start_segment(&mut self) {
+        self.key_stream.copy_from_slice(&self.register);
+        self.cipher.apply(&mut self.key_stream);
+        self.register.copy_within(SEGMENT_LEN.., 0);
+        self.used = 0;
+    }
 }
 
-impl Running for Feedback {
+impl Multipart for Cfb64 {
     fn update(&mut self, data: &[u8]) -> Result<Blob> {
         Ok(self.apply(data))
     }

@@ -1,27 +1,31 @@
-//! AES-GCM in the buffer of its input. That saves clearing and wiping a second one.
+//! AES-GCM in the caller's buffer, which avoids zeroing and later wiping a second buffer for the output.
 
 use strongroom_model::{Blob, MechanismType, Params, Result};
 
-use super::stream::Gcm;
-use super::{Action, TAG, check_key, library_failed, open_gcm, run};
-use crate::operations::family::Job;
+use super::{Action, MAX_TAG_LEN, check_key, gcm, library_error, run};
+use crate::operations::family::Operation;
 
-/// Encrypts or decrypts as [`run`] does, in place if it can.
-pub(super) fn run_owned(action: Action, job: &Job<'_>, mut data: Blob) -> Result<Blob> {
-    let value = &job.secret()?.value;
-    let is_plain_gcm = job.spec.kind == MechanismType::AES_GCM
-        && matches!(job.params, Params::Gcm { iv, .. } if !iv.is_empty());
-    if !is_plain_gcm || (action.encrypts() && data.spare_capacity() < TAG) {
-        return run(action, value, job.spec, job.params, &data);
+/// Encrypts or decrypts like [`run`], but reuses the buffer of `data` if possible. That requires
+/// `CKM_AES_GCM` with an IV from the caller and, for encryption, enough spare capacity for the tag.
+pub(super) fn run_owned(action: Action, op: &Operation<'_>, mut data: Blob) -> Result<Blob> {
+    let key = &op.secret()?.value;
+    let is_gcm_with_iv = op.spec.kind == MechanismType::AES_GCM
+        && matches!(op.params, Params::Gcm { iv, .. } if !iv.is_empty());
+    if !is_gcm_with_iv || (action.encrypts() && data.spare_capacity() < MAX_TAG_LEN) {
+        return run(action, key, op.spec, op.params, &data);
     }
+
     if !action.encrypts() {
-        return open_gcm(action, value, job.params, data);
+        return gcm::decrypt(action, key, op.params, data);
     }
-    check_key(action, value)?;
-    let gcm = Gcm::from_params(job.params)?;
-    let mut cipher = gcm.cipher(action, value)?;
-    let tag = &mut [0; TAG][..gcm.tag_len];
-    cipher.update_in_place(&mut data).and_then(|()| cipher.write_tag(tag)).map_err(|_| library_failed())?;
+
+    check_key(action, key)?;
+    let params = gcm::GcmParams::new(op.params)?;
+    let mut cipher = params.start_cipher(action, key)?;
+    cipher.update_in_place(&mut data).map_err(library_error)?;
+
+    let tag = &mut [0; MAX_TAG_LEN][..params.tag_len];
+    cipher.write_tag(tag).map_err(library_error)?;
     data.extend(tag);
     Ok(data)
 }
@@ -40,7 +44,7 @@ mod tests {
         for (len, tag_bits) in [(0, 128), (17, 96), (20_000, 128)] {
             let params = Params::Gcm { iv: Blob::from([1; 12]), aad: Blob::from([2; 5]), tag_bits };
             let mechanism = Mechanism { kind: MechanismType::AES_GCM, params };
-            let mut data = Blob::from(vec![3; len + TAG]);
+            let mut data = Blob::from(vec![3; len + MAX_TAG_LEN]);
             data.truncate(len);
             let buffer = data.as_ptr();
             let mut sealed = encrypt_owned(&key, &mechanism, data).unwrap();

@@ -1,80 +1,90 @@
-//! Key wrap (KW, RFC 3394) and key wrap with padding (KWP, RFC 5649); both are in NIST SP 800-38F.
+//! AES key wrap (KW, RFC 3394) and key wrap with padding (KWP, RFC 5649), which NIST SP 800-38F also
+//! specifies.
 //!
-//! They use AWS-LC's block cipher. AWS-LC's own KWP accepts no initial value from the caller, which PKCS#11 allows.
+//! Both are built on AWS-LC's plain block cipher, because PKCS#11 lets the caller choose the initial value,
+//! and AWS-LC's own KWP has no parameter for that. A semiblock is half of an AES block, 8 bytes.
 
 use strongroom_model::algorithm_sizes::SEMIBLOCK;
 use strongroom_model::{Blob, Params, Result};
 use subtle::{Choice, ConstantTimeEq, ConstantTimeGreater};
 use zeroize::Zeroizing;
 
-use super::{Action, bad_params, check_key, library_failed, padding};
-use crate::ffi::cipher::{BLOCK, BlockCipher};
+use super::{Action, check_key, library_error, padding};
+use crate::ffi::cipher::{BLOCK_LEN, BlockCipher};
+use crate::operations::family::bad_params;
 
-/// The initial value of KW unless the caller has one (RFC 3394 section 2.2.3.1).
+/// The default initial value of KW (RFC 3394 section 2.2.3.1).
 const KW_ICV: [u8; 8] = [0xa6; 8];
 
-/// The first half of KWP's initial value unless the caller has one (RFC 5649 section 3).
+/// The default first half of KWP's initial value (RFC 5649 section 3). The second half is the data's length.
 const KWP_ICV: [u8; 4] = [0xa6, 0x59, 0x59, 0xa6];
 
-/// Wraps or unwraps with KW. The data has at least 16 bytes, in steps of 8. The wrapped data has 8 more.
-pub(super) fn kw(action: Action, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
-    let cipher = cipher(action, value)?;
+/// The number of times that the wrapping function passes over all semiblocks.
+const ROUNDS: usize = 6;
+
+/// Wraps or unwraps with KW. The plaintext has at least two semiblocks, and the ciphertext has one more.
+pub(super) fn kw(action: Action, key: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
+    let cipher = block_cipher(action, key)?;
     let icv = initial_value(params, KW_ICV)?;
-    let smallest = if action.encrypts() { 2 * SEMIBLOCK } else { 3 * SEMIBLOCK };
-    if data.len() < smallest || !data.len().is_multiple_of(SEMIBLOCK) {
+
+    let min_len = if action.encrypts() { 2 * SEMIBLOCK } else { 3 * SEMIBLOCK };
+    if data.len() < min_len || !data.len().is_multiple_of(SEMIBLOCK) {
         return Err(action.bad_length(format!(
-            "AES key wrap takes {smallest} bytes or more, in steps of 8, not {}",
+            "AES key wrap takes {min_len} bytes or more, in steps of 8, not {}",
             data.len()
         )));
     }
+
     if action.encrypts() {
         let mut out = Blob::zeroed(SEMIBLOCK + data.len());
         out[..SEMIBLOCK].copy_from_slice(&icv);
         out[SEMIBLOCK..].copy_from_slice(data);
-        forward(&cipher, &mut out);
-        Ok(out)
-    } else {
-        let mut halves = Blob::from(data);
-        let found = backward(&cipher, &mut halves);
-        if !bool::from(found.ct_eq(&icv)) {
-            return Err(action.corrupt());
-        }
-        Ok(Blob::from(&halves[SEMIBLOCK..]))
+        wrap_semiblocks(&cipher, &mut out);
+        return Ok(out);
     }
+
+    let mut semiblocks = Blob::from(data);
+    let recovered_icv = unwrap_semiblocks(&cipher, &mut semiblocks);
+    if !bool::from(recovered_icv.ct_eq(&icv)) {
+        return Err(action.corrupt());
+    }
+    Ok(Blob::from(&semiblocks[SEMIBLOCK..]))
 }
 
-/// Wraps a key with KW after zeros up to complete half blocks (PKCS#11 3.2 section 6.16). The key has at least 9 bytes, because KW
-/// needs two half blocks.
-pub(super) fn kw_zeros(value: &[u8], params: &Params, key: &[u8]) -> Result<Blob> {
-    if key.len() <= SEMIBLOCK {
-        let message = format!("AES key wrap takes keys of 9 bytes or more, not {}", key.len());
+/// Pads `plain` with zeros to whole semiblocks, and wraps the result with KW (PKCS#11 3.2 section 6.16).
+/// `plain` must have at least 9 bytes, because KW needs two semiblocks.
+pub(super) fn kw_zero_padded(key: &[u8], params: &Params, plain: &[u8]) -> Result<Blob> {
+    if plain.len() <= SEMIBLOCK {
+        let message = format!("AES key wrap takes keys of 9 bytes or more, not {}", plain.len());
         return Err(Action::Wrap.bad_length(message));
     }
-    kw(Action::Wrap, value, params, &padding::with_zeros(key, SEMIBLOCK))
+    kw(Action::Wrap, key, params, &padding::with_zeros(plain, SEMIBLOCK))
 }
 
-/// Wraps or unwraps with KW after PKCS#7 padding to half blocks (PKCS#11 3.2, `CKM_AES_KEY_WRAP_PKCS7`). The data has at least 8
-/// bytes, because KW needs two half blocks.
-pub(super) fn kw_pkcs7(action: Action, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
+/// Wraps or unwraps with KW and PKCS#7 padding to whole semiblocks (PKCS#11 3.2, `CKM_AES_KEY_WRAP_PKCS7`).
+/// The plaintext must have at least 8 bytes, because KW needs two semiblocks.
+pub(super) fn kw_pkcs7(action: Action, key: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
     if action.encrypts() {
         if data.len() < SEMIBLOCK {
             return Err(action.bad_length(format!("AES key wrap takes 8 bytes or more, not {}", data.len())));
         }
-        let (padding, count) = padding::pad(data.len(), SEMIBLOCK);
+        let (padding, padding_len) = padding::pad(data.len(), SEMIBLOCK);
         let mut padded = Blob::from(data);
-        padded.extend(&padding[..count]);
-        return kw(action, value, params, &padded);
+        padded.extend(&padding[..padding_len]);
+        return kw(action, key, params, &padded);
     }
-    let mut padded = kw(action, value, params, data)?;
-    let last = padded.len() - SEMIBLOCK;
-    let len = padding::unpad(&padded[last..]).ok_or_else(|| action.corrupt())?;
-    padded.truncate(last + len);
+
+    let mut padded = kw(action, key, params, data)?;
+    let last_start = padded.len() - SEMIBLOCK;
+    let last_len = padding::unpad(&padded[last_start..]).ok_or_else(|| action.corrupt())?;
+    padded.truncate(last_start + last_len);
     Ok(padded)
 }
 
-/// Checks that the initial value is missing or the standard's, as CloudHSM's mechanisms require (AWS CloudHSM User Guide, "AES key
-/// wrapping in AWS CloudHSM": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/manage-aes-key-wrapping.html>).
-pub(super) fn must_be_usual(params: &Params) -> Result<()> {
+/// Checks that the caller passes either no initial value or the default one, as CloudHSM's own mechanisms
+/// require (AWS CloudHSM User Guide, "AES key wrapping in AWS CloudHSM":
+/// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/manage-aes-key-wrapping.html>).
+pub(super) fn check_default_icv(params: &Params) -> Result<()> {
     match params {
         Params::Iv(iv) if iv.as_slice() != KW_ICV => {
             Err(bad_params("the mechanism takes no initial value, or eight times A6"))
@@ -83,57 +93,76 @@ pub(super) fn must_be_usual(params: &Params) -> Result<()> {
     }
 }
 
-/// Wraps or unwraps with KWP. The data has at least 1 byte. The wrapped data is padded to a multiple of 8 and has 8 more.
-pub(super) fn kwp(action: Action, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
-    let cipher = cipher(action, value)?;
+/// Wraps or unwraps with KWP. The plaintext has at least 1 byte. The ciphertext is as long as the plaintext
+/// padded to whole semiblocks, plus one semiblock.
+pub(super) fn kwp(action: Action, key: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
+    let cipher = block_cipher(action, key)?;
     let icv = initial_value(params, KWP_ICV)?;
+
     if action.encrypts() {
-        let len = u32::try_from(data.len()).ok().filter(|len| *len > 0).ok_or_else(|| {
-            action
-                .bad_length(format!("AES key wrap with padding takes 1 to 2^32-1 bytes, not {}", data.len()))
-        })?;
-        let mut out = Blob::zeroed(SEMIBLOCK + data.len().next_multiple_of(SEMIBLOCK));
-        out[..4].copy_from_slice(&icv);
-        out[4..SEMIBLOCK].copy_from_slice(&len.to_be_bytes());
-        out[SEMIBLOCK..SEMIBLOCK + data.len()].copy_from_slice(data);
-        forward(&cipher, &mut out);
-        return Ok(out);
+        kwp_wrap(action, &cipher, icv, data)
+    } else {
+        kwp_unwrap(action, &cipher, icv, data)
     }
-    if data.len() < BLOCK || !data.len().is_multiple_of(SEMIBLOCK) {
+}
+
+fn kwp_wrap(action: Action, cipher: &BlockCipher, icv: [u8; 4], plain: &[u8]) -> Result<Blob> {
+    let Ok(len @ 1..) = u32::try_from(plain.len()) else {
+        let message = format!("AES key wrap with padding takes 1 to 2^32-1 bytes, not {}", plain.len());
+        return Err(action.bad_length(message));
+    };
+
+    let mut out = Blob::zeroed(SEMIBLOCK + plain.len().next_multiple_of(SEMIBLOCK));
+    out[..4].copy_from_slice(&icv);
+    out[4..SEMIBLOCK].copy_from_slice(&len.to_be_bytes());
+    out[SEMIBLOCK..SEMIBLOCK + plain.len()].copy_from_slice(plain);
+
+    wrap_semiblocks(cipher, &mut out);
+    Ok(out)
+}
+
+fn kwp_unwrap(action: Action, cipher: &BlockCipher, icv: [u8; 4], wrapped: &[u8]) -> Result<Blob> {
+    if wrapped.len() < BLOCK_LEN || !wrapped.len().is_multiple_of(SEMIBLOCK) {
         return Err(action.bad_length(format!(
             "AES key wrap with padding yields 16 bytes or more, in steps of 8, not {}",
-            data.len()
+            wrapped.len()
         )));
     }
-    let mut halves = Blob::from(data);
-    let found = backward(&cipher, &mut halves);
-    let padded = &halves[SEMIBLOCK..];
-    let len = kwp_len(&found, icv, padded).ok_or_else(|| action.corrupt())?;
+
+    let mut semiblocks = Blob::from(wrapped);
+    let header = unwrap_semiblocks(cipher, &mut semiblocks);
+
+    let padded = &semiblocks[SEMIBLOCK..];
+    let len = kwp_plaintext_len(&header, icv, padded).ok_or_else(|| action.corrupt())?;
     Ok(Blob::from(&padded[..len]))
 }
 
-/// Returns the data's length, if the initial value, the length and the padding are right. Neither the result nor the time reveals
-/// which of them is wrong (RFC 5649 section 3).
-fn kwp_len(found: &[u8; SEMIBLOCK], icv: [u8; 4], padded: &[u8]) -> Option<usize> {
+/// Returns the length of the plaintext if the initial value and the length in `header` and the zero padding
+/// are all valid (RFC 5649 section 3). Neither the result nor the timing reveals which check has failed.
+fn kwp_plaintext_len(header: &[u8; SEMIBLOCK], icv: [u8; 4], padded: &[u8]) -> Option<usize> {
     let mut len = [0; 4];
-    len.copy_from_slice(&found[4..]);
+    len.copy_from_slice(&header[4..]);
     let len = u32::from_be_bytes(len);
-    let most = u32::try_from(padded.len()).ok()?;
-    // `padded` has at least 8 bytes. The last half block has 1 to 8 bytes of data.
-    let least = most - SEMIBLOCK as u32 + 1;
-    let mut good: Choice = found[..4].ct_eq(&icv) & !len.ct_gt(&most) & !least.ct_gt(&len);
-    for (place, byte) in (least..most).zip(&padded[padded.len() - SEMIBLOCK + 1..]) {
-        let is_data = len.ct_gt(&place);
-        good &= is_data | byte.ct_eq(&0);
+
+    // `padded` has at least one semiblock, and its last semiblock must contain 1 to 8 bytes of plaintext.
+    let max_len = u32::try_from(padded.len()).ok()?;
+    let min_len = max_len - SEMIBLOCK as u32 + 1;
+    let mut is_valid: Choice = header[..4].ct_eq(&icv) & !len.ct_gt(&max_len) & !min_len.ct_gt(&len);
+
+    // Each of the last 7 bytes must be either plaintext or zero.
+    for (index, byte) in (min_len..max_len).zip(&padded[padded.len() - SEMIBLOCK + 1..]) {
+        let is_plaintext = len.ct_gt(&index);
+        is_valid &= is_plaintext | byte.ct_eq(&0);
     }
-    bool::from(good).then_some(len as usize)
+    bool::from(is_valid).then_some(len as usize)
 }
 
-fn cipher(action: Action, value: &[u8]) -> Result<BlockCipher> {
-    check_key(action, value)?;
-    BlockCipher::new(action.encrypts(), value).map_err(|_| library_failed())
+fn block_cipher(action: Action, key: &[u8]) -> Result<BlockCipher> {
+    check_key(action, key)?;
+    BlockCipher::new(action.encrypts(), key).map_err(library_error)
 }
 
+/// Returns the caller's initial value, or `default` if there are no parameters.
 fn initial_value<const N: usize>(params: &Params, default: [u8; N]) -> Result<[u8; N]> {
     match params {
         Params::None => Ok(default),
@@ -144,60 +173,67 @@ fn initial_value<const N: usize>(params: &Params, default: [u8; N]) -> Result<[u
     }
 }
 
-/// Applies the wrapping function W of SP 800-38F to half blocks, the first of which is the initial value. With two half blocks
-/// that's the block cipher itself (RFC 5649 section 4.1).
-fn forward(cipher: &BlockCipher, halves: &mut [u8]) {
-    let mut block = Zeroizing::new([0; BLOCK]);
-    if halves.len() == BLOCK {
-        block.copy_from_slice(halves);
+/// Applies the wrapping function W of NIST SP 800-38F in place. The first semiblock is the initial value.
+fn wrap_semiblocks(cipher: &BlockCipher, semiblocks: &mut [u8]) {
+    let mut block = Zeroizing::new([0; BLOCK_LEN]);
+
+    // KWP encrypts two semiblocks directly as one AES block (RFC 5649 section 4.1).
+    if semiblocks.len() == BLOCK_LEN {
+        block.copy_from_slice(semiblocks);
         cipher.apply(&mut block);
-        halves.copy_from_slice(&*block);
+        semiblocks.copy_from_slice(&*block);
         return;
     }
-    let (first, rest) = halves.split_at_mut(SEMIBLOCK);
+
+    // The first half of `block` is the integrity register, which RFC 3394 calls A.
+    let (first, rest) = semiblocks.split_at_mut(SEMIBLOCK);
     block[..SEMIBLOCK].copy_from_slice(first);
     let mut step: u64 = 0;
-    for _ in 0..6 {
-        for half in rest.as_chunks_mut::<SEMIBLOCK>().0 {
+    for _ in 0..ROUNDS {
+        for semiblock in rest.as_chunks_mut::<SEMIBLOCK>().0 {
             step += 1;
-            block[SEMIBLOCK..].copy_from_slice(half);
+            block[SEMIBLOCK..].copy_from_slice(semiblock);
             cipher.apply(&mut block);
-            count(&mut block, step);
-            half.copy_from_slice(&block[SEMIBLOCK..]);
+            xor_step(&mut block, step);
+            semiblock.copy_from_slice(&block[SEMIBLOCK..]);
         }
     }
+
     first.copy_from_slice(&block[..SEMIBLOCK]);
 }
 
-/// Applies the inverse of [`forward`]. Returns the first half block, which the caller must check.
-fn backward(cipher: &BlockCipher, halves: &mut [u8]) -> Zeroizing<[u8; SEMIBLOCK]> {
-    let mut found = Zeroizing::new([0; SEMIBLOCK]);
-    let mut block = Zeroizing::new([0; BLOCK]);
-    let (first, rest) = halves.split_at_mut(SEMIBLOCK);
+/// Applies the inverse of [`wrap_semiblocks`], which leaves the plaintext after the first semiblock. Returns
+/// the recovered initial value, which the caller must check.
+fn unwrap_semiblocks(cipher: &BlockCipher, semiblocks: &mut [u8]) -> Zeroizing<[u8; SEMIBLOCK]> {
+    let mut block = Zeroizing::new([0; BLOCK_LEN]);
+    let (first, rest) = semiblocks.split_at_mut(SEMIBLOCK);
     block[..SEMIBLOCK].copy_from_slice(first);
+
     if rest.len() == SEMIBLOCK {
         block[SEMIBLOCK..].copy_from_slice(rest);
         cipher.apply(&mut block);
         rest.copy_from_slice(&block[SEMIBLOCK..]);
     } else {
-        let mut step = (rest.len() / SEMIBLOCK * 6) as u64;
-        for _ in 0..6 {
-            for half in rest.as_chunks_mut::<SEMIBLOCK>().0.iter_mut().rev() {
-                count(&mut block, step);
-                block[SEMIBLOCK..].copy_from_slice(half);
+        let mut step = (rest.len() / SEMIBLOCK * ROUNDS) as u64;
+        for _ in 0..ROUNDS {
+            for semiblock in rest.as_chunks_mut::<SEMIBLOCK>().0.iter_mut().rev() {
+                xor_step(&mut block, step);
+                block[SEMIBLOCK..].copy_from_slice(semiblock);
                 cipher.apply(&mut block);
-                half.copy_from_slice(&block[SEMIBLOCK..]);
+                semiblock.copy_from_slice(&block[SEMIBLOCK..]);
                 step -= 1;
             }
         }
     }
-    found.copy_from_slice(&block[..SEMIBLOCK]);
-    found
+
+    let mut initial_value = Zeroizing::new([0; SEMIBLOCK]);
+    initial_value.copy_from_slice(&block[..SEMIBLOCK]);
+    initial_value
 }
 
-/// XORs the number of the step into the first half of the block.
-fn count(block: &mut [u8; BLOCK], step: u64) {
-    for (byte, count) in block.iter_mut().zip(step.to_be_bytes()) {
-        *byte ^= count;
+/// XORs the big-endian step counter into the first half of the block.
+fn xor_step(block: &mut [u8; BLOCK_LEN], step: u64) {
+    for (byte, step_byte) in block.iter_mut().zip(step.to_be_bytes()) {
+        *byte ^= step_byte;
     }
 }

@@ -130,6 +130,7 @@ fn ctr() {
 
 /// The test cases of the GCM specification (McGrew and Viega, appendix B).
 #[test]
+#[expect(clippy::too_many_lines, reason = "a flat table of test vectors")]
 fn gcm() {
     const PLAIN: &str = "d9313225f88406e5a55909c5aff5269a86a7a9531534f7da2e4c303d8a318a72\
                          1c3c0c95956809532fcf0e2449a6b525b16aedf5aa0de657ba637b391aafd255";

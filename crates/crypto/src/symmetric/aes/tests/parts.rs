@@ -119,7 +119,8 @@ proptest! {
             let _ = wrap(&value, spec, &params, &data);
             let opened = unwrap(&KEY, spec, &params, &data);
             if !matches!(kind, MechanismType::AES_CBC | MechanismType::AES_CBC_PAD) {
-                // CBC opens everything, and unpadding garbage succeeds once in 255 times; a forged tag doesn't.
+                // CBC opens everything, and unpadding garbage succeeds once in 255 times; a forged tag
+                // doesn't.
                 prop_assert!(opened.is_err());
             }
         }

@@ -78,3 +78,16 @@ fn hss_signatures_are_judged_as_published() {
     }
     assert!(!seen.contains(&0), "{seen:?}");
 }
+
+/// An HSS signature starts with the number of its signed public keys, which is one less than the levels.
+#[test]
+fn an_hss_signature_with_the_largest_key_count_is_invalid() {
+    let (_, [public, message, mut signature]) =
+        vectors::<2, 3>(include_str!("vectors/hss.txt")).into_iter().next().unwrap();
+    let public = Attributes::new().with(A::VALUE, public);
+    let key = imported(ObjectClass::PublicKey, KeyType::Hss, &public).unwrap();
+    signature[..4].fill(0xff);
+
+    let result = verify(&key, &Mechanism::plain(MechanismType::HSS), Input::Message(&message), &signature);
+    assert_eq!(refusal(result), ReturnCode::SIGNATURE_INVALID);
+}

@@ -50,7 +50,7 @@ impl<'a> Hss<'a> {
     pub(super) fn verify(&self, message: &[u8], signature: &'a [u8]) -> Option<bool> {
         let mut reader = Reader(signature);
         let signed_keys = reader.u32()?;
-        if signed_keys + 1 != self.levels {
+        if signed_keys.checked_add(1) != Some(self.levels) {
             return None;
         }
 

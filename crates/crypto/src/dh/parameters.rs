@@ -30,7 +30,9 @@ pub(super) fn generate(keygen: &KeyGeneration<'_>, template: &Attributes) -> Res
     let key_type = keygen.spec.key_type;
 
     let is_diffie_hellman = matches!(key_type, Some(KeyType::Dh | KeyType::X942Dh));
-    if is_diffie_hellman && subprime_bits.is_none_or(|subprime_bits| subprime_bits + 1 == bits) {
+    if is_diffie_hellman
+        && subprime_bits.is_none_or(|subprime_bits| subprime_bits.checked_add(1) == Some(bits))
+    {
         return safe_prime_group(bits, key_type == Some(KeyType::X942Dh));
     }
 

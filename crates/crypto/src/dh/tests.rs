@@ -108,6 +108,16 @@ fn new_parameters_are_a_group_of_x942() {
 }
 
 #[test]
+fn the_largest_subprime_size_is_rejected() {
+    let mechanism = Mechanism::plain(MechanismType::X9_42_DH_PARAMETER_GEN);
+    let template =
+        Attributes::new().with(AttributeType::PRIME_BITS, 2048).with(AttributeType::SUBPRIME_BITS, u64::MAX);
+
+    let error = generate_parameters(&mechanism, &template).unwrap_err();
+    assert_eq!(error.code, ReturnCode::ATTRIBUTE_VALUE_INVALID);
+}
+
+#[test]
 fn der_encodings_come_back() {
     for (kind, template) in [(MechanismType::DH_PKCS_KEY_PAIR_GEN, group(2048)), {
         let wanted = Attributes::new().with(AttributeType::PRIME_BITS, 2048);

@@ -2,7 +2,7 @@
 
 use strongroom_model::{Blob, Hash, Hkdf, Result, Salt};
 
-use super::{check_len, len_out_of_range, missing_len, other_key};
+use super::{check_fixed_len, check_len, missing_len, other_key};
 use crate::mac::hmac_into;
 use crate::operations::family::{Wanted, wrong_params};
 
@@ -18,9 +18,7 @@ pub(super) fn derive(base: &[u8], params: &Hkdf, request: &Wanted<'_>, max_len: 
     }
 
     let prk = prk.ok_or_else(|| wrong_params("HKDF without extraction and without expansion"))?;
-    if request.len.is_some_and(|len| len != hash.len()) {
-        return Err(len_out_of_range(0, hash.len()));
-    }
+    check_fixed_len(request.len, hash.len())?;
     Ok(prk)
 }
 

@@ -3,7 +3,7 @@
 use strongroom_model::{Algorithm, Blob, Error, Ike, MechanismSpec, Prf, Result, ReturnCode, limits};
 
 use super::simple::check_base_key_bytes;
-use super::{check_len, missing_len, other_key, prf, truncate_to};
+use super::{check_fixed_len, check_len, missing_len, other_key, prf, truncate_to};
 use crate::operations::family::{Wanted, wrong_params};
 use crate::symmetric::secret::SecretKey;
 
@@ -65,14 +65,7 @@ fn ike_prf(
         prf_block(prf, &base.value, &[new_key, nonces])?
     };
 
-    if let Some(len) = request.len
-        && len != prf.len()
-    {
-        return Err(Error::new(
-            ReturnCode::KEY_SIZE_RANGE,
-            format!("this gives {} bytes, not {len}", prf.len()),
-        ));
-    }
+    check_fixed_len(request.len, prf.len())?;
     Ok(output)
 }
 

@@ -144,7 +144,22 @@ fn counter_blocks(block_len: usize, len: usize, mut fill: impl FnMut(u32, &mut [
 
 /// Returns `len` if it's in the range 1 to `max_len`.
 fn check_len(len: usize, max_len: usize) -> Result<usize> {
-    if (1..=max_len).contains(&len) { Ok(len) } else { Err(len_out_of_range(len, max_len)) }
+    if !(1..=max_len).contains(&len) {
+        let message = format!("this gives 1 to {max_len} bytes, not {len}");
+        return Err(Error::new(ReturnCode::KEY_SIZE_RANGE, message));
+    }
+    Ok(len)
+}
+
+/// Checks that the requested length, if there is one, equals the length of a fixed-size output.
+fn check_fixed_len(requested_len: Option<usize>, output_len: usize) -> Result<()> {
+    if let Some(len) = requested_len
+        && len != output_len
+    {
+        let message = format!("this gives {output_len} bytes, not {len}");
+        return Err(Error::new(ReturnCode::KEY_SIZE_RANGE, message));
+    }
+    Ok(())
 }
 
 /// Keeps the first `len` bytes of a derived value, or all bytes if `len` is `None`. Fails if the value is too
@@ -153,10 +168,6 @@ fn truncate_to(mut value: Blob, len: Option<usize>) -> Result<Blob> {
     let len = check_len(len.unwrap_or(value.len()), value.len().min(limits::MAX_SECRET))?;
     value.truncate(len);
     Ok(value)
-}
-
-fn len_out_of_range(len: usize, max_len: usize) -> Error {
-    Error::new(ReturnCode::KEY_SIZE_RANGE, format!("this gives 1 to {max_len} bytes, not {len}"))
 }
 
 fn missing_len() -> Error {

@@ -73,6 +73,15 @@ fn hkdf_answers_as_its_rfc() {
     assert_eq!(derived(MechanismType::HKDF_DATA, params(), b"key", Some(most)).unwrap().keys[0].len(), most);
 }
 
+#[test]
+fn hkdf_extraction_reports_the_requested_length() {
+    let hkdf = Hkdf { extract: true, expand: false, hash: Hash::Sha256, salt: Salt::None, info: Blob::new() };
+
+    let error = derived(MechanismType::HKDF_DERIVE, Params::Hkdf(hkdf), b"key", Some(16)).unwrap_err();
+    assert_eq!(error.code, ReturnCode::KEY_SIZE_RANGE);
+    assert!(error.to_string().contains("this gives 32 bytes, not 16"), "{error}");
+}
+
 /// RFC 6070 and RFC 7914 section 11.
 #[test]
 fn pbkdf2_answers_as_its_rfcs() {

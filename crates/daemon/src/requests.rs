@@ -12,7 +12,7 @@ use crate::audited_requests::AuditedRequest;
 use crate::aws::{Aws, SeedingError};
 use crate::manager::ClusterManager;
 use crate::manager::apis::ApiHost;
-use crate::manager::fault_plans::Reach;
+use crate::manager::faults::plans::Reach;
 use crate::monitoring::Monitors;
 use crate::recovery::{Recovery, backup_command, retry_unserved};
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use strongroom_daemon_control::{ControlRequest, ControlResponse, Handler, RequestError};
 
-use crate::monitoring::token_figures::Exporter;
+use crate::monitoring::token_metrics::Exporter;
 use crate::requests::RequestHandler;
 
 /// Refuses what would be lost with the temporary home directory, or seal the token under that directory's

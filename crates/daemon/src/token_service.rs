@@ -18,7 +18,7 @@ use strongroom_os::{files, process};
 use strongroom_softhsm_files::TokenDirectory;
 use strongroom_wire::token_gate::CLUSTER;
 
-use crate::monitoring::token_figures::Exporter;
+use crate::monitoring::token_metrics::Exporter;
 use crate::monitoring::{Monitors, keep_timelines};
 use crate::requests::RequestHandler;
 use crate::token::{Storage, TokenServiceError};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use strongroom_aws::{Clock, Timestamp};
 
 use crate::manager::ClusterManager;
-use crate::manager::clock::HsmClock;
+use crate::manager::faults::clock::HsmClock;
 
 /// The system's clock, with the daemon's guard against jumps. Fault plans move that of KMS and Private CA, so
 /// that tests needn't wait for deletions, rotations and the end of certificates.

@@ -21,7 +21,7 @@ use super::records::{OpenError, open_records, read_records};
 use super::services::{open_kms, open_private_ca};
 use super::{AwsConfig, AwsError, https};
 use crate::manager::ClusterManager;
-use crate::manager::unserved::{Remedy, Unserved};
+use crate::manager::unavailable::{Remedy, Unserved};
 
 /// How long a stop waits for a node that is being made or removed.
 const WORKER_STOP_GRACE: Duration = Duration::from_secs(10);

@@ -35,7 +35,7 @@ use self::instance::Running;
 use self::records::{OpenError, read_records, record_kinds};
 use crate::manager::ClusterManager;
 use crate::manager::apis::ApiHost;
-use crate::manager::unserved::{Remedy, Unserved};
+use crate::manager::unavailable::{Remedy, Unserved};
 
 /// How long a pause waits until the stores of the APIs are closed.
 const STORE_CLOSE_TIMEOUT: Duration = Duration::from_secs(10);

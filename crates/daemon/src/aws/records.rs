@@ -12,7 +12,7 @@ use super::AwsError;
 use super::error::ApiError;
 use crate::manager::ClusterManager;
 use crate::manager::restore_marker::RestoreMarker;
-use crate::manager::unserved::{Remedy, Unserved};
+use crate::manager::unavailable::{Remedy, Unserved};
 
 /// Why an API doesn't start.
 pub(super) enum OpenError {

@@ -2,12 +2,12 @@
 
 pub(crate) mod addresses;
 mod conditions;
-mod ending;
 mod error;
 mod fault_injection;
 pub(crate) mod fault_server;
 mod members;
 mod owner;
+mod removal;
 #[cfg(test)]
 #[path = "../../../daemon-listener/src/test_client.rs"]
 mod test_client;

@@ -13,10 +13,10 @@ use strongroom_daemon_backups::RecordSource;
 use strongroom_daemon_home::AwsApi;
 use strongroom_model::{Blob, hex};
 
-use super::ClusterManager;
-use super::clock::HsmClocks;
-use super::confirmed_time::ConfirmedTime;
-use super::unserved::Unserved;
+use crate::manager::ClusterManager;
+use crate::manager::confirmed_time::ConfirmedTime;
+use crate::manager::faults::clock::HsmClocks;
+use crate::manager::unavailable::Unserved;
 
 /// How long a command waits for a service's background work, which a hanging node can block.
 const DUE_WORK_TIMEOUT: Duration = Duration::from_secs(20);

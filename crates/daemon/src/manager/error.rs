@@ -11,13 +11,13 @@ use strongroom_daemon_home::{HomeError, OtherKeysError};
 use strongroom_daemon_machines::{MachinesError, SetupError};
 use strongroom_store::StoreError;
 
-use super::authorities::AuthorityError;
-use super::machines::MoveError;
-use super::restore_marker::RestoreMarker;
-use super::unserved::Unserved;
 use crate::cluster::addresses::AddressError;
 use crate::cluster::{NotServedError, ServiceError};
-use crate::manager::fault_plans::PlanError;
+use crate::manager::certificates::authorities::AuthorityError;
+use crate::manager::faults::plans::PlanError;
+use crate::manager::machines::MoveError;
+use crate::manager::restore_marker::RestoreMarker;
+use crate::manager::unavailable::Unserved;
 
 /// Why the daemon didn't carry out a request. Each message says what failed, why, and what to do.
 #[derive(Debug, thiserror::Error)]

@@ -10,9 +10,9 @@ use strongroom_daemon_listener::SharedState;
 use strongroom_model::Handle;
 use strongroom_node::StoredObject;
 
-use super::{ClusterManager, ManagerError};
 use crate::cluster::ClusterService;
-use crate::manager::fault_plans::PlanError;
+use crate::manager::faults::plans::PlanError;
+use crate::manager::{ClusterManager, ManagerError};
 
 /// The most calls in a response about a recording.
 const MAX_CALLS: usize = 10_000;

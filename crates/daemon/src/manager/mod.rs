@@ -1,34 +1,21 @@
 //! All clusters of a home directory: opens, creates, deletes and moves them.
 
 pub(crate) mod apis;
-pub(crate) mod authorities;
-mod certificates;
-pub(crate) mod clock;
+pub(crate) mod certificates;
 pub(crate) mod confirmed_time;
-pub(crate) mod disk_space;
-mod early_stores;
-pub(crate) mod ending;
 mod error;
-pub(crate) mod expiry;
-pub(crate) mod fault_plans;
-mod following;
+pub(crate) mod faults;
 pub(crate) mod inspection;
 pub(crate) mod inventory;
-mod lifecycle;
-pub(crate) mod listed_files;
-mod local_stores;
+pub(crate) mod lifecycle;
 pub(crate) mod machines;
-mod managed;
-mod members;
-pub(crate) mod opening;
+pub(crate) mod quarantine;
 pub(crate) mod registry;
-mod reopen;
 pub(crate) mod restore_marker;
 pub(crate) mod root_keys;
-pub(crate) mod set_aside;
 pub(crate) mod slots;
-mod start;
-pub(crate) mod unserved;
+pub(crate) mod startup;
+pub(crate) mod unavailable;
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -52,19 +39,21 @@ use strongroom_store::{SledStore, Store, StoreError, StoreFollower};
 
 use crate::cluster::addresses::Addresses;
 use crate::cluster::{ClusterService, ServiceError, fault_command};
-use crate::manager::authorities::{Authorities, AuthorityError};
-use crate::manager::clock::HsmClocks;
-use crate::manager::disk_space::DiskSpace;
-use crate::manager::expiry::ServiceCertificates;
-use crate::manager::local_stores::LocalStores;
-use apis::ApiHost;
-use confirmed_time::ConfirmedTime;
-use early_stores::EarlyStores;
-use registry::{NameReservation, Registry};
-use root_keys::KeyFiles;
+use crate::manager::apis::ApiHost;
+use crate::manager::certificates::authorities::{Authorities, AuthorityError};
+use crate::manager::certificates::expiry::ServiceCertificates;
+use crate::manager::confirmed_time::ConfirmedTime;
+use crate::manager::faults::clock::HsmClocks;
+use crate::manager::faults::disk_space::DiskSpace;
+use crate::manager::inventory::local_stores::LocalStores;
+use crate::manager::lifecycle::deletion;
+use crate::manager::registry::{NameReservation, Registry};
+use crate::manager::root_keys::KeyFiles;
+use crate::manager::startup::early_stores::EarlyStores;
+use crate::manager::startup::opening;
 
 pub use error::{ManagerError, StartError};
-pub(crate) use following::Followed;
+pub(crate) use machines::following::Followed;
 
 /// How long calls may take when the daemon stops.
 const GRACE: Duration = Duration::from_secs(2);
@@ -164,7 +153,7 @@ impl ClusterManager {
 
         let stores = self.stores();
         check_socket_path(&self.home.socket(name, NodeId(last_node)))?;
-        ending::finish_removal(&self.home, name).map_err(|error| ManagerError::LeftOver {
+        deletion::finish_removal(&self.home, name).map_err(|error| ManagerError::LeftOver {
             name: name.to_owned(),
             path: self.home.cluster(name),
             error,

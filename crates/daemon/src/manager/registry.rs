@@ -8,9 +8,9 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use strongroom_daemon_control::UnservedCluster;
 use strongroom_os::places::{is_device_name, is_same_name};
 
-use super::ManagerError;
-use super::unserved::Unserved;
 use crate::cluster::ClusterService;
+use crate::manager::ManagerError;
+use crate::manager::unavailable::Unserved;
 
 /// The clusters of a daemon.
 pub(crate) struct Registry {

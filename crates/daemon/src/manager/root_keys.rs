@@ -12,8 +12,8 @@ use strongroom_daemon_home::{
 };
 use strongroom_daemon_machines::published_keys;
 
-use super::set_aside::SetAside;
-use super::{ClusterManager, ManagerError};
+use crate::manager::quarantine::SetAside;
+use crate::manager::{ClusterManager, ManagerError};
 
 /// What the daemon knows of the files.
 #[derive(Default)]

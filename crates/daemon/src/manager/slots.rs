@@ -13,8 +13,8 @@ use strongroom_daemon_machines::{Layout, MachineLayout, SharedStores};
 use strongroom_model::{is_managed_cluster, is_service_cluster};
 use strongroom_os::process::host_name;
 
-use super::listed_files::read_intact;
-use super::{ClusterManager, ManagerError};
+use crate::manager::inventory::listed_files::read_intact;
+use crate::manager::{ClusterManager, ManagerError};
 
 impl ClusterManager {
     /// Copies the slots of `client.toml` into the inventory, unless the file is lost.

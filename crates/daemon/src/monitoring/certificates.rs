@@ -1,7 +1,7 @@
 //! Lists the certificates that belong to no cluster, for the troubles and the metrics.
 
 use crate::manager::ClusterManager;
-use crate::manager::expiry::{CertificateKind, Expiry};
+use crate::manager::certificates::expiry::{CertificateKind, Expiry};
 
 /// Returns the ends of the certificates that belong to no cluster, the earliest first.
 pub(super) fn of_daemon(manager: &ClusterManager) -> Vec<Expiry> {

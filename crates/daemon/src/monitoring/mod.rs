@@ -2,12 +2,12 @@
 
 mod certificates;
 mod disk;
-mod figures;
 mod inventory;
+mod metrics;
 mod overview;
+mod problems;
 mod source;
-pub(crate) mod token_figures;
-mod troubles;
+pub(crate) mod token_metrics;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -108,7 +108,7 @@ impl Monitors {
 
     /// Returns what is wrong with the daemon and each cluster, also while no console runs.
     pub(crate) fn troubles(&self) -> Vec<ClusterTroubles> {
-        troubles::troubles(&self.manager, &self.source.consistency)
+        problems::troubles(&self.manager, &self.source.consistency)
     }
 
     /// Returns the last calls of a cluster that failed, the oldest first.

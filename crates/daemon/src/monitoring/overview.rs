@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use strongroom_daemon_control::{About, ClusterTroubles, NodeState, Trouble};
 use strongroom_monitor::{Moment, Recent, Totals};
 
-use super::figures::last_backup;
+use super::metrics::last_backup;
 use crate::cluster::ClusterService;
 use crate::manager::ClusterManager;
 

@@ -9,10 +9,10 @@ use strongroom_model::NodeId;
 use strongroom_monitor::{Action, Figures, Moment, Part, Source, SourceError, short};
 use strongroom_text::CommandTarget;
 
-use super::troubles::troubles;
-use super::{figures, inventory, overview};
+use super::problems::troubles;
+use super::{inventory, metrics, overview};
 use crate::cluster::ClusterService;
-use crate::manager::fault_plans::{PlanError, Reach};
+use crate::manager::faults::plans::{PlanError, Reach};
 use crate::manager::{ClusterManager, ManagerError};
 use crate::recovery::Consistency;
 
@@ -93,7 +93,7 @@ impl Source for ManagerSource {
     fn figures(&self) -> Figures {
         self.manager
             .upgrade()
-            .map(|manager| figures::of(&manager, &troubles(&manager, &self.consistency)))
+            .map(|manager| metrics::of(&manager, &troubles(&manager, &self.consistency)))
             .unwrap_or_default()
     }
 }

@@ -8,9 +8,9 @@ use strongroom_daemon_home::AwsApi;
 use strongroom_model::is_managed_cluster;
 use strongroom_store::{Revision, SledStore, Snapshot, Store, Write};
 
-use super::damaged_in_etcd::keep_raw;
+use super::corrupt_in_etcd::keep_raw;
 use super::{Recovery, RecoveryError};
-use crate::manager::set_aside::SetAside;
+use crate::manager::quarantine::SetAside;
 
 /// The first format whose certificates all have check digits in their serial numbers.
 const WITH_CHECK_DIGITS: u32 = 5;

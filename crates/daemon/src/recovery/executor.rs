@@ -11,16 +11,17 @@ use strongroom_daemon_home::{AwsApi, Home, HomeError, ListedFile, files};
 use strongroom_model::{NodeId, is_managed_cluster};
 
 use super::api_records::is_of_cloudhsm_api;
-use super::facts::{HomeFacts, ImageFacts};
+use super::inputs::{HomeFacts, ImageFacts};
 use super::plan::{ClusterStep, FilePlan, Former, KeyStep, Plan, Refusal, plan};
 use super::{Recovery, RecoveryError};
-use crate::manager::listed_files::read_intact;
+use crate::manager::ClusterManager;
+use crate::manager::inventory::listed_files::read_intact;
+use crate::manager::lifecycle::deletion;
+use crate::manager::quarantine::SetAside;
 use crate::manager::registry::NameReservation;
 use crate::manager::restore_marker::RestoreMarker;
 use crate::manager::root_keys::given_keys;
-use crate::manager::set_aside::SetAside;
-use crate::manager::unserved::{Remedy, Unserved};
-use crate::manager::{ClusterManager, ending};
+use crate::manager::unavailable::{Remedy, Unserved};
 
 /// A restore that is under way.
 struct Run<'a> {
@@ -302,8 +303,8 @@ impl Recovery<'_> {
     /// Deletes what a failed restore has left, and moves the files of the former cluster back.
     fn put_back(&self, name: &str, aside: SetAside) {
         let home = self.manager.home();
-        let marked = if home.cluster(name).exists() { ending::mark(home, name) } else { Ok(()) };
-        match marked.and_then(|()| ending::finish_removal(home, name)) {
+        let marked = if home.cluster(name).exists() { deletion::mark(home, name) } else { Ok(()) };
+        match marked.and_then(|()| deletion::finish_removal(home, name)) {
             Ok(()) => aside.undo(),
             Err(error) => tracing::error!(
                 "a restore of cluster {name} failed, and what is left of it can't be deleted: {error}. The former cluster is in {}",

@@ -6,10 +6,10 @@
 
 mod api_records;
 mod consistency;
-mod damaged_in_etcd;
+mod corrupt_in_etcd;
 mod error;
 mod executor;
-mod facts;
+mod inputs;
 mod plan;
 mod repair;
 mod rotation;
@@ -31,7 +31,7 @@ use strongroom_node::Clock;
 
 pub(crate) use self::consistency::Consistency;
 pub use self::error::RecoveryError;
-use self::facts::{HomeFacts, ImageFacts};
+use self::inputs::{HomeFacts, ImageFacts};
 pub(crate) use self::repair::retry_unserved;
 pub use self::schedule::keep_backups;
 pub(crate) use self::schedule::keep_images;

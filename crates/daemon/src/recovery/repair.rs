@@ -10,9 +10,9 @@ use strongroom_store::SledStore;
 
 use super::api_records::is_of_cloudhsm_api;
 use super::{Recovery, RecoveryError};
-use crate::manager::listed_files::{Loss, paths_of};
-use crate::manager::opening::accepted_marker;
-use crate::manager::unserved::{Remedy, Unserved};
+use crate::manager::inventory::listed_files::{Loss, paths_of};
+use crate::manager::startup::opening::accepted_marker;
+use crate::manager::unavailable::{Remedy, Unserved};
 use crate::manager::{ClusterManager, ManagerError};
 
 /// Opens again what has failed for a reason that can pass, such as a full disk.

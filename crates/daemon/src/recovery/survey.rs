@@ -13,14 +13,14 @@ use strongroom_model::Blob;
 use strongroom_node::Clock;
 
 use super::Recovery;
-use super::facts::{
+use super::inputs::{
     BackedUpCluster, HomeFacts, ImageFacts, KeyFacts, PasswordHashes, PresentCluster, PresentRecords,
     Problem, ServedCluster,
 };
-use crate::manager::listed_files::{is_intact, is_intact_twin, read_intact};
+use crate::manager::inventory::listed_files::{is_intact, is_intact_twin, read_intact};
+use crate::manager::quarantine::are_linked;
 use crate::manager::restore_marker::RestoreMarker;
-use crate::manager::set_aside::are_linked;
-use crate::manager::unserved::Unserved;
+use crate::manager::unavailable::Unserved;
 
 const CONFIG: ListedFile = ListedFile::DaemonConfig;
 

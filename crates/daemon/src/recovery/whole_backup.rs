@@ -13,7 +13,7 @@ use strongroom_model::{is_managed_cluster, is_service_cluster};
 
 use super::{Recovery, RecoveryError};
 use crate::cluster::{BACKUP_CLAIM, ClusterService};
-use crate::manager::listed_files::{is_intact_twin, read_intact, twin_name};
+use crate::manager::inventory::listed_files::{is_intact_twin, read_intact, twin_name};
 use crate::manager::restore_marker::RestoreMarker;
 
 const CLIENT_CONFIG: &str = ListedFile::ClientConfig.name();

@@ -8,7 +8,7 @@ use strongroom_daemon_home::AwsApi;
 use strongroom_model::is_managed_cluster;
 
 use crate::manager::ClusterManager;
-use crate::manager::unserved::restore_command;
+use crate::manager::unavailable::restore_command;
 
 /// How a cluster and the records of the CloudHSM API differ.
 #[derive(Debug, PartialEq, Eq)]

@@ -7,8 +7,8 @@ use strongroom_daemon_control::{Part, Severity, Trouble};
 use strongroom_daemon_home::ListedFile;
 
 use crate::manager::ClusterManager;
-use crate::manager::listed_files::{Loss, damage_of, twin_name};
-use crate::manager::unserved::{restore_command, restore_file_command, restore_or_give_up};
+use crate::manager::inventory::listed_files::{Loss, damage_of, twin_name};
+use crate::manager::unavailable::{restore_command, restore_file_command, restore_or_give_up};
 
 pub(super) const UNUSABLE_CA: &str = "A CA of the home directory can't be used";
 

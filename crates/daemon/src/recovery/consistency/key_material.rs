@@ -11,7 +11,7 @@ use strongroom_daemon_home::AwsApi;
 use strongroom_model::{AttributeType, ObjectClass, Value};
 
 use crate::manager::ClusterManager;
-use crate::manager::unserved::restore_command;
+use crate::manager::unavailable::restore_command;
 
 /// How long a result is reused, for each key: a minute with 100,000.
 const REUSE_PER_KEY: Duration = Duration::from_micros(600);

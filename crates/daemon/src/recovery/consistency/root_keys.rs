@@ -8,7 +8,7 @@ use strongroom_daemon_home::{Home, KeyFile};
 
 use super::inventory::UNUSABLE_CA;
 use crate::manager::ClusterManager;
-use crate::manager::set_aside::are_linked;
+use crate::manager::quarantine::are_linked;
 
 pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
     let mut troubles = Vec::new();

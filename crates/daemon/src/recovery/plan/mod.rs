@@ -6,10 +6,10 @@
 //! `selection.rs` chooses the parts, and `placement.rs` gives each cluster its place. `root_keys.rs` and
 //! `files.rs` add the rest. `summary.rs` and `warnings.rs` describe the result.
 
+mod error;
 mod files;
 mod passwords;
 mod placement;
-mod refusal;
 mod root_keys;
 mod selection;
 mod settings;
@@ -23,9 +23,9 @@ use strongroom_cluster::RestoreOptions;
 use strongroom_daemon_control::{Part, RestoreRequest};
 use strongroom_daemon_home::{AwsApi, Inventory};
 
+pub(crate) use self::error::Refusal;
 pub(super) use self::files::FilePlan;
-pub(crate) use self::refusal::Refusal;
-use super::facts::{HomeFacts, ImageFacts, ServedCluster};
+use super::inputs::{HomeFacts, ImageFacts, ServedCluster};
 
 const MIB: u64 = 1024 * 1024;
 

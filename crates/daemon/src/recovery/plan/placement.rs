@@ -5,7 +5,7 @@ use strongroom_daemon_control::ClusterSelection;
 use strongroom_model::{is_managed_cluster, is_service_cluster};
 
 use super::{Former, Planner, Refusal};
-use crate::recovery::facts::{BackedUpCluster, HomeFacts, PresentCluster, Problem};
+use crate::recovery::inputs::{BackedUpCluster, HomeFacts, PresentCluster, Problem};
 
 impl Planner<'_> {
     /// Returns what a cluster replaces under its own name, or `None` if it works here.

@@ -5,7 +5,7 @@ use strongroom_daemon_home::OtherKeysError;
 use strongroom_model::is_service_cluster;
 
 use super::{KeyStep, Plan, Planner, Refusal};
-use crate::recovery::facts::PresentCluster;
+use crate::recovery::inputs::PresentCluster;
 
 impl Planner<'_> {
     /// Sets the plan's root keys, and the empty clusters that go with the present ones.

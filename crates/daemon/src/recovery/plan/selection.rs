@@ -5,7 +5,7 @@ use strongroom_daemon_home::{AwsApi, Inventory, ListedCluster};
 use strongroom_model::{is_managed_cluster, is_service_cluster};
 
 use super::{ClusterStep, Plan, Planner, Refusal, Skip};
-use crate::recovery::facts::{PresentCluster, PresentRecords};
+use crate::recovery::inputs::{PresentCluster, PresentRecords};
 
 impl Planner<'_> {
     /// Returns a plan that still lacks its root keys and files.

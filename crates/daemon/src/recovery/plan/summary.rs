@@ -7,7 +7,7 @@ use strongroom_daemon_home::{AwsApi, Inventory, ListedFile};
 use strongroom_model::is_service_cluster;
 
 use super::{ClusterStep, Former, KeyStep, Plan, Skip};
-use crate::recovery::facts::{HomeFacts, ImageFacts};
+use crate::recovery::inputs::{HomeFacts, ImageFacts};
 
 impl Plan {
     /// Returns the result of the restore, before it has begun.

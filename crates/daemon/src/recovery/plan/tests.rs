@@ -7,7 +7,7 @@ use strongroom_daemon_control::{
 use strongroom_daemon_home::{ListedCluster, ListedFile};
 
 use super::*;
-use crate::recovery::facts::{BackedUpCluster, KeyFacts, PresentCluster, PresentRecords, Problem};
+use crate::recovery::inputs::{BackedUpCluster, KeyFacts, PresentCluster, PresentRecords, Problem};
 
 const MANAGED: &str = "cluster-aaaaaaaaaaa";
 

@@ -8,7 +8,7 @@ use strongroom_daemon_control::ambiguous_label;
 use super::placement::former_nodes;
 use super::{ClusterStep, Former, KeyStep, Plan};
 use crate::manager::confirmed_time::is_jump;
-use crate::recovery::facts::{HomeFacts, ImageFacts};
+use crate::recovery::inputs::{HomeFacts, ImageFacts};
 
 impl Plan {
     /// Returns sentences without a full stop.

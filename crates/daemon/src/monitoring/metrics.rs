@@ -13,10 +13,10 @@ use strongroom_node::state::Replica;
 use strongroom_node::{Node, Occupancy};
 
 use super::disk::Space;
-use super::{certificates, token_figures};
+use super::{certificates, token_metrics};
 use crate::cluster::{ClusterService, Condition};
 use crate::manager::ClusterManager;
-use crate::manager::expiry::{self, Expiry};
+use crate::manager::certificates::expiry::{self, Expiry};
 
 /// Returns the present figures.
 pub(super) fn of(manager: &ClusterManager, troubles: &[ClusterTroubles]) -> Figures {
@@ -25,7 +25,7 @@ pub(super) fn of(manager: &ClusterManager, troubles: &[ClusterTroubles]) -> Figu
         manager.services().iter().map(|service| of_cluster(manager, service)).collect();
     // A restore may have ended in between, and no series may appear twice.
     clusters.retain(|cluster| !unserved.contains(&cluster.name));
-    clusters.extend(token_figures::collect(manager.home()));
+    clusters.extend(token_metrics::collect(manager.home()));
     let mut aws_calls = Vec::new();
     for api in manager.hosted_services() {
         for CallCount { operation, error, count } in api.calls().iter().flat_map(|calls| calls.totals()) {

@@ -24,7 +24,7 @@ struct LimitedStore {
 
 impl DiskSpace {
     /// Puts a store on this disk.
-    pub(super) fn limit(self: &Arc<Self>, store: Arc<dyn Store>, path: &Path) -> Arc<dyn Store> {
+    pub(in crate::manager) fn limit(self: &Arc<Self>, store: Arc<dyn Store>, path: &Path) -> Arc<dyn Store> {
         Arc::new(LimitedStore { store, dir: path.to_owned(), disk_space: Arc::clone(self) })
     }
 }

@@ -8,8 +8,8 @@ use strongroom_store::etcd::EtcdRecord;
 use super::{Recovery, RecoveryError};
 use crate::manager::StartError;
 use crate::manager::machines::open_shared;
-use crate::manager::opening::{OpenError, Opened};
-use crate::manager::set_aside::SetAside;
+use crate::manager::quarantine::SetAside;
+use crate::manager::startup::opening::{OpenError, Opened};
 
 impl Recovery<'_> {
     /// Moves the records of a cluster from etcd into a file, if the cluster is there and can't be served.

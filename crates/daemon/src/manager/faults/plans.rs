@@ -231,7 +231,7 @@ impl ClusterManager {
     }
 
     /// Ends the plans of remote clients that would affect a cluster that is about to be served.
-    pub(super) fn protect_new_cluster(&self, name: &str) {
+    pub(in crate::manager) fn protect_new_cluster(&self, name: &str) {
         for service in self.services() {
             let cluster = service.cluster().name();
             let Some(plan) = service.confined_plan.lock().upgrade() else { continue };
@@ -319,7 +319,7 @@ impl ClusterManager {
     }
 
     /// Remembers the faults that never fired in the plans of a cluster that is being deleted.
-    pub(super) fn note_last_plans(&self, service: &ClusterService) {
+    pub(in crate::manager) fn note_last_plans(&self, service: &ClusterService) {
         for plan in service.suspended_plans().into_iter().chain([service.plan_status()]) {
             self.unfired.lock().add(service.cluster().name(), plan);
         }

@@ -1,5 +1,9 @@
 //! The start of a daemon: locks the home directory, finishes interrupted work, and serves the clusters.
 
+pub(super) mod early_stores;
+pub(crate) mod opening;
+mod reopen;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
@@ -13,18 +17,19 @@ use strongroom_daemon_home::{Home, KeySource, ListedFile};
 use strongroom_daemon_listener::SharedState;
 use strongroom_daemon_machines::{SharedStores, leave, own_address};
 
-use super::authorities::Authorities;
-use super::clock::HsmClocks;
-use super::confirmed_time::ConfirmedTime;
-use super::early_stores::EarlyStores;
-use super::expiry::ServiceCertificates;
-use super::local_stores::LocalStores;
-use super::machines::{check_histories, finish_moves, open_shared, share_backups};
-use super::opening::{OpenError, Opened, cluster_names, open, start_service};
-use super::registry::Registry;
-use super::unserved::Unserved;
-use super::{ClusterManager, StartError, ending, root_keys};
 use crate::cluster::addresses::{Addresses, Network};
+use crate::manager::certificates::authorities::Authorities;
+use crate::manager::certificates::expiry::ServiceCertificates;
+use crate::manager::confirmed_time::ConfirmedTime;
+use crate::manager::faults::clock::HsmClocks;
+use crate::manager::inventory::local_stores::LocalStores;
+use crate::manager::lifecycle::deletion;
+use crate::manager::machines::{check_histories, finish_moves, open_shared, share_backups};
+use crate::manager::registry::Registry;
+use crate::manager::startup::early_stores::EarlyStores;
+use crate::manager::startup::opening::{OpenError, Opened, cluster_names, open, start_service};
+use crate::manager::unavailable::Unserved;
+use crate::manager::{ClusterManager, StartError, root_keys};
 
 impl ClusterManager {
     /// Locks a home directory, opens its clusters, and serves them.
@@ -68,7 +73,7 @@ impl ClusterManager {
         backups.set_keys(&keys);
         let root = keys.first_root();
 
-        ending::finish(home)?;
+        deletion::finish(home)?;
         backups.load_inventory();
         // As late as possible, since an older version can't read the home directory any more. Each cluster
         // notes its start.

@@ -7,7 +7,7 @@ use strongroom_monitor::Moment;
 
 use super::{MAX_OF_KIND, counted};
 use crate::manager::ClusterManager;
-use crate::manager::expiry::{CertificateKind, Expiry};
+use crate::manager::certificates::expiry::{CertificateKind, Expiry};
 use crate::monitoring::certificates;
 
 /// Returns the troubles of the certificates that belong to no cluster.

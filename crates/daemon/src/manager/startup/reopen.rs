@@ -9,11 +9,11 @@ use strongroom_daemon_home::AwsApi;
 use strongroom_node::Clock;
 use strongroom_store::Store;
 
-use super::opening::{OpenError, Opened, open, start_service};
-use super::registry::NameReservation;
-use super::unserved::{Remedy, Unserved};
-use super::{ClusterManager, ManagerError};
 use crate::cluster::ClusterService;
+use crate::manager::registry::NameReservation;
+use crate::manager::startup::opening::{OpenError, Opened, open, start_service};
+use crate::manager::unavailable::{Remedy, Unserved};
+use crate::manager::{ClusterManager, ManagerError};
 
 impl ClusterManager {
     /// Returns whether an API isn't served, and can come back without a command on this machine.
@@ -77,7 +77,7 @@ impl ClusterManager {
     }
 
     /// Serves a cluster that was opened after the daemon's start.
-    pub(super) fn serve(
+    pub(in crate::manager) fn serve(
         &self,
         reservation: &mut NameReservation<'_>,
         opened: Opened,

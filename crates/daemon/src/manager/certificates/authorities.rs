@@ -14,7 +14,7 @@ use strongroom_daemon_home::{Home, HomeError, InventoryFile, ListedFile, check_p
 use strongroom_model::Blob;
 use strongroom_node::Clock;
 
-use super::ClusterManager;
+use crate::manager::ClusterManager;
 
 const KINDS: [AuthorityKind; 3] =
     [AuthorityKind::Customer, AuthorityKind::AwsRoot, AuthorityKind::ManufacturerRoot];
@@ -104,7 +104,7 @@ impl Authorities {
     }
 
     /// Returns whether a listed key file is missing or can't be decrypted.
-    pub(super) fn is_lost(&self, file: ListedFile) -> bool {
+    pub(in crate::manager) fn is_lost(&self, file: ListedFile) -> bool {
         let Some(kind) = KINDS.into_iter().find(|kind| listed(*kind) == file) else { return false };
         matches!(self.read(kind, &self.loaded.lock().sealing), Err(AuthorityError::NotOpened { .. }))
     }

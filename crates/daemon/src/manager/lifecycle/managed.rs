@@ -9,9 +9,10 @@ use strongroom_daemon_backups::Backups;
 use strongroom_daemon_control::{BackupInfo, BackupReason, ClusterStatus};
 use strongroom_model::{CloudHsmOptions, NodeId};
 
-use super::{ClusterManager, ManagerError, ending};
 use crate::cluster::ClusterService;
 use crate::cluster::addresses::AddressError;
+use crate::manager::lifecycle::deletion;
+use crate::manager::{ClusterManager, ManagerError};
 
 impl ClusterManager {
     /// Returns a cluster, without waiting for one that is being created or removed.
@@ -99,8 +100,8 @@ impl ClusterManager {
             // After a crash in between, the next start finds the cluster, and lists it again.
             self.unlist_cluster(name);
             // Without a complete mark, the next start must not remove the cluster.
-            ending::mark(&self.home, name).map_err(|error| {
-                let _ = ending::unmark(&self.home, name);
+            deletion::mark(&self.home, name).map_err(|error| {
+                let _ = deletion::unmark(&self.home, name);
                 self.list_cluster(&service);
                 ManagerError::NotMarked(name.to_owned(), error)
             })
@@ -120,7 +121,7 @@ impl ClusterManager {
 
     /// Removes a cluster that was created and can't be served. The caller gets an error and discards the
     /// generated passwords.
-    pub(super) fn remove_failed_cluster(&self, name: &str, last_node: u16, had_logs: bool) {
+    pub(in crate::manager) fn remove_failed_cluster(&self, name: &str, last_node: u16, had_logs: bool) {
         (0..=last_node).for_each(|node| self.free_address(name, NodeId(node)));
         self.logs.forget(name, !had_logs);
         if let Some(stores) = self.stores() {
@@ -129,7 +130,7 @@ impl ClusterManager {
             }
             return;
         }
-        match ending::mark(&self.home, name) {
+        match deletion::mark(&self.home, name) {
             Ok(()) => self.remove_ended(name),
             Err(error) => tracing::error!(
                 "cluster {name} can't be served, and {} can't be removed: {error}",
@@ -143,7 +144,7 @@ impl ClusterManager {
         if !self.home.cluster(name).exists() {
             return;
         }
-        match ending::remove(&self.home, name) {
+        match deletion::remove(&self.home, name) {
             Ok(()) => tracing::info!("removed cluster {name}"),
             Err(error) => tracing::warn!(
                 "cluster {name} was removed, but {} can't be deleted; the next start retries: {error}",
@@ -167,7 +168,7 @@ impl ClusterManager {
     }
 
     /// Reserves an address for a node, makes it, and frees the address if that fails.
-    pub(super) fn at_address(
+    pub(in crate::manager) fn at_address(
         &self,
         cluster: &str,
         node: u16,
@@ -180,7 +181,7 @@ impl ClusterManager {
     }
 
     /// Returns a number that no node of a cluster with this name has had. Each node has left an audit log.
-    pub(super) fn fresh_number(&self, cluster: &str) -> u16 {
+    pub(in crate::manager) fn fresh_number(&self, cluster: &str) -> u16 {
         let Ok(entries) = fs::read_dir(self.home.audit_of(cluster)) else { return 0 };
         let numbers = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u16>().ok());
         numbers.max().map_or(0, |last| last.saturating_add(1))

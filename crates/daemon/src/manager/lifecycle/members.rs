@@ -5,8 +5,8 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use strongroom_daemon_control::ClusterStatus;
 use strongroom_model::NodeId;
 
-use super::{ClusterManager, ManagerError};
 use crate::cluster::{ClusterService, ServiceError};
+use crate::manager::{ClusterManager, ManagerError};
 
 impl ClusterManager {
     /// Adds a node to a cluster, after a backup. Returns its number and the cluster's new status.
@@ -91,7 +91,7 @@ impl ClusterManager {
     }
 
     /// Calls `change` with a cluster, and notes its nodes afterward.
-    pub(super) fn change_nodes<T>(
+    pub(in crate::manager) fn change_nodes<T>(
         &self,
         cluster: &str,
         change: impl FnOnce(&ClusterService) -> Result<T, ServiceError>,

@@ -1,15 +1,18 @@
 //! Reading, installing and renewing the certificates of clusters, and when those of services end.
 
+pub(crate) mod authorities;
+pub(crate) mod expiry;
+
 use strongroom_cluster::{Renewal, SystemClock};
 use strongroom_daemon_audit::OwnerAction;
 use strongroom_daemon_control::ClusterCertificates;
 use strongroom_daemon_home::ListedFile;
 use strongroom_node::Clock;
 
-use super::listed_files::paths_of;
-use super::{ClusterManager, ManagerError};
 use crate::cluster::{ClusterService, ServiceError};
-use crate::manager::expiry::{Expiry, ServiceCertificates};
+use crate::manager::certificates::expiry::{Expiry, ServiceCertificates};
+use crate::manager::inventory::listed_files::paths_of;
+use crate::manager::{ClusterManager, ManagerError};
 
 impl ClusterManager {
     /// Returns a cluster's certificates. Until the customer initializes it, these include the roots of the

@@ -1,5 +1,9 @@
 //! Creates and deletes clusters, and replaces their secrets.
 
+pub(crate) mod deletion;
+mod managed;
+mod members;
+
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
@@ -9,9 +13,9 @@ use strongroom_daemon_control::{BackupInfo, ClusterStatus, CreateCluster, Passwo
 use strongroom_model::{CloudHsmOptions, NodeId, Profile, Role, UserName, is_managed_cluster};
 use strongroom_wire::QuorumSettings;
 
-use super::restore_marker::RestoreMarker;
-use super::{ClusterManager, ManagerError};
 use crate::cluster::ServiceError;
+use crate::manager::restore_marker::RestoreMarker;
+use crate::manager::{ClusterManager, ManagerError};
 
 impl ClusterManager {
     /// Creates a cluster and serves it.

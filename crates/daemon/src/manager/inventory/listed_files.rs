@@ -10,7 +10,7 @@ use strongroom_model::Blob;
 use strongroom_os::files::read_regular;
 use strongroom_twin::Answers;
 
-use super::ClusterManager;
+use crate::manager::ClusterManager;
 
 /// The size of the largest file.
 const MAX_FILE_MIB: u64 = 16;

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use strongroom_daemon_machines::{Fate, Messages, SharedStores};
 use strongroom_model::is_service_cluster;
 
-use super::ClusterManager;
-use super::machines::open_shared;
-use super::opening::OpenError;
-use super::unserved::{Remedy, Unserved};
+use crate::manager::ClusterManager;
+use crate::manager::machines::open_shared;
+use crate::manager::startup::opening::OpenError;
+use crate::manager::unavailable::{Remedy, Unserved};
 
 /// The delay before a cluster is opened again after a failure.
 const RETRY: Duration = Duration::from_secs(5);
@@ -63,7 +63,7 @@ impl ClusterManager {
     }
 
     /// Serves a cluster at once if another machine has just created it.
-    pub(super) fn follow_creation(&self, name: &str) {
+    pub(in crate::manager) fn follow_creation(&self, name: &str) {
         if let Some(stores) = self.stores()
             && !self.clusters.has(name)
             && matches!(stores.fate(name, None), Ok(Fate::Present))
@@ -74,7 +74,7 @@ impl ClusterManager {
 
     /// Takes the unserved clusters out of the inventory that are gone from etcd for a known reason. Others
     /// stay, and count as lost. `names` are the clusters in etcd.
-    pub(super) fn forget_deleted(&self, stores: &SharedStores, names: &[String]) {
+    pub(in crate::manager) fn forget_deleted(&self, stores: &SharedStores, names: &[String]) {
         for (name, problem) in self.clusters.problems() {
             if names.contains(&name) || self.has_local_store(&name) {
                 continue;
@@ -206,7 +206,7 @@ impl ClusterManager {
     }
 
     /// Returns whether the home directory has files of a cluster's store.
-    pub(super) fn has_local_store(&self, name: &str) -> bool {
+    pub(in crate::manager) fn has_local_store(&self, name: &str) -> bool {
         self.home.cluster(name).exists() || self.home.commit_marker(name).exists()
     }
 }

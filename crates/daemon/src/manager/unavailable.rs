@@ -13,9 +13,9 @@ use strongroom_os::files::is_device_error;
 use strongroom_store::{StoreError, StoreErrorKind};
 use strongroom_text::CommandTarget;
 
-use super::StartError;
-use super::opening::OpenError;
 use crate::cluster::ServiceError;
+use crate::manager::StartError;
+use crate::manager::startup::opening::OpenError;
 
 /// A part that keeps its name and its files without being served. Whoever asks for it gets this error.
 pub struct Unserved {

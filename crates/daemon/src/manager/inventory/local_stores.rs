@@ -17,7 +17,7 @@ pub(crate) struct LocalStores {
 }
 
 impl LocalStores {
-    pub(super) fn new(inventory: &Arc<InventoryFile>) -> Self {
+    pub(in crate::manager) fn new(inventory: &Arc<InventoryFile>) -> Self {
         Self { inventory: Arc::clone(inventory), watches: Mutex::default() }
     }
 
@@ -46,17 +46,17 @@ impl LocalStores {
     }
 
     /// Keeps the revision of a store that was refused out of the inventory.
-    pub(super) fn unwatch(&self, part: &Part) {
+    pub(in crate::manager) fn unwatch(&self, part: &Part) {
         self.watches.lock().remove(part);
     }
 
     /// Returns the serial number that the store of a cluster in the home directory must have, if it's known.
-    pub(super) fn listed_serial(&self, name: &str) -> Option<String> {
+    pub(in crate::manager) fn listed_serial(&self, name: &str) -> Option<String> {
         self.inventory.get().clusters.remove(name).filter(|listed| !listed.is_shared)?.serial
     }
 
     /// Notes the revisions of all stores in the inventory.
-    pub(super) fn note_revisions(&self) {
+    pub(in crate::manager) fn note_revisions(&self) {
         let watches = self.watches.lock();
         self.inventory.change(|inventory| {
             for (part, watch) in &*watches {

@@ -1,5 +1,7 @@
 //! Clusters in etcd, which other machines serve, too.
 
+pub(super) mod following;
+
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,10 +20,11 @@ use strongroom_model::{is_managed_cluster, is_service_cluster};
 use strongroom_store::etcd::DaemonId;
 use strongroom_store::{SledStore, Snapshot, Store, StoreError, StoreFollower};
 
-use super::opening::{OpenError, Opened, cluster_names, open_cluster};
-use super::{ClusterManager, ManagerError, StartError, ending};
 use crate::cluster::{ClusterService, ServiceError};
-use crate::manager::clock::HsmClocks;
+use crate::manager::faults::clock::HsmClocks;
+use crate::manager::lifecycle::deletion;
+use crate::manager::startup::opening::{OpenError, Opened, cluster_names, open_cluster};
+use crate::manager::{ClusterManager, ManagerError, StartError};
 
 /// Why a cluster can't move to another store.
 #[derive(Debug, thiserror::Error)]
@@ -144,8 +147,8 @@ pub(super) fn finish_moves(
             continue;
         }
         if moved(home, name).exists() && Cluster::is_complete(&snapshot) {
-            ending::mark(home, name).map_err(failed)?;
-            ending::remove(home, name).map_err(failed)?;
+            deletion::mark(home, name).map_err(failed)?;
+            deletion::remove(home, name).map_err(failed)?;
         } else {
             tracing::warn!(
                 "the move of cluster {name} was interrupted: it's still in {}",
@@ -269,7 +272,7 @@ impl ClusterManager {
                 error => error.into(),
             });
         }
-        let removed = ending::mark(&self.home, name).and_then(|()| ending::remove(&self.home, name));
+        let removed = deletion::mark(&self.home, name).and_then(|()| deletion::remove(&self.home, name));
         if let Err(error) = removed.and_then(|()| fs::remove_file(&mark)) {
             tracing::warn!("the next start deletes what is left of cluster {name} here: {error}");
         }
@@ -281,7 +284,7 @@ impl ClusterManager {
         if (is_managed_cluster(name) || is_service_cluster(name)) && service.cluster().has_other_machines() {
             return Err(MoveError::UsedByOthers);
         }
-        ending::finish_removal(&self.home, name).map_err(MoveError::LeftOver)?;
+        deletion::finish_removal(&self.home, name).map_err(MoveError::LeftOver)?;
         let store = self.new_store(name)?;
         service.cluster().move_to(store, &self.keys().roots(), || Ok(()))?;
         stores.remove(name)?;

@@ -17,7 +17,7 @@ use strongroom_softhsm_files::files::entries;
 use strongroom_softhsm_files::homes;
 use strongroom_wire::token_gate::{CLUSTER, RUN_FOLDER_PREFIX};
 
-use super::figures::of_cluster;
+use super::metrics::of_cluster;
 use crate::manager::ClusterManager;
 
 const EXTENSION: &str = "figures";

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use strongroom_daemon_home::{AwsApi, Home};
 use strongroom_store::{SledStore, StoreError};
 
-use super::restore_marker::RestoreMarker;
+use crate::manager::restore_marker::RestoreMarker;
 
 type Opening = JoinHandle<Result<SledStore, StoreError>>;
 
@@ -16,7 +16,7 @@ pub(crate) struct EarlyStores(Mutex<Vec<(AwsApi, Opening)>>);
 
 impl EarlyStores {
     /// Begins to open the stores that can be large. The caller has locked the home directory.
-    pub(super) fn open(home: &Home) -> Self {
+    pub(in crate::manager) fn open(home: &Home) -> Self {
         // Opening would create a lost store, and one that a restore has left unfinished must stay as it is.
         let is_intact = |api: &AwsApi| {
             home.records_of(*api).join("db").exists() && RestoreMarker::check(home, None).is_ok()

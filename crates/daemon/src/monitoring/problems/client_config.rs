@@ -6,7 +6,7 @@ use strongroom_daemon_home::ListedFile;
 
 use super::plain;
 use crate::manager::ClusterManager;
-use crate::manager::listed_files::read_intact;
+use crate::manager::inventory::listed_files::read_intact;
 
 pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
     let path = manager.home().client_config();

@@ -13,7 +13,8 @@ use super::clients::{refusals, with_failed_logins};
 use super::nodes::Nodes;
 use super::{MAX_OF_KIND, apis, begun, certificates, labels, session_objects};
 use crate::cluster::ClusterService;
-use crate::manager::{ClusterManager, expiry};
+use crate::manager::ClusterManager;
+use crate::manager::certificates::expiry;
 
 /// Returns the troubles of a cluster, the worst first.
 pub(super) fn troubles(

@@ -1,11 +1,14 @@
 //! Lists in the inventory the stores that the daemon creates, and finds those that are lost.
 
+pub(crate) mod listed_files;
+pub(super) mod local_stores;
+
 use strongroom_daemon_home::{AwsApi, InventoryFile, ListedCluster, ListedFile};
 
-use super::ClusterManager;
-use super::opening::OpenError;
-use super::unserved::Unserved;
 use crate::cluster::ClusterService;
+use crate::manager::ClusterManager;
+use crate::manager::startup::opening::OpenError;
+use crate::manager::unavailable::Unserved;
 
 impl ClusterManager {
     pub(crate) fn inventory(&self) -> &InventoryFile {

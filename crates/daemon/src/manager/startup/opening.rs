@@ -15,12 +15,12 @@ use strongroom_daemon_listener::SharedState;
 use strongroom_daemon_machines::MachinesError;
 use strongroom_store::{SledStore, Store, StoreError};
 
-use super::StartError;
 use crate::cluster::addresses::Addresses;
 use crate::cluster::{ClusterService, NotServedError, ServiceError};
-use crate::manager::clock::{HsmClock, HsmClocks};
-use crate::manager::disk_space::DiskSpace;
-use crate::manager::local_stores::LocalStores;
+use crate::manager::StartError;
+use crate::manager::faults::clock::{HsmClock, HsmClocks};
+use crate::manager::faults::disk_space::DiskSpace;
+use crate::manager::inventory::local_stores::LocalStores;
 
 /// The result of opening a cluster.
 pub(crate) enum Opened {
@@ -173,12 +173,12 @@ pub(crate) fn accepted_marker(home: &Home, name: &str) -> PathBuf {
 
 /// Returns the file that exists while a restore creates a cluster, until its nodes have begun their audit
 /// logs. Without it, the start after a crash would take the missing logs for deleted.
-pub(super) fn restoring_marker(home: &Home, name: &str) -> PathBuf {
+pub(in crate::manager) fn restoring_marker(home: &Home, name: &str) -> PathBuf {
     home.clusters().join(format!("{name}.restoring"))
 }
 
 /// Serves a cluster that was opened from its store, also if a crash has cut its restore short.
-pub(super) fn start_service(
+pub(in crate::manager) fn start_service(
     home: &Home,
     cluster: Cluster,
     common: &Arc<SharedState>,

@@ -83,7 +83,7 @@ impl Config {
         let problem = |problem| ServeError::Config { file: file.to_owned(), problem };
         let text = files::read_at_most(file, MAX_CONFIG_MIB).map(Blob::from);
         let text = text.map_err(|error| problem(ConfigError::Unreadable(error)))?;
-        let text = strongroom_text::decode(&text).map_err(|why| problem(ConfigError::NotText(why)))?;
+        let text = strongroom_text::decode(&text).map_err(|reason| problem(ConfigError::NotText(reason)))?;
         let mut config: Self =
             strongroom_text::from_toml(&text).map_err(|error| problem(ConfigError::Toml(error)))?;
         if config.has_secrets() {

@@ -26,7 +26,7 @@ pub use aws::AwsError;
 pub use cluster::addresses::Network;
 pub use error::ServeError;
 pub use manager::{ClusterManager, ManagerError, StartError};
-pub use recovery::{RecoveryError, backup_command, keep_backups, plan_for_new_home};
+pub use recovery::{RecoveryError, backup_command, plan_for_new_home, run_scheduled_backups};
 pub use serve::{ServeOptions, key_source, serve};
 pub use token::{TokenServiceError, token_objects};
 pub use token_service::{TokenService, TokenState};

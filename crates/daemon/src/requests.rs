@@ -12,9 +12,9 @@ use crate::audited_requests::AuditedRequest;
 use crate::aws::{Aws, SeedingError};
 use crate::manager::ClusterManager;
 use crate::manager::apis::ApiHost;
-use crate::manager::faults::plans::Reach;
+use crate::manager::faults::plans::FaultScope;
 use crate::monitoring::Monitors;
-use crate::recovery::{Recovery, backup_command, retry_unserved};
+use crate::recovery::{Recovery, backup_command, retry_unavailable};
 
 /// Carries out the requests of the control socket.
 pub(crate) struct RequestHandler {
@@ -29,7 +29,7 @@ pub(crate) struct RequestHandler {
 
 impl Handler for RequestHandler {
     fn handle(&self, request: ControlRequest) -> Result<ControlResponse, RequestError> {
-        let audited = AuditedRequest::of(&request);
+        let audited = AuditedRequest::new(&request);
         let response = self.carry_out(request);
         if let Some(request) = audited
             && let Some(action) = request.record(response.is_ok())
@@ -83,12 +83,12 @@ impl RequestHandler {
                 return self.handle(ControlRequest::Status);
             }
             ControlRequest::RetryUnserved => {
-                retry_unserved(&self.manager);
+                retry_unavailable(&self.manager);
                 return self.handle(ControlRequest::Status);
             }
             ControlRequest::ConfirmClock => {
                 self.manager.confirmed_time().confirm();
-                self.manager.finish_due_work();
+                self.manager.finish_scheduled_work();
                 return self.handle(ControlRequest::Status);
             }
             ControlRequest::AuditKey => Ok(ControlResponse::AuditKey(self.manager.audit_key().into_bytes())),
@@ -119,7 +119,7 @@ impl RequestHandler {
                 self.manager.approval_key(&cluster, &officer).map(ControlResponse::ApprovalKey)
             }
             ControlRequest::NoteWriting(file) => {
-                self.manager.note_writing(file);
+                self.manager.record_pending_write(file);
                 Ok(ControlResponse::Done)
             }
             ControlRequest::Slots => Ok(ControlResponse::Slots(self.manager.record_slots(true))),
@@ -134,22 +134,22 @@ impl RequestHandler {
                 self.manager.delete_cluster(&cluster).map(Box::new).map(ControlResponse::Backup)
             }
             ControlRequest::DeleteUnserved { cluster } => {
-                Ok(ControlResponse::SetAside(Recovery::begin(&self.manager).delete_unserved(&cluster)?))
+                Ok(ControlResponse::SetAside(Recovery::begin(&self.manager).delete_unavailable(&cluster)?))
             }
             ControlRequest::Listen { cluster } => self.manager.listen(&cluster).map(ControlResponse::Cluster),
             ControlRequest::FaultPlan { cluster, command } => {
                 if matches!(command, FaultPlanCommand::Load { .. } | FaultPlanCommand::LoadNested { .. }) {
                     self.manager.create_service_cluster(&cluster);
                 }
-                self.manager.plan_command(&cluster, command, Reach::Daemon)
+                self.manager.plan_command(&cluster, command, FaultScope::Daemon)
             }
             ControlRequest::AllowRemoteFaults { cluster, port } => self
                 .manager
-                .allow_remote_faults(&cluster, port, Reach::Cluster)
+                .allow_remote_faults(&cluster, port, FaultScope::Cluster)
                 .map(ControlResponse::FaultPort),
             ControlRequest::AllowDaemonWideFaults { cluster, port } => self
                 .manager
-                .allow_remote_faults(&cluster, port, Reach::Daemon)
+                .allow_remote_faults(&cluster, port, FaultScope::Daemon)
                 .map(ControlResponse::FaultPort),
             ControlRequest::FailedCalls { cluster, limit } => self
                 .monitors
@@ -187,16 +187,16 @@ impl RequestHandler {
             ControlRequest::UnfiredFaults => {
                 Ok(ControlResponse::UnfiredFaults(self.manager.unfired_faults()))
             }
-            ControlRequest::IsUsed => {
-                Ok(ControlResponse::IsUsed(self.manager.common().is_used.swap(false, Ordering::Relaxed)))
-            }
+            ControlRequest::IsUsed => Ok(ControlResponse::IsUsed(
+                self.manager.shared_state().is_used.swap(false, Ordering::Relaxed),
+            )),
             ControlRequest::StopConsole => Ok(ControlResponse::Monitor(self.monitors.stop_console()?)),
-            ControlRequest::Troubles => Ok(ControlResponse::Troubles(self.monitors.troubles())),
+            ControlRequest::Troubles => Ok(ControlResponse::Troubles(self.monitors.problems())),
             ControlRequest::FastPasswordHashes => {
                 Ok(ControlResponse::FastPasswordHashes(self.manager.has_fast_password_hashes()))
             }
             ControlRequest::Keys { cluster, by_label, begins } => {
-                self.manager.keys_beginning(&cluster, by_label, &begins).map(ControlResponse::Objects)
+                self.manager.keys_with_prefix(&cluster, by_label, &begins).map(ControlResponse::Objects)
             }
             ControlRequest::UseEtcd(settings) => {
                 self.manager.use_etcd(&settings)?;

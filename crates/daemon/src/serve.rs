@@ -18,9 +18,9 @@ use crate::audited_requests::ACCEPT_STORE;
 use crate::aws::{Aws, XksConfig};
 use crate::config::{Config, ConfigError};
 use crate::logging::LogFile;
-use crate::manager::{ClusterManager, Configured, Followed};
-use crate::monitoring::{Monitors, keep_timelines};
-use crate::recovery::{keep_backups, keep_images, retry_unserved};
+use crate::manager::{ClusterManager, ConfiguredResources, FollowerState};
+use crate::monitoring::{Monitors, update_timelines};
+use crate::recovery::{maintain_archives, retry_unavailable, run_scheduled_backups};
 use crate::requests::RequestHandler;
 use crate::{ServeError, logging, process, temporary};
 
@@ -96,7 +96,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     if options.is_temporary || hash_cost == HashCost::Fast {
         strongroom_crypto::enable_prepared_keys();
     }
-    let configured = Configured {
+    let configured = ConfiguredResources {
         files: config.files_mut().map(|path| path.clone()).collect(),
         xks_login: config.xks.as_ref().map(XksConfig::login),
     };
@@ -151,9 +151,9 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     tracing::info!("serving {}", home.path().display());
     // Images have their own thread, so that a slow bucket delays no backup. A backup that is being written
     // when the process ends is complete or doesn't exist.
-    repeat("backups", BACKUP_CHECK_INTERVAL, &manager, keep_backups)
-        .and_then(|()| repeat("images", BACKUP_CHECK_INTERVAL, &manager, keep_images))
-        .and_then(|()| repeat("retry", RETRY_INTERVAL, &manager, retry_unserved))
+    repeat("backups", BACKUP_CHECK_INTERVAL, &manager, run_scheduled_backups)
+        .and_then(|()| repeat("images", BACKUP_CHECK_INTERVAL, &manager, maintain_archives))
+        .and_then(|()| repeat("retry", RETRY_INTERVAL, &manager, retry_unavailable))
         .and_then(|()| {
             repeat("upkeep", UPKEEP_INTERVAL, &manager, move |manager| {
                 let now = manager.confirmed_time().now();
@@ -163,7 +163,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
         })
         .and_then(|()| repeat("inventory", INVENTORY_INTERVAL, &manager, ClusterManager::update_inventory))
         .and_then(|()| follow_machines(&manager))
-        .and_then(|()| repeat("timelines", TIMELINE_INTERVAL, &manager, keep_timelines))
+        .and_then(|()| repeat("timelines", TIMELINE_INTERVAL, &manager, update_timelines))
         .and_then(|()| watch_home(&manager, end))
         .map_err(|error| HomeError::io("start a thread for", home.path(), error))?;
     // This fails only if the control socket has gone, which ends the daemon as well.
@@ -248,7 +248,7 @@ fn watch_home(manager: &Arc<ClusterManager>, end: Sender<()>) -> std::io::Result
 fn follow_machines(manager: &Arc<ClusterManager>) -> std::io::Result<()> {
     let manager = Arc::downgrade(manager);
     std::thread::Builder::new().name("machines".to_owned()).spawn(move || {
-        let mut followed = Followed::default();
+        let mut followed = FollowerState::default();
         let mut quick_rounds = 0;
         loop {
             std::thread::sleep(if quick_rounds > 0 { FOLLOW_INTERVAL / 20 } else { FOLLOW_INTERVAL });

@@ -19,7 +19,7 @@ use strongroom_softhsm_files::TokenDirectory;
 use strongroom_wire::token_gate::CLUSTER;
 
 use crate::monitoring::token_metrics::Exporter;
-use crate::monitoring::{Monitors, keep_timelines};
+use crate::monitoring::{Monitors, update_timelines};
 use crate::requests::RequestHandler;
 use crate::token::{Storage, TokenServiceError};
 use crate::token_control::TokenControl;
@@ -89,7 +89,7 @@ impl TokenService {
         let host =
             Arc::new(Host { manager: Arc::downgrade(&manager), storage, has_twin: AtomicBool::new(false) });
         manager.logs().cap();
-        manager.common().token_policy.get_or_init(|| TokenPolicy::new(host.clone()));
+        manager.shared_state().token_policy.get_or_init(|| TokenPolicy::new(host.clone()));
         manager.serve_external(CLUSTER, host.storage.store(), &directory.store(), |store, clock| {
             host.storage.open_cluster(store, clock)
         })?;
@@ -105,7 +105,7 @@ impl TokenService {
 
     /// Lets the processes of a user connect to the nodes.
     pub fn admit(&self, user: u32) {
-        self.manager.common().token_policy.wait().admit(user);
+        self.manager.shared_state().token_policy.wait().admit(user);
     }
 
     /// Returns whether changes go to the token's directory.
@@ -121,7 +121,7 @@ impl TokenService {
     /// Does the repeated work, and returns the state; `None` if the home directory was deleted.
     pub fn poll(&self) -> Option<TokenState> {
         self.manager.end_idle_recording();
-        keep_timelines(&self.manager);
+        update_timelines(&self.manager);
         self.exporter.save(&self.manager);
         let log = self.manager.home().log();
         if files::status(&log).is_ok_and(|found| found.len > MAX_LOG) {
@@ -129,12 +129,12 @@ impl TokenService {
             let _ = File::create(log);
         }
 
-        let common = self.manager.common();
-        let nodes = self.manager.cluster_of(CLUSTER).ok()?.status().nodes;
+        let shared_state = self.manager.shared_state();
+        let nodes = self.manager.service(CLUSTER).ok()?.status().nodes;
         let has_fault = nodes.iter().any(|node| node.state != NodeState::Running || !node.faults.is_empty());
         self.manager.has_home().then(|| TokenState {
             has_clients: nodes.iter().any(|node| node.connections > 0),
-            is_observed: has_fault || common.is_measured() || common.recorder.is_watching(),
+            is_observed: has_fault || shared_state.is_measured() || shared_state.recorder.is_watching(),
         })
     }
 
@@ -159,7 +159,7 @@ impl TokenService {
 
     /// Makes the present fault plan count calls together with the other daemons that have this file.
     pub fn share_counts(&self, file: File) {
-        if let Ok(service) = self.manager.cluster_of(CLUSTER)
+        if let Ok(service) = self.manager.service(CLUSTER)
             && let Some(plan) = &*service.interceptor().plan.read()
         {
             plan.share_counts(file);
@@ -167,8 +167,8 @@ impl TokenService {
     }
 
     /// Keeps the token's figures in the folder of a run, for its metrics.
-    pub fn export_figures(&self, folder: &Path) {
-        self.exporter.start(&self.manager, folder);
+    pub fn export_figures(&self, directory: &Path) {
+        self.exporter.start(&self.manager, directory);
     }
 
     /// Stops the nodes, and waits for the calls that they have accepted. The process must end afterwards.
@@ -187,7 +187,7 @@ impl TokenHost for Host {
     fn unlock(&self, role: Role, pin: &[u8]) -> Result<(), Error> {
         if let Some(token) = self.storage.imported()
             && matches!(role, Role::Admin | Role::CryptoUser)
-            && let Some(service) = self.manager.upgrade().and_then(|manager| manager.cluster_of(CLUSTER).ok())
+            && let Some(service) = self.manager.upgrade().and_then(|manager| manager.service(CLUSTER).ok())
         {
             token.unlock(service.cluster(), role, pin)?;
         }

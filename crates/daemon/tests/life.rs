@@ -9,7 +9,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use rustix::process::Signal;
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon::{ClusterManager, Network};
-use strongroom_daemon::{backup_command, keep_backups};
+use strongroom_daemon::{backup_command, run_scheduled_backups};
 use strongroom_daemon_backups::BackupPolicy;
 use strongroom_daemon_control::{
     BackupCommand, BackupSource, ClusterSelection, ControlError, ControlRequest, ControlResponse, Fault,
@@ -320,9 +320,9 @@ fn replaced_root_keys_are_written_back() {
     let own = fs::read(home.home.root_key()).unwrap();
     fs::write(home.home.root_key(), [7; 32]).unwrap();
     // Somebody may still be copying.
-    keep_backups(&daemon);
+    run_scheduled_backups(&daemon);
     assert_eq!(fs::read(home.home.root_key()).unwrap(), [7; 32]);
-    keep_backups(&daemon);
+    run_scheduled_backups(&daemon);
     assert_eq!(fs::read(home.home.root_key()).unwrap(), own);
     let aside = fs::read_dir(home.home.replaced()).unwrap().next().expect("a folder").unwrap().path();
     assert_eq!(fs::read(aside.join("root.key")).unwrap(), [7; 32]);

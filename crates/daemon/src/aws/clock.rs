@@ -19,7 +19,7 @@ impl ServiceClock {
     pub(super) fn new(manager: &Arc<ClusterManager>, cluster: Option<&str>) -> Arc<Self> {
         Arc::new(Self {
             manager: Arc::clone(manager),
-            of_cluster: cluster.map(|name| manager.clocks().of(name)),
+            of_cluster: cluster.map(|name| manager.clocks().get(name)),
         })
     }
 }

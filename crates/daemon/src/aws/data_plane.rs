@@ -14,9 +14,9 @@ use strongroom_model::{CloudHsmOptions, NodeId};
 use crate::manager::ClusterManager;
 
 /// The clusters of a daemon, and the backups in its home directory.
-pub(crate) struct RealPlane(Arc<ClusterManager>);
+pub(crate) struct DaemonDataPlane(Arc<ClusterManager>);
 
-impl RealPlane {
+impl DaemonDataPlane {
     pub(crate) fn new(manager: &Arc<ClusterManager>) -> Self {
         Self(Arc::clone(manager))
     }
@@ -34,7 +34,7 @@ impl RealPlane {
     }
 }
 
-impl DataPlane for RealPlane {
+impl DataPlane for DaemonDataPlane {
     fn nodes(&self, cluster: &str) -> Option<Vec<PlacedNode>> {
         let status = self.0.status_of(cluster)?;
         let placed = |node: &NodeStatus| PlacedNode {
@@ -96,7 +96,7 @@ impl DataPlane for RealPlane {
     }
 
     fn close(&self, cluster: &str, keep: bool) -> Result<(), DataPlaneError> {
-        self.0.end_cluster(cluster, keep).map_err(failed)
+        self.0.remove_cluster(cluster, keep).map_err(failed)
     }
 
     fn certificates(&self, cluster: &str) -> Result<shapes::Certificates, DataPlaneError> {

@@ -14,14 +14,14 @@ use strongroom_model::{CA_CLUSTER, KMS_CLUSTER};
 use strongroom_store::{Store, StoreFollower};
 
 use super::clock::ServiceClock;
-use super::data_plane::RealPlane;
+use super::data_plane::DaemonDataPlane;
 use super::error::ApiError;
 use super::interceptor::AwsInterceptor;
 use super::records::{OpenError, open_records, read_records};
 use super::services::{open_kms, open_private_ca};
 use super::{AwsConfig, AwsError, https};
 use crate::manager::ClusterManager;
-use crate::manager::unavailable::{Remedy, Unserved};
+use crate::manager::unavailable::{RecoveryHint, UnavailableError};
 
 /// How long a stop waits for a node that is being made or removed.
 const WORKER_STOP_GRACE: Duration = Duration::from_secs(10);
@@ -29,10 +29,10 @@ const WORKER_STOP_GRACE: Duration = Duration::from_secs(10);
 /// The APIs that run. CloudHSM's clusters and backups are kept up to date even if the configuration doesn't
 /// enable the APIs.
 #[derive(Default)]
-pub(super) struct Running {
+pub(super) struct RunningApis {
     pub(super) services: Vec<(AwsApi, Arc<dyn HostedService>)>,
     pub(super) kms: Option<Arc<Kms>>,
-    pub(super) problems: Vec<(AwsApi, Arc<Unserved>)>,
+    pub(super) problems: Vec<(AwsApi, Arc<UnavailableError>)>,
     /// What the server answers with: for each API its service, or a stand-in that names its problem.
     front: Vec<Arc<dyn Service>>,
     /// The threads that follow other machines.
@@ -42,7 +42,7 @@ pub(super) struct Running {
     workers: Option<Receiver<()>>,
 }
 
-impl Running {
+impl RunningApis {
     /// Opens the APIs' records if they exist or the APIs are configured, and starts the server if it's
     /// configured.
     pub(super) fn start(manager: &Arc<ClusterManager>, config: Option<&AwsConfig>) -> Result<Self, AwsError> {
@@ -72,7 +72,7 @@ impl Running {
             let rules = config.map(|config| config.resources.clone()).unwrap_or_default();
             Ok(ResourceManager::open(
                 store,
-                Arc::new(RealPlane::new(manager)),
+                Arc::new(DaemonDataPlane::new(manager)),
                 ServiceClock::new(manager, None),
                 rules,
             )?)
@@ -122,7 +122,12 @@ impl Running {
         open: impl FnOnce(Arc<dyn Store>) -> Result<S, ApiError>,
     ) -> Result<Option<Arc<S>>, AwsError> {
         let unserved = |cause| {
-            OpenError::Unserved(Unserved::new(Part::Api(api), cause, Remedy::InCause, manager.backups()))
+            OpenError::Unavailable(UnavailableError::new(
+                Part::Api(api),
+                cause,
+                RecoveryHint::InCause,
+                manager.backups(),
+            ))
         };
         let opened = (manager.check_root_key().map_err(|error| unserved(error.to_string())))
             .and_then(|()| open_records(manager, api))
@@ -142,7 +147,7 @@ impl Running {
         let problem = match opened {
             Ok(opened) => return Ok(Some(opened)),
             Err(OpenError::Fatal(error)) => return Err(error),
-            Err(OpenError::Unserved(problem)) => problem.logged(),
+            Err(OpenError::Unavailable(problem)) => problem.logged(),
         };
         let stand_in = match api {
             AwsApi::CloudHsm => strongroom_aws_cloudhsm::unserved,
@@ -155,7 +160,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningApis {
     /// Stops the server, then the workers. What they can't finish in time is repeated after the next start.
     fn drop(&mut self) {
         drop(self.server.take());

@@ -31,11 +31,11 @@ pub use self::error::AwsError;
 pub(crate) use self::seed::SeedingError;
 pub(crate) use self::xks::{XksConfig, XksError};
 
-use self::instance::Running;
+use self::instance::RunningApis;
 use self::records::{OpenError, read_records, record_kinds};
 use crate::manager::ClusterManager;
 use crate::manager::apis::ApiHost;
-use crate::manager::unavailable::{Remedy, Unserved};
+use crate::manager::unavailable::{RecoveryHint, UnavailableError};
 
 /// How long a pause waits until the stores of the APIs are closed.
 const STORE_CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -48,7 +48,7 @@ pub(crate) struct Aws {
     /// Whether the daemon is stopping. Locked while stores are opened or closed, and before `running`.
     has_stopped: Mutex<bool>,
     /// Locked only briefly, so that `status` never waits.
-    running: Mutex<Running>,
+    running: Mutex<RunningApis>,
 }
 
 impl Aws {
@@ -57,7 +57,7 @@ impl Aws {
         manager: &Arc<ClusterManager>,
         mut config: Option<AwsConfig>,
     ) -> Result<Arc<Self>, AwsError> {
-        let running = Running::start(manager, config.as_ref())?;
+        let running = RunningApis::start(manager, config.as_ref())?;
         manager.early_stores.close();
         if let Some((config, address)) = config.as_mut().zip(running.address()) {
             config.api.listen = address;
@@ -67,7 +67,7 @@ impl Aws {
         let running = Mutex::new(running);
         let aws =
             Arc::new(Self { manager: Arc::clone(manager), config, has_stopped: Mutex::default(), running });
-        manager.host(Arc::<Self>::downgrade(&aws));
+        manager.register_apis(Arc::<Self>::downgrade(&aws));
         Ok(aws)
     }
 
@@ -77,7 +77,7 @@ impl Aws {
         drop(self.take());
     }
 
-    fn take(&self) -> Running {
+    fn take(&self) -> RunningApis {
         std::mem::take(&mut *self.running.lock())
     }
 
@@ -95,14 +95,14 @@ impl Aws {
         }
         // Choosing the remedy again could download an image, for which a backup must not wait.
         if let Some(problem) = self.problem(api)
-            && matches!(problem.remedy(), Remedy::Restore | Remedy::AcceptOlder)
+            && matches!(problem.hint(), RecoveryHint::Restore | RecoveryHint::AcceptOlder)
             && !self.manager.may_recover(api)
         {
             return Err(problem.to_string());
         }
         read_records(&self.manager, api).map(|snapshot| Some(snapshot.into())).map_err(|error| match error {
             OpenError::Fatal(error) => error.to_string(),
-            OpenError::Unserved(problem) => {
+            OpenError::Unavailable(problem) => {
                 let message = problem.to_string();
                 let problems = &mut self.running.lock().problems;
                 problems.retain(|(of, _)| *of != api);
@@ -132,7 +132,7 @@ impl ApiHost for Aws {
         self.config.as_ref().map(|config| config.api.listen)
     }
 
-    fn problem(&self, api: AwsApi) -> Option<Arc<Unserved>> {
+    fn problem(&self, api: AwsApi) -> Option<Arc<UnavailableError>> {
         self.running.lock().problems.iter().find(|(of, _)| *of == api).map(|(_, problem)| Arc::clone(problem))
     }
 
@@ -159,9 +159,15 @@ impl ApiHost for Aws {
         if *has_stopped {
             return Ok(());
         }
-        let started = Running::start(&self.manager, self.config.as_ref()).inspect_err(|error| {
-            let problem =
-                |api| Unserved::new(Part::Api(api), error.to_string(), Remedy::Retry, self.manager.backups());
+        let started = RunningApis::start(&self.manager, self.config.as_ref()).inspect_err(|error| {
+            let problem = |api| {
+                UnavailableError::new(
+                    Part::Api(api),
+                    error.to_string(),
+                    RecoveryHint::Retry,
+                    self.manager.backups(),
+                )
+            };
             self.running.lock().problems = AwsApi::ALL.map(|api| (api, Arc::new(problem(api)))).into();
         })?;
         *self.running.lock() = started;

@@ -12,12 +12,12 @@ use super::AwsError;
 use super::error::ApiError;
 use crate::manager::ClusterManager;
 use crate::manager::restore_marker::RestoreMarker;
-use crate::manager::unavailable::{Remedy, Unserved};
+use crate::manager::unavailable::{RecoveryHint, UnavailableError};
 
 /// Why an API doesn't start.
 pub(super) enum OpenError {
     /// Only this API is affected.
-    Unserved(Unserved),
+    Unavailable(UnavailableError),
     /// The configuration or the machine is at fault, so the daemon doesn't start.
     Fatal(AwsError),
 }
@@ -29,12 +29,12 @@ impl OpenError {
         let path = manager.home().records_of(api);
         match error.into() {
             ApiError::Store(error) | ApiError::Records(RecordsError::Store(error)) => {
-                Self::Unserved(Unserved::store(part, &error, backups))
+                Self::Unavailable(UnavailableError::store(part, &error, backups))
             }
-            ApiError::Records(error) => Self::Unserved(Unserved::new(
+            ApiError::Records(error) => Self::Unavailable(UnavailableError::new(
                 part,
                 format!("{}: {error}", path.display()),
-                Remedy::InCause,
+                RecoveryHint::InCause,
                 backups,
             )),
             error => Self::Fatal(AwsError::at(&path, error)),
@@ -45,11 +45,11 @@ impl OpenError {
 /// Opens the records of an API: in etcd if the clusters are there, else in the home directory.
 pub(super) fn open_records(manager: &ClusterManager, api: AwsApi) -> Result<Arc<dyn Store>, OpenError> {
     let part = Part::Api(api);
-    let unserved = |cause, remedy| {
-        Err(OpenError::Unserved(Unserved::new(part.clone(), cause, remedy, manager.backups())))
+    let unserved = |cause, hint| {
+        Err(OpenError::Unavailable(UnavailableError::new(part.clone(), cause, hint, manager.backups())))
     };
     if let Err(marker) = RestoreMarker::check(manager.home(), Some(&part)) {
-        return unserved(marker.to_string(), Remedy::InCause);
+        return unserved(marker.to_string(), RecoveryHint::InCause);
     }
     let path = manager.home().records_of(api);
     if manager.has_lost_records(api) {
@@ -57,7 +57,7 @@ pub(super) fn open_records(manager: &ClusterManager, api: AwsApi) -> Result<Arc<
         if let Some(cluster) = api.own_cluster() {
             cause += &format!(", so there are no records of the keys in the cluster {cluster}");
         }
-        return unserved(cause, Remedy::RestoreOrGiveUp);
+        return unserved(cause, RecoveryHint::RestoreOrGiveUp);
     }
 
     let failed = |error| OpenError::new(manager, api, error);

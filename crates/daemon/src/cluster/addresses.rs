@@ -141,21 +141,21 @@ impl Addresses {
     }
 
     /// Returns the address of a node, if it has one.
-    pub(crate) fn of(&self, cluster: &str, node: NodeId) -> Option<SocketAddrV4> {
+    pub(crate) fn get(&self, cluster: &str, node: NodeId) -> Option<SocketAddrV4> {
         self.given.lock().get(cluster)?.get(&node.0).copied()
     }
 
     /// Returns the address that clients learn. They replace an unspecified one by the host that they have reached,
     /// which is wrong for the nodes of another machine.
-    pub(crate) fn announced(&self, cluster: &str, node: NodeId) -> Option<SocketAddrV4> {
-        let address = self.of(cluster, node)?;
+    pub(crate) fn advertised(&self, cluster: &str, node: NodeId) -> Option<SocketAddrV4> {
+        let address = self.get(cluster, node)?;
         let machine = self.machine.get().filter(|own| address.ip().is_unspecified() && !own.is_loopback());
         Some(machine.map_or(address, |machine| SocketAddrV4::new(*machine, address.port())))
     }
 
     /// Gives a node the requested address, or any. A node that has an address keeps it, unless another is
     /// requested.
-    pub(crate) fn allot(
+    pub(crate) fn assign(
         &self,
         cluster: &str,
         node: NodeId,
@@ -182,7 +182,7 @@ impl Addresses {
             return self.give(&mut given, cluster, node, former);
         }
         drop(given);
-        self.allot(cluster, node, None)
+        self.assign(cluster, node, None)
     }
 
     fn give(
@@ -352,20 +352,20 @@ mod tests {
         let (_dir, home) = home();
         let network = Network { port: 0, ..Network::default() };
         let addresses = open(&home, network.clone());
-        let first = addresses.allot("a", NodeId(0), None).unwrap();
-        let second = addresses.allot("a", NodeId(1), None).unwrap();
+        let first = addresses.assign("a", NodeId(0), None).unwrap();
+        let second = addresses.assign("a", NodeId(1), None).unwrap();
         let [net, a, b, _] = first.ip().octets();
         assert_eq!(net, 127);
         assert_eq!(second.ip().octets()[..3], [127, a, b], "nodes of a cluster are neighbours");
         assert_ne!(first, second);
-        assert_eq!(addresses.allot("a", NodeId(0), None).unwrap(), first);
+        assert_eq!(addresses.assign("a", NodeId(0), None).unwrap(), first);
 
         let text = format!("{{\n  \"a\": {{\n    \"0\": \"{first}\",\n    \"1\": \"{second}\"\n  }}\n}}");
         assert_eq!(std::fs::read_to_string(home.addresses()).unwrap(), text, "the file's format is fixed");
         let again = open(&home, network);
-        assert_eq!(again.of("a", NodeId(1)), Some(second));
+        assert_eq!(again.get("a", NodeId(1)), Some(second));
         again.free("a", NodeId(1));
-        assert_eq!(again.of("a", NodeId(1)), None);
+        assert_eq!(again.get("a", NodeId(1)), None);
     }
 
     #[test]
@@ -376,13 +376,13 @@ mod tests {
         let addresses = open(&home, Network { port, ..Network::default() });
         let requested = Ipv4Addr::new(127, 3, 2, 1);
         assert_eq!(
-            addresses.allot("a", NodeId(0), Some(requested)).unwrap(),
+            addresses.assign("a", NodeId(0), Some(requested)).unwrap(),
             SocketAddrV4::new(requested, port)
         );
-        let taken = addresses.allot("b", NodeId(4), Some(requested)).unwrap_err();
+        let taken = addresses.assign("b", NodeId(4), Some(requested)).unwrap_err();
         assert!(matches!(&taken, AddressError::Taken { cluster, node: 0, .. } if cluster == "a"), "{taken}");
         for away in [Ipv4Addr::new(192, 0, 2, 1), Ipv4Addr::LOCALHOST] {
-            let error = addresses.allot("b", NodeId(4), Some(away)).unwrap_err();
+            let error = addresses.assign("b", NodeId(4), Some(away)).unwrap_err();
             assert!(matches!(error, AddressError::NotFree { .. }), "{error}");
         }
     }
@@ -396,7 +396,7 @@ mod tests {
             Network { addresses: vec![Ipv4Addr::new(127, 9, 9, 9)], port: base, ..Network::default() },
         );
         let ports: Vec<_> =
-            (0..3).map(|node| addresses.allot("a", NodeId(node), None).unwrap().port()).collect();
+            (0..3).map(|node| addresses.assign("a", NodeId(node), None).unwrap().port()).collect();
         assert!(ports[0] < ports[1] && ports[1] < ports[2], "{ports:?}");
         assert!(ports[0] >= base, "{ports:?}");
     }
@@ -409,12 +409,12 @@ mod tests {
         // Where the file is drafted.
         let obstacle = home.addresses().with_extension("new");
         std::fs::create_dir(&obstacle).unwrap();
-        let error = addresses.allot("a", NodeId(0), None).unwrap_err();
+        let error = addresses.assign("a", NodeId(0), None).unwrap_err();
         assert!(matches!(error, AddressError::NotStored { .. }), "{error}");
-        assert_eq!(addresses.of("a", NodeId(0)), None);
+        assert_eq!(addresses.get("a", NodeId(0)), None);
         std::fs::remove_dir(&obstacle).unwrap();
-        let address = addresses.allot("a", NodeId(0), None).unwrap();
-        assert_eq!(open(&home, network).of("a", NodeId(0)), Some(address));
+        let address = addresses.assign("a", NodeId(0), None).unwrap();
+        assert_eq!(open(&home, network).get("a", NodeId(0)), Some(address));
     }
 
     #[test]

@@ -14,7 +14,7 @@ pub(crate) struct Condition {
     /// Unlike the state in its status, this is `Disconnected` while its machine doesn't reach etcd.
     pub(crate) state: NodeState,
     /// Whether that is why it's disconnected, so that no command can reconnect it.
-    pub(crate) lacks_etcd: bool,
+    pub(crate) has_lost_etcd: bool,
     /// Its other faults. Each text continues a sentence that begins with the node.
     pub(crate) faults: Vec<String>,
     /// Whether it's on this machine and answers requests, so that the daemon can count its errors.
@@ -27,15 +27,15 @@ pub(crate) struct Condition {
 
 impl Condition {
     fn is_like(&self, other: &Self) -> bool {
-        (self.state, self.lacks_etcd, &self.faults) == (other.state, other.lacks_etcd, &other.faults)
+        (self.state, self.has_lost_etcd, &self.faults) == (other.state, other.has_lost_etcd, &other.faults)
     }
 }
 
 impl ClusterService {
     /// Returns the condition of each node, also of those on other machines.
     pub(crate) fn conditions(&self) -> BTreeMap<NodeId, Condition> {
-        if let Some(_turn) = self.injecting.try_lock() {
-            self.note_conditions(None);
+        if let Some(_change_guard) = self.injecting.try_lock() {
+            self.update_conditions(None);
         }
         self.conditions.lock().clone()
     }
@@ -60,7 +60,7 @@ impl ClusterService {
     }
 
     /// Compares the nodes with what is known of them. `cause` says who has just changed them.
-    pub(super) fn note_conditions(&self, cause: Option<&str>) {
+    pub(super) fn update_conditions(&self, cause: Option<&str>) {
         let mut known = self.conditions.lock();
         let (now, is_first) = (Moment::now(), known.is_empty());
         let mark = |node: NodeId, kind, what: &str, cause: Option<String>| {
@@ -69,7 +69,7 @@ impl ClusterService {
         };
         let mut before = std::mem::take(&mut *known);
         let statuses = self.node_statuses();
-        let has_news = !statuses.iter().any(|status| self.lacks_etcd(status));
+        let has_news = !statuses.iter().any(|status| self.has_lost_etcd(status));
         for status in statuses {
             let (node, present) = (status.node, self.condition_of(status, cause, has_news));
             let condition = match before.remove(&node) {
@@ -95,7 +95,7 @@ impl ClusterService {
 
     /// `has_news` says whether this machine still learns what happens on the others.
     fn condition_of(&self, status: NodeStatus, cause: Option<&str>, has_news: bool) -> Condition {
-        let lacks_etcd = self.lacks_etcd(&status);
+        let has_lost_etcd = self.has_lost_etcd(&status);
         let is_counted =
             status.machine.is_none() && status.state != NodeState::Stopped && !self.hangs(status.node);
         let NodeStatus { mut state, mut faults, machine, .. } = status;
@@ -110,7 +110,7 @@ impl ClusterService {
                 faults.push("may be down".to_owned());
                 Some(format!("Without etcd, this machine learns nothing of the machine {machine}"))
             }
-            None if lacks_etcd => {
+            None if has_lost_etcd => {
                 state = NodeState::Disconnected;
                 let cause = match self.cluster.stopped() {
                     Some(_) => "The daemon has stopped serving the cluster",
@@ -120,7 +120,7 @@ impl ClusterService {
             }
             None => cause.map(str::to_owned),
         };
-        Condition { state, lacks_etcd, faults, is_counted, since: None, cause }
+        Condition { state, has_lost_etcd, faults, is_counted, since: None, cause }
     }
 
     fn hangs(&self, node: NodeId) -> bool {
@@ -129,7 +129,7 @@ impl ClusterService {
     }
 
     /// Returns whether a node of this machine is disconnected because etcd is unreachable or unusable.
-    fn lacks_etcd(&self, status: &NodeStatus) -> bool {
+    fn has_lost_etcd(&self, status: &NodeStatus) -> bool {
         if self.cluster.stopped().is_some() {
             return status.machine.is_none();
         }

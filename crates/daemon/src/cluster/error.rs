@@ -48,8 +48,8 @@ pub enum ServiceError {
     },
     #[error("the daemon sets the passwords of cluster {cluster} itself, and its users are never locked")]
     ServiceUsers { cluster: String },
-    #[error("cluster {cluster} belongs to an AWS API, so it wasn't deleted: {remedy}")]
-    OwnedByApi { cluster: String, remedy: &'static str },
+    #[error("cluster {cluster} belongs to an AWS API, so it wasn't deleted: {hint}")]
+    OwnedByApi { cluster: String, hint: &'static str },
     #[error("your own CA certifies cluster {cluster}: name a new one with `strongroom cluster initialize`")]
     CustomerCa { cluster: String },
     #[error("responses can be delayed by at most {MAX_DELAY_MS} ms, not {ms}")]

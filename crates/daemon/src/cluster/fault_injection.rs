@@ -15,12 +15,12 @@ use super::{ClusterService, NodeEntry, ServiceError};
 impl ClusterService {
     /// Injects a fault into a node, or ends one. `cause` says who wants that, for the console.
     pub(crate) fn fault(&self, id: NodeId, fault: Fault, cause: &str) -> Result<(), ServiceError> {
-        let _turn = self.change_lock()?;
+        let _change_guard = self.change_lock()?;
         let _injecting = self.injecting.lock();
         // What has happened before has another cause.
-        self.note_conditions(None);
+        self.update_conditions(None);
         let injected = self.inject(id, fault);
-        self.note_conditions(Some(cause));
+        self.update_conditions(Some(cause));
         injected
     }
 
@@ -60,7 +60,7 @@ impl ClusterService {
                 }
             }
         }
-        let what = self.node_entries.lock().get(&id).map(NodeEntry::faults_in_words).unwrap_or_default();
+        let what = self.node_entries.lock().get(&id).map(NodeEntry::fault_descriptions).unwrap_or_default();
         if what.is_empty() {
             tracing::info!("{name} has no faults");
         } else {
@@ -132,7 +132,7 @@ impl ClusterService {
     pub(crate) fn remove_token(&self) {
         self.interceptor.token.remove();
         self.watch_requests();
-        self.common.recorder.count_removal();
+        self.shared_state.recorder.count_removal();
 
         for running in self.node_entries.lock().values().filter_map(|entry| entry.running.as_ref()) {
             running.node.lose_session_state();
@@ -156,7 +156,7 @@ impl ClusterService {
     }
 
     pub(super) fn watch_requests_of(&self, interceptor: &Interceptor) {
-        let is_watched = self.interceptor.is_active() || self.common.recorder.is_on();
+        let is_watched = self.interceptor.is_active() || self.shared_state.recorder.is_on();
         interceptor.faults.change(|injected| injected.is_watched = is_watched);
     }
 
@@ -175,7 +175,7 @@ impl ClusterService {
     /// Returns the number of faults that its nodes and its plan have.
     pub(crate) fn active_faults(&self) -> u64 {
         let of_nodes: usize =
-            self.node_entries.lock().values().map(|entry| entry.faults_in_words().len()).sum();
+            self.node_entries.lock().values().map(|entry| entry.fault_descriptions().len()).sum();
         let of_plan = self.interceptor.plan.read().as_ref().map_or(0, |plan| plan.judge.plan().faults.len());
         (of_nodes + of_plan) as u64
     }
@@ -236,7 +236,7 @@ impl ClusterService {
 
 impl NodeEntry {
     /// Describes the node's faults. Each text continues a sentence that begins with "it".
-    pub(super) fn faults_in_words(&self) -> Vec<String> {
+    pub(super) fn fault_descriptions(&self) -> Vec<String> {
         let stopped = self.running.is_none().then(|| STOPPED.to_owned());
         let disconnected = self.is_disconnected.then(|| DISCONNECTED.to_owned());
         let injected = self.interceptor.faults.now().map(InjectedFaults::describe).unwrap_or_default();

@@ -12,7 +12,7 @@ use strongroom_daemon_listener::Connections;
 use strongroom_model::NodeId;
 
 use super::error::FaultyNode;
-use super::{ClusterService, NodeEntry, REMOVAL_GRACE, Running, ServiceError};
+use super::{ClusterService, NodeEntry, REMOVAL_GRACE, RunningNode, ServiceError};
 
 impl ClusterService {
     /// Starts listening for TLS on all nodes. Nodes without an address get one.
@@ -20,16 +20,16 @@ impl ClusterService {
         if self.cluster.certificates().is_none() {
             return Err(ServiceError::NoTlsKey { cluster: self.name() });
         }
-        let _turn = self.change_lock()?;
+        let _change_guard = self.change_lock()?;
         let nodes: Vec<_> = self.node_entries.lock().keys().copied().collect();
-        nodes.iter().try_for_each(|id| self.addresses.allot(self.cluster.name(), *id, None).map(drop))?;
+        nodes.iter().try_for_each(|id| self.addresses.assign(self.cluster.name(), *id, None).map(drop))?;
         self.listen_at_addresses()
     }
 
     /// Starts listening for TLS on the nodes that have an address.
     pub(crate) fn listen_at_addresses(&self) -> Result<(), ServiceError> {
         for (id, node_entry) in &mut *self.node_entries.lock() {
-            let address = self.addresses.of(self.cluster.name(), *id);
+            let address = self.addresses.get(self.cluster.name(), *id);
             if let (Some(address), Some(running)) = (address, &mut node_entry.running) {
                 running.listener.start_tls(address, &self.tls_policy)?;
             }
@@ -45,14 +45,14 @@ impl ClusterService {
         address: Option<Ipv4Addr>,
         backups: Option<&Backups>,
     ) -> Result<NodeId, ServiceError> {
-        let _turn = self.change_lock()?;
+        let _change_guard = self.change_lock()?;
         if let Some(backups) = backups {
             self.make_backup(backups, BackupReason::NodeAdded)?;
         }
         let next = self.cluster.next_node();
         // Clients learn the address as soon as the node is a member.
         if address.is_some() || self.has_addresses() {
-            self.addresses.allot(self.cluster.name(), next, address)?;
+            self.addresses.assign(self.cluster.name(), next, address)?;
         }
         let node = self.cluster.add_node().inspect_err(|_| self.addresses.free(self.cluster.name(), next))?;
         let id = node.id();
@@ -60,7 +60,7 @@ impl ClusterService {
             // Another machine has added a node meanwhile.
             self.addresses.free(self.cluster.name(), next);
             if address.is_some() || self.has_addresses() {
-                self.addresses.allot(self.cluster.name(), id, address)?;
+                self.addresses.assign(self.cluster.name(), id, address)?;
             }
             self.publish();
         }
@@ -81,7 +81,7 @@ impl ClusterService {
     /// Removes a node after it has finished the calls that it has. Its session objects are lost. With
     /// `backups`, makes a backup first.
     pub(crate) fn remove_node(&self, id: NodeId, backups: Option<&Backups>) -> Result<(), ServiceError> {
-        let _turn = self.change_lock()?;
+        let _change_guard = self.change_lock()?;
         let is_elsewhere = self.cluster.other_nodes().iter().any(|other| other.node == id);
         if !is_elsewhere {
             self.check_removal(id)?;
@@ -115,7 +115,7 @@ impl ClusterService {
             });
         }
         let node_entry = self.node_entries.lock().remove(&id);
-        if let Some(Running { node, .. }) = node_entry.and_then(|node_entry| node_entry.running) {
+        if let Some(RunningNode { node, .. }) = node_entry.and_then(|node_entry| node_entry.running) {
             self.logs.end(self.cluster.name(), &node);
         }
         self.addresses.free(self.cluster.name(), id);
@@ -124,14 +124,14 @@ impl ClusterService {
     }
 
     /// Ends the nodes that another machine has removed from the cluster.
-    pub(crate) fn end_removed(&self) {
+    pub(crate) fn shut_down_removed_nodes(&self) {
         for id in self.cluster.forget_removed() {
             if let Some(leaving) = self.stop_listening(id) {
                 // They are disconnected, so their clients have gone to other nodes.
                 leaving.sever();
             }
             let node_entry = self.node_entries.lock().remove(&id);
-            if let Some(Running { node, .. }) = node_entry.and_then(|node_entry| node_entry.running) {
+            if let Some(RunningNode { node, .. }) = node_entry.and_then(|node_entry| node_entry.running) {
                 self.logs.end(self.cluster.name(), &node);
             }
             self.addresses.free(self.cluster.name(), id);
@@ -179,7 +179,7 @@ impl ClusterService {
     pub(super) fn listen_again(&self, id: NodeId) -> Result<(), HomeError> {
         let stopped = self.node_entries.lock().get_mut(&id).and_then(|node_entry| node_entry.running.take());
         match stopped {
-            Some(Running { node, listener }) => {
+            Some(RunningNode { node, listener }) => {
                 drop(listener);
                 self.start_listening(node).inspect_err(|_| self.give_up(id))
             }

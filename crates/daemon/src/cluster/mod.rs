@@ -42,12 +42,12 @@ pub(crate) use error::{NotServedError, ServiceError};
 const REMOVAL_GRACE: Duration = Duration::from_secs(30);
 
 /// The seconds for which other machines leave a due backup to the machine that has claimed it.
-pub(crate) const BACKUP_CLAIM: u64 = 60;
+pub(crate) const BACKUP_CLAIM_SECONDS: u64 = 60;
 
 /// A cluster with the sockets of its nodes.
 pub(crate) struct ClusterService {
     home: Home,
-    common: Arc<SharedState>,
+    shared_state: Arc<SharedState>,
     logs: Arc<Logs>,
     addresses: Arc<Addresses>,
     cluster: Arc<Cluster>,
@@ -72,18 +72,18 @@ pub(crate) struct ClusterService {
 /// The state that a change checks first.
 #[derive(Default)]
 struct ChangeLock {
-    has_ended: bool,
+    is_removed: bool,
 }
 
 /// A node and its socket.
 struct NodeEntry {
     /// `None` while the node is stopped.
-    running: Option<Running>,
+    running: Option<RunningNode>,
     is_disconnected: bool,
     interceptor: Arc<Interceptor>,
 }
 
-struct Running {
+struct RunningNode {
     node: Arc<Node>,
     listener: Listener,
 }
@@ -94,14 +94,14 @@ impl ClusterService {
         home: &Home,
         cluster: Cluster,
         is_restored: bool,
-        common: &Arc<SharedState>,
+        shared_state: &Arc<SharedState>,
         logs: &Arc<Logs>,
         addresses: &Arc<Addresses>,
     ) -> Result<Self, ServiceError> {
         // Clients of other machines must reach the nodes here, too.
         if (addresses.network().enabled || cluster.is_shared()) && cluster.certificates().is_some() {
             for node in cluster.own_nodes() {
-                addresses.allot(cluster.name(), node, None).map_err(|error| NotServedError {
+                addresses.assign(cluster.name(), node, None).map_err(|error| NotServedError {
                     name: cluster.name().to_owned(),
                     path: home.cluster(cluster.name()),
                     problem: Box::new(error.into()),
@@ -109,7 +109,7 @@ impl ClusterService {
             }
         }
         let nodes = cluster.nodes();
-        let (home, common, logs) = (home.clone(), Arc::clone(common), Arc::clone(logs));
+        let (home, shared_state, logs) = (home.clone(), Arc::clone(shared_state), Arc::clone(logs));
         let (addresses, cluster) = (Arc::clone(addresses), Arc::new(cluster));
         // All audit logs start before any node serves, because an action on one node is logged by the others
         // too.
@@ -118,7 +118,7 @@ impl ClusterService {
         let interceptor = Arc::new(ClusterInterceptor::new(cluster.name()));
         let service = Self {
             home,
-            common,
+            shared_state,
             logs,
             addresses,
             cluster,
@@ -138,7 +138,7 @@ impl ClusterService {
             service.start_listening(node)?;
         }
         service.interceptor.timeline.mark(Mark::new(MarkKind::Start, "The cluster started"), Moment::now());
-        service.note_conditions(None);
+        service.update_conditions(None);
         Ok(service)
     }
 
@@ -149,7 +149,7 @@ impl ClusterService {
         let published = self.cluster.set_sockets(move |node| Member {
             node,
             socket: home.socket(&name, node).to_string_lossy().into_owned(),
-            address: addresses.announced(&name, node).map(|address| address.to_string()),
+            address: addresses.advertised(&name, node).map(|address| address.to_string()),
         });
         if let Err(error) = published {
             tracing::warn!("other machines don't know the addresses of the nodes here: {error}");
@@ -211,7 +211,7 @@ impl ClusterService {
         backups: &Backups,
         reason: BackupReason,
     ) -> Result<BackupInfo, ServiceError> {
-        let _turn = self.change_lock()?;
+        let _change_guard = self.change_lock()?;
         self.make_backup(backups, reason)
     }
 
@@ -221,7 +221,7 @@ impl ClusterService {
         backups: &Backups,
         reason: BackupReason,
     ) -> Result<BackupInfo, ServiceError> {
-        let _turn = self.change_lock()?;
+        let _change_guard = self.change_lock()?;
         let serial = self.cluster.info().serial;
         let same = |info: &Arc<BackupInfo>| info.reason == reason && info.serial == serial;
         match backups.list(Some(self.cluster.name())).into_iter().find(same) {
@@ -232,12 +232,13 @@ impl ClusterService {
 
     /// Makes a backup if one is due. Does nothing while the cluster is being changed.
     pub(crate) fn back_up_if_due(&self, backups: &Backups, now: u64) -> Result<(), ServiceError> {
-        let Some(_turn) = self.change_lock.try_lock().filter(|change_lock| !change_lock.has_ended) else {
+        let Some(_change_guard) = self.change_lock.try_lock().filter(|change_lock| !change_lock.is_removed)
+        else {
             return Ok(());
         };
         // One machine makes the backup for all.
         if let Some(reason) = backups.due(&self.cluster, now)
-            && self.cluster.claim_backup(now, BACKUP_CLAIM)?
+            && self.cluster.claim_backup(now, BACKUP_CLAIM_SECONDS)?
         {
             self.make_backup(backups, reason)?;
         }
@@ -308,7 +309,7 @@ impl ClusterService {
     /// Waits until no other thread changes the cluster, and locks it.
     fn change_lock(&self) -> Result<MutexGuard<'_, ChangeLock>, ServiceError> {
         let change_lock = self.change_lock.lock();
-        if change_lock.has_ended {
+        if change_lock.is_removed {
             return Err(ServiceError::Removed { cluster: self.name() });
         }
         Ok(change_lock)
@@ -340,7 +341,8 @@ impl ClusterService {
         let interceptor = known.unwrap_or_else(|| Arc::new(Interceptor::new(&self.interceptor)));
         self.watch_requests_of(&interceptor);
         node.set_limited(self.capacity().is_some());
-        let mut listener = Listener::start(self.cluster.name(), &node, &path, &interceptor, &self.common)?;
+        let mut listener =
+            Listener::start(self.cluster.name(), &node, &path, &interceptor, &self.shared_state)?;
         // Another program may have taken the port while the daemon was down. The node's socket and the other
         // nodes still work.
         if let Some(address) = self.address(id)
@@ -354,7 +356,7 @@ impl ClusterService {
             is_disconnected: false,
             interceptor,
         });
-        node_entry.running = Some(Running { node, listener });
+        node_entry.running = Some(RunningNode { node, listener });
         Ok(())
     }
 
@@ -372,7 +374,7 @@ impl ClusterService {
             node: id,
             socket: self.socket(id),
             state,
-            faults: node_entry.faults_in_words().into_iter().chain(tls_fault).collect(),
+            faults: node_entry.fault_descriptions().into_iter().chain(tls_fault).collect(),
             revision: running.map_or(0, |running| running.node.revision()),
             connections: running.map_or(0, |running| running.listener.connection_count() as u64),
             requests: running.map_or(0, |running| running.listener.request_count()),
@@ -388,7 +390,7 @@ impl ClusterService {
 
     /// Returns the TCP address of a node, if it has one.
     fn address(&self, id: NodeId) -> Option<SocketAddrV4> {
-        self.addresses.of(self.cluster.name(), id)
+        self.addresses.get(self.cluster.name(), id)
     }
 
     fn has(&self, id: NodeId) -> bool {

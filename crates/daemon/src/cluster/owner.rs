@@ -38,21 +38,21 @@ impl ClusterService {
 
     /// Replaces the masking key. The record comes early, because a later start may complete the work.
     pub(crate) fn replace_masking_key(&self, root: &SealingKey) -> Result<(), ServiceError> {
-        let _turn = self.begin_action()?;
+        let _change_guard = self.begin_action()?;
         Ok(self.cluster.replace_masking_key(root, || self.record(&OwnerAction::ReplaceMaskingKey))?)
     }
 
     /// Fails if the records of an AWS API refer to the cluster.
     pub(crate) fn check_deletable(&self) -> Result<(), ServiceError> {
         let cluster = self.name();
-        let remedy = if is_service_cluster(&cluster) {
+        let hint = if is_service_cluster(&cluster) {
             "delete the keys or CAs with that API"
         } else if is_managed_cluster(&cluster) && self.cluster.has_customer_ca() {
             "run `aws cloudhsmv2 delete-hsm` for each HSM, and then `aws cloudhsmv2 delete-cluster`"
         } else {
             return Ok(());
         };
-        Err(ServiceError::OwnedByApi { cluster, remedy })
+        Err(ServiceError::OwnedByApi { cluster, hint })
     }
 
     /// Carries out an action and records it. Does nothing if the audit logs can't take the record.
@@ -61,7 +61,7 @@ impl ClusterService {
         action: &OwnerAction,
         act: impl FnOnce(&Cluster) -> Result<(), ClusterError>,
     ) -> Result<(), ServiceError> {
-        let _turn = self.begin_action()?;
+        let _change_guard = self.begin_action()?;
         act(&self.cluster)?;
         self.record(action);
         Ok(())

@@ -8,13 +8,16 @@ use strongroom_daemon_audit::OwnerAction;
 use strongroom_daemon_backups::Backups;
 use strongroom_daemon_control::BackupReason;
 
-use super::{ClusterService, REMOVAL_GRACE, Running, ServiceError};
+use super::{ClusterService, REMOVAL_GRACE, RunningNode, ServiceError};
 
 impl ClusterService {
     /// Stops accepting calls, waits for those that were accepted, calls `last`, and removes the nodes with
     /// their addresses. If `last` fails, the cluster serves as before.
-    pub(crate) fn end<E: From<ServiceError>>(&self, last: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
-        self.end_within(REMOVAL_GRACE, last)
+    pub(crate) fn shut_down<E: From<ServiceError>>(
+        &self,
+        last: impl FnOnce() -> Result<(), E>,
+    ) -> Result<(), E> {
+        self.shut_down_within(REMOVAL_GRACE, last)
     }
 
     /// Calls `end`. If that ends the cluster, the audit logs say that the daemon's owner has deleted it.
@@ -31,11 +34,11 @@ impl ClusterService {
     }
 
     /// Ends the cluster here, because another machine has removed it.
-    pub(crate) fn end_at_once(&self) -> Result<(), ServiceError> {
-        self.end_within(Duration::ZERO, || Ok(()))
+    pub(crate) fn shut_down_now(&self) -> Result<(), ServiceError> {
+        self.shut_down_within(Duration::ZERO, || Ok(()))
     }
 
-    fn end_within<E: From<ServiceError>>(
+    fn shut_down_within<E: From<ServiceError>>(
         &self,
         grace: Duration,
         last: impl FnOnce() -> Result<(), E>,
@@ -56,14 +59,14 @@ impl ClusterService {
             self.open_again();
             return Err(error);
         }
-        change_lock.has_ended = true;
+        change_lock.is_removed = true;
         self.publish_quirks(false);
         if self.is_being_deleted.load(Ordering::Acquire) {
             self.record(&OwnerAction::DeleteCluster);
         }
         let node_entries = std::mem::take(&mut *self.node_entries.lock());
         for (id, node_entry) in node_entries {
-            if let Some(Running { node, .. }) = node_entry.running {
+            if let Some(RunningNode { node, .. }) = node_entry.running {
                 self.logs.end(self.cluster.name(), &node);
             }
             self.addresses.free(self.cluster.name(), id);
@@ -74,7 +77,7 @@ impl ClusterService {
         Ok(())
     }
 
-    /// Makes the last backup, for the `last` of [`Self::end`].
+    /// Makes the last backup, for the `last` of [`Self::shut_down`].
     pub(crate) fn back_up_last(&self, backups: &Backups) -> Result<(), ServiceError> {
         self.make_backup(backups, BackupReason::NodeRemoved).map(drop)
     }
@@ -193,6 +196,6 @@ mod tests {
             assert!(answer.is_none(), "what the last backup may lack was acknowledged: {answer:?}");
             Ok(())
         };
-        service.end_within::<ServiceError>(Duration::ZERO, last).unwrap();
+        service.shut_down_within::<ServiceError>(Duration::ZERO, last).unwrap();
     }
 }

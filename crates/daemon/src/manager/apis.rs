@@ -16,7 +16,7 @@ use strongroom_model::{Blob, hex};
 use crate::manager::ClusterManager;
 use crate::manager::confirmed_time::ConfirmedTime;
 use crate::manager::faults::clock::HsmClocks;
-use crate::manager::unavailable::Unserved;
+use crate::manager::unavailable::UnavailableError;
 
 /// How long a command waits for a service's background work, which a hanging node can block.
 const DUE_WORK_TIMEOUT: Duration = Duration::from_secs(20);
@@ -30,7 +30,7 @@ pub(crate) trait ApiHost: RecordSource {
     fn address(&self) -> Option<SocketAddr>;
 
     /// Returns why an API's records can't be used.
-    fn problem(&self, api: AwsApi) -> Option<Arc<Unserved>>;
+    fn problem(&self, api: AwsApi) -> Option<Arc<UnavailableError>>;
 
     /// Stops all APIs, and waits until their stores are closed.
     fn pause(&self) -> Result<(), Box<dyn Error + Send + Sync>>;
@@ -43,7 +43,7 @@ pub(crate) trait ApiHost: RecordSource {
 }
 
 impl ClusterManager {
-    pub(crate) fn host(&self, apis: Weak<dyn ApiHost>) {
+    pub(crate) fn register_apis(&self, apis: Weak<dyn ApiHost>) {
         self.backups.include(apis.clone());
         let _ = self.apis.set(apis);
     }
@@ -54,7 +54,7 @@ impl ClusterManager {
     }
 
     /// Waits until KMS and Private CA have done the background work that is due, or it has failed.
-    pub(crate) fn finish_due_work(&self) {
+    pub(crate) fn finish_scheduled_work(&self) {
         let apis = AwsApi::ALL.into_iter().filter(|api| api.own_cluster().is_some());
         for service in apis.filter_map(|api| self.apis()?.service(api)) {
             if !service.worker().flush(DUE_WORK_TIMEOUT) {

@@ -17,7 +17,7 @@ use crate::manager::certificates::authorities::AuthorityError;
 use crate::manager::faults::plans::PlanError;
 use crate::manager::machines::MoveError;
 use crate::manager::restore_marker::RestoreMarker;
-use crate::manager::unavailable::Unserved;
+use crate::manager::unavailable::UnavailableError;
 
 /// Why the daemon didn't carry out a request. Each message says what failed, why, and what to do.
 #[derive(Debug, thiserror::Error)]
@@ -48,7 +48,7 @@ pub enum ManagerError {
     },
     /// The cluster with this name can't be served.
     #[error(transparent)]
-    Unserved(Arc<Unserved>),
+    Unavailable(Arc<UnavailableError>),
     /// The daemon accepts no new clusters.
     #[error("the daemon is stopping: start it again with `strongroom up`")]
     Stopping,

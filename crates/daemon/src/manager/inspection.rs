@@ -37,8 +37,8 @@ impl ClusterManager {
     /// [`ManagerError`] if there is no such cluster.
     pub fn recorded_calls(&self, cluster: &str, from: Option<u64>) -> Result<RecordedCalls, ManagerError> {
         self.clusters.get(cluster)?;
-        let was_on = self.common.recorder.is_on();
-        let recorded = self.common.recorder.follow(cluster, from, MAX_CALLS);
+        let was_on = self.shared_state.recorder.is_on();
+        let recorded = self.shared_state.recorder.follow(cluster, from, MAX_CALLS);
         if !was_on {
             self.watch_requests();
         }
@@ -71,7 +71,7 @@ impl ClusterManager {
         let newest = nodes.iter().max_by_key(|node| node.revision());
         let newest = newest.ok_or_else(|| PlanError::NoNode { cluster: cluster.to_owned() })?;
         Ok(newest.read(|state| {
-            state.objects_after(None).map(|(handle, object)| summary(handle, object)).collect()
+            state.objects_after(None).map(|(handle, object)| object_summary(handle, object)).collect()
         }))
     }
 
@@ -80,7 +80,7 @@ impl ClusterManager {
     /// # Errors
     ///
     /// [`ManagerError`] if there is no such cluster.
-    pub fn keys_beginning(
+    pub fn keys_with_prefix(
         &self,
         cluster: &str,
         by_label: bool,
@@ -94,7 +94,11 @@ impl ClusterManager {
                 && if by_label { fits_label() } else { handle.reference().starts_with(begins) }
         };
         let mut keys: Vec<_> = self.clusters.get(cluster)?.cluster().read(|state| {
-            state.objects_after(None).filter(fits).map(|(handle, object)| summary(handle, object)).collect()
+            state
+                .objects_after(None)
+                .filter(fits)
+                .map(|(handle, object)| object_summary(handle, object))
+                .collect()
         });
         if by_label {
             keys.sort_unstable_by(|one, other| one.label.cmp(&other.label));
@@ -108,8 +112,8 @@ impl ClusterManager {
 
     /// Ends the recording if nobody wants it any more.
     pub(crate) fn end_idle_recording(&self) {
-        if self.common.recorder.is_on() {
-            self.common.recorder.end_if_idle();
+        if self.shared_state.recorder.is_on() {
+            self.shared_state.recorder.end_if_idle();
             self.watch_requests();
         }
     }
@@ -118,7 +122,7 @@ impl ClusterManager {
         if self.allows_plans.load(Ordering::Relaxed) { Ok(()) } else { Err(PlanError::NotAllowed) }
     }
 
-    pub(crate) fn cluster_of(&self, name: &str) -> Result<Arc<ClusterService>, ManagerError> {
+    pub(crate) fn service(&self, name: &str) -> Result<Arc<ClusterService>, ManagerError> {
         self.clusters.get(name)
     }
 
@@ -126,12 +130,12 @@ impl ClusterManager {
         self.clusters.all()
     }
 
-    pub(crate) fn unserved(&self) -> Vec<UnservedCluster> {
-        self.clusters.unserved()
+    pub(crate) fn unavailable_clusters(&self) -> Vec<UnservedCluster> {
+        self.clusters.unavailable_clusters()
     }
 
-    pub(crate) fn common(&self) -> &SharedState {
-        &self.common
+    pub(crate) fn shared_state(&self) -> &SharedState {
+        &self.shared_state
     }
 
     pub(crate) fn home(&self) -> &Home {
@@ -148,13 +152,13 @@ impl ClusterManager {
     }
 
     /// Returns the file of a cluster's newest backup.
-    pub(crate) fn newest_image(&self, cluster: &str) -> Option<PathBuf> {
+    pub(crate) fn newest_archive(&self, cluster: &str) -> Option<PathBuf> {
         let newest = self.backups.list(Some(cluster)).pop()?;
         Some(self.home.backups().join(&newest.id).with_extension("image"))
     }
 }
 
-pub(crate) fn summary(handle: Handle, object: &StoredObject) -> ObjectSummary {
+pub(crate) fn object_summary(handle: Handle, object: &StoredObject) -> ObjectSummary {
     let label = object.label(LABEL_BYTES).chars().take(MAX_LABEL).collect();
     ObjectSummary { handle: handle.0, class: object.kind().0, label }
 }

@@ -53,14 +53,14 @@ use crate::manager::startup::early_stores::EarlyStores;
 use crate::manager::startup::opening;
 
 pub use error::{ManagerError, StartError};
-pub(crate) use machines::following::Followed;
+pub(crate) use machines::following::FollowerState;
 
 /// How long calls may take when the daemon stops.
 const GRACE: Duration = Duration::from_secs(2);
 
 /// What the daemon's configuration relies on besides the home directory.
 #[derive(Default)]
-pub(crate) struct Configured {
+pub(crate) struct ConfiguredResources {
     /// The files that it names, such as certificates.
     pub(crate) files: Vec<PathBuf>,
     /// The cluster, the crypto user and the password of the XKS proxy.
@@ -72,7 +72,7 @@ pub(crate) struct Configured {
 pub(crate) struct ScheduleError {
     pub(crate) message: String,
     pub(crate) since: Moment,
-    pub(crate) next_try: Instant,
+    pub(crate) next_attempt: Instant,
 }
 
 /// Serves the clusters of a home directory until it's stopped or dropped.
@@ -82,7 +82,7 @@ pub struct ClusterManager {
     pub(crate) key_files: Mutex<KeyFiles>,
     pub(crate) authorities: Authorities,
     service_certificates: ServiceCertificates,
-    common: Arc<SharedState>,
+    shared_state: Arc<SharedState>,
     logs: Arc<Logs>,
     pub(crate) addresses: Arc<Addresses>,
     pub(crate) clusters: Registry,
@@ -105,12 +105,12 @@ pub struct ClusterManager {
     /// Why scheduled backups fail, if they do.
     pub(crate) backup_problem: Mutex<Option<ScheduleError>>,
     /// Why images can't be uploaded, checked or deleted, if they can't.
-    pub(crate) image_problem: Mutex<Option<ScheduleError>>,
+    pub(crate) archive_problem: Mutex<Option<ScheduleError>>,
     pub(crate) early_stores: EarlyStores,
     apis: OnceLock<Weak<dyn ApiHost>>,
     /// The file that the daemon reads its configuration from, if it exists.
     pub(crate) config_file: PathBuf,
-    pub(crate) configured: OnceLock<Configured>,
+    pub(crate) configured: OnceLock<ConfiguredResources>,
     /// The lock of the layer `recovery`. The threads of the AWS APIs never take it, because a restore waits
     /// for them.
     pub(crate) maintenance: Mutex<()>,
@@ -129,7 +129,7 @@ impl ClusterManager {
             && (self.home.audit_of(name).exists() || !self.backups.list(Some(name)).is_empty());
         self.create_and_serve(reservation, options.first_node + options.nodes - 1, false, |store| {
             let cluster =
-                Cluster::create(store, &options, &self.keys().root, self.clocks.of(name), self.hash_cost)?;
+                Cluster::create(store, &options, &self.keys().root, self.clocks.get(name), self.hash_cost)?;
             if has_namesake {
                 cluster.skip_handles(SystemClock::since_epoch())?;
             }
@@ -180,15 +180,15 @@ impl ClusterManager {
             &self.home,
             cluster,
             is_restored,
-            &self.common,
+            &self.shared_state,
             &self.logs,
             &self.addresses,
         );
         let service = service.inspect_err(|_| self.remove_failed_cluster(name, last_node, had_logs))?;
         let status = service.status();
         tracing::info!("created cluster {name}: {} nodes, profile {}", status.nodes.len(), status.profile);
-        self.list_cluster(&service);
-        reservation.fill(service);
+        self.add_cluster_to_inventory(&service);
+        reservation.register(service);
         Ok(status)
     }
 
@@ -208,7 +208,7 @@ impl ClusterManager {
         index: usize,
         options: &RestoreOptions,
     ) -> Result<ClusterStatus, ManagerError> {
-        let clock = self.clocks.of(&options.name);
+        let clock = self.clocks.get(&options.name);
         let marker = opening::restoring_marker(&self.home, &options.name);
         files::replace(&marker, b"", files::PRIVATE)
             .map_err(|error| HomeError::io("write", &marker, error))?;
@@ -225,7 +225,7 @@ impl ClusterManager {
     }
 
     /// Returns the name of the cluster that commands use without `--cluster`.
-    pub(crate) fn first_cluster(&self) -> String {
+    pub(crate) fn default_cluster(&self) -> String {
         let configured = self.configured_clusters().next().map(|cluster| cluster.name);
         configured
             .or_else(|| self.inventory().get().slots.into_iter().next())
@@ -254,7 +254,7 @@ impl ClusterManager {
         fault: Fault,
         cause: &str,
     ) -> Result<ClusterStatus, ManagerError> {
-        self.with(cluster, |service| {
+        self.with_cluster(cluster, |service| {
             service.fault(node, fault, cause)?;
             self.audit(cluster, &OwnerAction::InjectFault(format!("{cause}: {fault:?} for node {}", node.0)));
             // The other faults count for each call that meets them.
@@ -273,7 +273,7 @@ impl ClusterManager {
     }
 
     /// Calls `act` with a cluster.
-    pub(crate) fn with<T>(
+    pub(crate) fn with_cluster<T>(
         &self,
         cluster: &str,
         act: impl FnOnce(&ClusterService) -> Result<T, ServiceError>,
@@ -297,7 +297,7 @@ impl ClusterManager {
     }
 
     /// Returns why a CA of the home directory can't be used.
-    pub(crate) fn authority_damage(&self) -> Option<AuthorityError> {
+    pub(crate) fn authority_error(&self) -> Option<AuthorityError> {
         self.authorities.damage()
     }
 
@@ -332,7 +332,7 @@ impl ClusterManager {
             clusters: self.clusters.all().iter().map(|service| service.status()).collect(),
             aws: None,
             etcd: self.stores().map(|stores| stores.settings().etcd.clone()),
-            unserved: self.clusters.unserved(),
+            unserved: self.clusters.unavailable_clusters(),
         }
     }
 

@@ -10,7 +10,7 @@ use strongroom_os::places::{is_device_name, is_same_name};
 
 use crate::cluster::ClusterService;
 use crate::manager::ManagerError;
-use crate::manager::unavailable::Unserved;
+use crate::manager::unavailable::UnavailableError;
 
 /// The clusters of a daemon.
 pub(crate) struct Registry {
@@ -27,10 +27,10 @@ struct List {
 
 enum Entry {
     /// It has the problem of the cluster that had the name, which `status` shows until another is served.
-    Creating(Option<Arc<Unserved>>),
+    Creating(Option<Arc<UnavailableError>>),
     Served(Arc<ClusterService>),
     /// It can't be served, for this reason. Its name stays taken.
-    Unserved(Arc<Unserved>),
+    Unavailable(Arc<UnavailableError>),
     Removing,
 }
 
@@ -40,17 +40,18 @@ pub(crate) struct NameReservation<'a> {
     clusters: &'a Registry,
     name: &'a str,
     /// Why the cluster that had the name can't be served.
-    unserved: Option<Arc<Unserved>>,
+    unavailable: Option<Arc<UnavailableError>>,
 }
 
 impl Registry {
     pub(crate) fn new(
         served: BTreeMap<String, ClusterService>,
-        unserved: BTreeMap<String, Unserved>,
+        unavailable: BTreeMap<String, UnavailableError>,
     ) -> Self {
         let served = served.into_iter().map(|(name, service)| (name, Entry::Served(Arc::new(service))));
-        let unserved = unserved.into_iter().map(|(name, problem)| (name, Entry::Unserved(Arc::new(problem))));
-        let entries = served.chain(unserved).collect();
+        let unavailable =
+            unavailable.into_iter().map(|(name, problem)| (name, Entry::Unavailable(Arc::new(problem))));
+        let entries = served.chain(unavailable).collect();
         Self { list: Mutex::new(List { entries, is_closed: false }), changed: Condvar::new() }
     }
 
@@ -60,16 +61,16 @@ impl Registry {
     }
 
     /// Returns the clusters that can't be served.
-    pub(crate) fn unserved(&self) -> Vec<UnservedCluster> {
+    pub(crate) fn unavailable_clusters(&self) -> Vec<UnservedCluster> {
         let problems = self.problems().into_iter();
         problems.map(|(name, problem)| UnservedCluster { name, problem: problem.to_string() }).collect()
     }
 
     /// Returns why clusters can't be served, by their names.
-    pub(crate) fn problems(&self) -> BTreeMap<String, Arc<Unserved>> {
+    pub(crate) fn problems(&self) -> BTreeMap<String, Arc<UnavailableError>> {
         let list = self.list.lock();
         let problems = list.entries.iter().filter_map(|(name, entry)| match entry {
-            Entry::Unserved(problem) | Entry::Creating(Some(problem)) => {
+            Entry::Unavailable(problem) | Entry::Creating(Some(problem)) => {
                 Some((name.clone(), Arc::clone(problem)))
             }
             _ => None,
@@ -79,20 +80,20 @@ impl Registry {
 
     /// Takes those of the names that are free for clusters that can't be served. `names` is called under the
     /// lock, so that no deletion can end in between.
-    pub(crate) fn add_unserved(
+    pub(crate) fn add_unavailable(
         &self,
         names: impl FnOnce() -> Vec<String>,
-        problem: impl Fn(&str) -> Unserved,
+        problem: impl Fn(&str) -> UnavailableError,
     ) {
         let mut list = self.list.lock();
         for name in names() {
-            list.entries.entry(name).or_insert_with_key(|name| Entry::Unserved(Arc::new(problem(name))));
+            list.entries.entry(name).or_insert_with_key(|name| Entry::Unavailable(Arc::new(problem(name))));
         }
     }
 
     /// Returns whether there is a cluster that works.
     pub(crate) fn has_any_served(&self) -> bool {
-        self.list.lock().entries.values().any(|entry| !matches!(entry, Entry::Unserved(_)))
+        self.list.lock().entries.values().any(|entry| !matches!(entry, Entry::Unavailable(_)))
     }
 
     /// Returns whether there is a cluster with this name, in any state.
@@ -121,7 +122,7 @@ impl Registry {
         let list = self.wait_for(name);
         match list.entries.get(name) {
             Some(Entry::Served(service)) => Ok(Arc::clone(service)),
-            Some(Entry::Unserved(problem)) => Err(ManagerError::Unserved(Arc::clone(problem))),
+            Some(Entry::Unavailable(problem)) => Err(ManagerError::Unavailable(Arc::clone(problem))),
             _ => {
                 let served = list.service().map(|(name, _)| name.clone()).collect();
                 Err(ManagerError::NoCluster { name: name.to_owned(), served })
@@ -131,15 +132,18 @@ impl Registry {
 
     /// Reserves the name of a new cluster.
     pub(crate) fn reserve<'a>(&'a self, name: &'a str) -> Result<NameReservation<'a>, ManagerError> {
-        let reservation = self.reserve_again(name)?;
-        match &reservation.unserved {
-            Some(problem) => Err(ManagerError::Unserved(Arc::clone(problem))),
+        let reservation = self.reserve_or_take_over(name)?;
+        match &reservation.unavailable {
+            Some(problem) => Err(ManagerError::Unavailable(Arc::clone(problem))),
             None => Ok(reservation),
         }
     }
 
     /// Reserves the name of a new cluster, also if it belongs to one that can't be served.
-    pub(crate) fn reserve_again<'a>(&'a self, name: &'a str) -> Result<NameReservation<'a>, ManagerError> {
+    pub(crate) fn reserve_or_take_over<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> Result<NameReservation<'a>, ManagerError> {
         let mut list = self.wait_for(name);
         if list.is_closed {
             return Err(ManagerError::Stopping);
@@ -147,8 +151,8 @@ impl Registry {
         if let Some(Entry::Served(_)) = list.entries.get(name) {
             return Err(ManagerError::Exists);
         }
-        let unserved = match list.entries.get(name) {
-            Some(Entry::Unserved(problem)) => Some(Arc::clone(problem)),
+        let unavailable = match list.entries.get(name) {
+            Some(Entry::Unavailable(problem)) => Some(Arc::clone(problem)),
             _ if is_device_name(name) => return Err(ManagerError::DeviceName(name.to_owned())),
             // Both would have the same files, which a failed creation deletes.
             _ => match list.entries.keys().find(|other| *other != name && is_same_name(other, name)) {
@@ -156,22 +160,22 @@ impl Registry {
                 None => None,
             },
         };
-        list.entries.insert(name.to_owned(), Entry::Creating(unserved.clone()));
-        Ok(NameReservation { clusters: self, name, unserved })
+        list.entries.insert(name.to_owned(), Entry::Creating(unavailable.clone()));
+        Ok(NameReservation { clusters: self, name, unavailable })
     }
 
     /// Takes a cluster that has ended off the list, and reserves its name for another.
-    pub(crate) fn replace<'a>(&'a self, name: &'a str, on_failure: Unserved) -> NameReservation<'a> {
+    pub(crate) fn replace<'a>(&'a self, name: &'a str, on_failure: UnavailableError) -> NameReservation<'a> {
         // Closing its store takes time, so it's done without the lock.
         let ended = self.list.lock().entries.insert(name.to_owned(), Entry::Creating(None));
         drop(ended);
-        let unserved = Some(Arc::new(on_failure));
-        NameReservation { clusters: self, name, unserved }
+        let unavailable = Some(Arc::new(on_failure));
+        NameReservation { clusters: self, name, unavailable }
     }
 
     /// Takes a cluster off the list, and calls `clear` to delete its files. Its name stays reserved until
     /// then.
-    pub(crate) fn clear_away<T>(&self, name: &str, clear: impl FnOnce() -> T) -> T {
+    pub(crate) fn remove_with<T>(&self, name: &str, clear: impl FnOnce() -> T) -> T {
         // Closing its store takes time, so it's done without the lock.
         let ended = self.list.lock().entries.insert(name.to_owned(), Entry::Removing);
         drop(ended);
@@ -188,7 +192,7 @@ impl Registry {
             .into_values()
             .filter_map(|entry| match entry {
                 Entry::Served(service) => Some(service),
-                Entry::Creating(_) | Entry::Unserved(_) | Entry::Removing => None,
+                Entry::Creating(_) | Entry::Unavailable(_) | Entry::Removing => None,
             })
             .collect()
     }
@@ -219,7 +223,7 @@ impl List {
     fn service(&self) -> impl Iterator<Item = (&String, &Arc<ClusterService>)> {
         self.entries.iter().filter_map(|(name, entry)| match entry {
             Entry::Served(service) => Some((name, service)),
-            Entry::Creating(_) | Entry::Unserved(_) | Entry::Removing => None,
+            Entry::Creating(_) | Entry::Unavailable(_) | Entry::Removing => None,
         })
     }
 }
@@ -231,23 +235,23 @@ impl<'a> NameReservation<'a> {
     }
 
     /// Returns whether the name belongs to a cluster that can't be served, whose files are still there.
-    pub(crate) const fn is_of_unserved(&self) -> bool {
-        self.unserved.is_some()
+    pub(crate) const fn replaces_unavailable(&self) -> bool {
+        self.unavailable.is_some()
     }
 
     /// Frees the name when this is dropped, because the files of the cluster that had it are gone.
-    pub(crate) fn forget_unserved(&mut self) {
-        self.unserved = None;
+    pub(crate) fn clear_unavailable(&mut self) {
+        self.unavailable = None;
     }
 
     /// Keeps the name when this is dropped, for a cluster that can't be served.
-    pub(crate) fn set_unserved(&mut self, problem: Unserved) {
-        self.unserved = Some(Arc::new(problem));
+    pub(crate) fn set_unavailable(&mut self, problem: UnavailableError) {
+        self.unavailable = Some(Arc::new(problem));
     }
 
     /// Puts the cluster on the list. If the daemon has stopped meanwhile, the cluster is dropped, which stops
     /// its nodes.
-    pub(crate) fn fill(&self, service: ClusterService) {
+    pub(crate) fn register(&self, service: ClusterService) {
         let mut list = self.clusters.list.lock();
         if !list.is_closed {
             list.entries.insert(self.name.to_owned(), Entry::Served(Arc::new(service)));
@@ -259,8 +263,8 @@ impl Drop for NameReservation<'_> {
     fn drop(&mut self) {
         let mut list = self.clusters.list.lock();
         if matches!(list.entries.get(self.name), Some(Entry::Creating(_))) {
-            match self.unserved.take() {
-                Some(problem) => list.entries.insert(self.name.to_owned(), Entry::Unserved(problem)),
+            match self.unavailable.take() {
+                Some(problem) => list.entries.insert(self.name.to_owned(), Entry::Unavailable(problem)),
                 None => list.entries.remove(self.name),
             };
         }

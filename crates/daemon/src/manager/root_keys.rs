@@ -12,7 +12,7 @@ use strongroom_daemon_home::{
 };
 use strongroom_daemon_machines::published_keys;
 
-use crate::manager::quarantine::SetAside;
+use crate::manager::quarantine::Quarantine;
 use crate::manager::{ClusterManager, ManagerError};
 
 /// What the daemon knows of the files.
@@ -74,7 +74,7 @@ fn changed(home: &Home, keys: &KeyRing, file: KeyFile) -> HomeError {
     }
 }
 
-pub(crate) fn given_keys(keys: &KeyCopies) -> Result<RootKeys, OtherKeysError> {
+pub(crate) fn parse_key_copies(keys: &KeyCopies) -> Result<RootKeys, OtherKeysError> {
     RootKeys::from_copies(&keys.root, &keys.maker)
 }
 
@@ -149,42 +149,44 @@ impl ClusterManager {
         let is_used =
             self.clusters.has_any_served() || self.stores().is_some() || self.home.has_aws_records();
         if is_used && own.changed().is_none() {
-            let folder = self.put_keys_back(&own).map_err(OtherKeysError::NotPutBack)?;
+            let directory = self.put_keys_back(&own).map_err(OtherKeysError::NotPutBack)?;
             tracing::warn!(
                 "somebody replaced root.key or maker.key, but the clusters need the former ones. The daemon has put them back. The \
                  others are in {}: restore a backup with  --keys {}",
-                folder.path().display(),
-                strongroom_os::terminal::quoted_path(folder.path())
+                directory.path().display(),
+                strongroom_os::terminal::quoted_path(directory.path())
             );
             key_files.copied = found.ok().map(Arc::new);
             return Ok(key_files.copied.clone());
         }
         let found = found?;
         if !is_used && own.changed().is_none() && self.needs_no_keys() {
-            let mut files = SetAside::begin(&self.home, &own).map_err(OtherKeysError::NotReplaced)?;
-            let adopted = self.switch_keys(&KeyRing::new(Arc::new(found), &[]), &mut files);
-            adopted.inspect_err(|_| files.undo()).map_err(OtherKeysError::NotReplaced)?;
+            let mut quarantine = Quarantine::create(&self.home, &own).map_err(OtherKeysError::NotReplaced)?;
+            let adopted = self.switch_keys(&KeyRing::new(Arc::new(found), &[]), &mut quarantine);
+            adopted.inspect_err(|_| quarantine.undo()).map_err(OtherKeysError::NotReplaced)?;
             return Ok(None);
         }
         let saved = match &key_files.saved {
             Some(saved) => saved.clone(),
-            None => SetAside::begin(&self.home, &own).map_err(OtherKeysError::NotPutBack)?.path().to_owned(),
+            None => {
+                Quarantine::create(&self.home, &own).map_err(OtherKeysError::NotPutBack)?.path().to_owned()
+            }
         };
         key_files.saved = Some(saved.clone());
         Err(OtherKeysError::NeedsRestart { former: saved }.into())
     }
 
     /// Moves the files away, and writes those of the daemon's own keys.
-    fn put_keys_back(&self, own: &KeyRing) -> io::Result<SetAside> {
-        let mut files = SetAside::begin(&self.home, own)?;
-        files.take(self.home.root_key())?;
-        files.take(self.home.maker_key())?;
+    fn put_keys_back(&self, own: &KeyRing) -> io::Result<Quarantine> {
+        let mut quarantine = Quarantine::create(&self.home, own)?;
+        quarantine.move_in(self.home.root_key())?;
+        quarantine.move_in(self.home.maker_key())?;
         own.write(self.home.path())?;
-        Ok(files)
+        Ok(quarantine)
     }
 
     /// Returns whether the keys of a backup are those of this installation.
-    pub(crate) fn is_own(&self, keys: &KeyRing) -> bool {
+    pub(crate) fn is_own_key_ring(&self, keys: &KeyRing) -> bool {
         let own = self.keys();
         match own.changed() {
             None => own.has(keys),
@@ -202,12 +204,12 @@ impl ClusterManager {
 
     /// Replaces the root keys of a home directory that needs none. What was made under the former ones is
     /// moved away with them. The AWS APIs must be stopped.
-    pub(crate) fn adopt(&self, keys: &KeyRing, files: &mut SetAside) -> Result<(), ManagerError> {
+    pub(crate) fn adopt(&self, keys: &KeyRing, quarantine: &mut Quarantine) -> Result<(), ManagerError> {
         let _key_files = self.key_files.lock();
-        Ok(self.switch_keys(keys, files).map_err(OtherKeysError::NotReplaced)?)
+        Ok(self.switch_keys(keys, quarantine).map_err(OtherKeysError::NotReplaced)?)
     }
 
-    fn switch_keys(&self, keys: &KeyRing, files: &mut SetAside) -> io::Result<()> {
+    fn switch_keys(&self, keys: &KeyRing, quarantine: &mut Quarantine) -> io::Result<()> {
         self.inventory().change(|inventory| {
             inventory.apis.clear();
             inventory.files.clear();
@@ -216,9 +218,9 @@ impl ClusterManager {
         // The logs of a former cluster may be in the folder already.
         let logs = fs::read_dir(self.home.audit()).into_iter().flatten().flatten().map(|log| log.path());
         for path in [self.home.backups(), self.home.authorities()].into_iter().chain(logs) {
-            files.take(path)?;
+            quarantine.move_in(path)?;
         }
-        AwsApi::ALL.into_iter().try_for_each(|api| files.take_records(api))?;
+        AwsApi::ALL.into_iter().try_for_each(|api| quarantine.move_records(api))?;
         self.home.prepare().map_err(io::Error::other)?;
         let keys = keys.clone().with_source(self.keys().source());
         if let Err(error) = keys.install(&self.home) {
@@ -230,7 +232,7 @@ impl ClusterManager {
         self.use_keys(keys);
         tracing::info!(
             "the home directory has the root keys of a backup now; the former ones are in {}",
-            files.path().display()
+            quarantine.path().display()
         );
         Ok(())
     }

@@ -18,7 +18,7 @@ use crate::manager::{ClusterManager, ManagerError};
 
 impl ClusterManager {
     /// Copies the slots of `client.toml` into the inventory, unless the file is lost.
-    pub(super) fn list_slots(&self) {
+    pub(super) fn copy_slots_to_inventory(&self) {
         self.inventory().change(|inventory| {
             let content = read_intact(ListedFile::ClientConfig, &self.home.client_config());
             let file = content.and_then(|content| ClientFile::parse(&content).ok());
@@ -32,7 +32,7 @@ impl ClusterManager {
     /// Brings the records up to date with `client.toml`, and returns them. `allocates` says that a command is
     /// about to write the file, so new clusters get their slots in etcd.
     pub(crate) fn record_slots(&self, allocates: bool) -> Slots {
-        self.list_slots();
+        self.copy_slots_to_inventory();
         let inventory = self.inventory().get();
         let mut slots = Slots { order: inventory.slots, ..Slots::default() };
 

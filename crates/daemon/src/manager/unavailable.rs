@@ -18,17 +18,17 @@ use crate::manager::StartError;
 use crate::manager::startup::opening::OpenError;
 
 /// A part that keeps its name and its files without being served. Whoever asks for it gets this error.
-pub struct Unserved {
+pub struct UnavailableError {
     part: Part,
     cause: String,
-    remedy: Remedy,
+    hint: RecoveryHint,
     /// The advice names a backup only when it's shown, because backups come, go and get damaged.
     backups: Arc<Backups>,
 }
 
 /// What brings a part back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Remedy {
+pub(crate) enum RecoveryHint {
     /// The daemon opens it when the cause is gone.
     Retry,
     /// The cause says what to do.
@@ -47,37 +47,37 @@ pub(crate) enum Remedy {
     AcceptOtherCluster,
 }
 
-impl Unserved {
-    pub(crate) fn new(part: Part, cause: String, remedy: Remedy, backups: &Arc<Backups>) -> Self {
-        Self { part, cause, remedy, backups: Arc::clone(backups) }
+impl UnavailableError {
+    pub(crate) fn new(part: Part, cause: String, hint: RecoveryHint, backups: &Arc<Backups>) -> Self {
+        Self { part, cause, hint, backups: Arc::clone(backups) }
     }
 
     /// Describes a store that doesn't open.
     pub(crate) fn store(part: Part, error: &StoreError, backups: &Arc<Backups>) -> Self {
-        let remedy = match (error.kind(), error) {
+        let hint = match (error.kind(), error) {
             // A bad sector doesn't pass.
-            (_, StoreError::Io { error, .. }) if is_device_error(error) => Remedy::Restore,
-            (StoreErrorKind::Temporary, _) => Remedy::Retry,
-            (StoreErrorKind::Marker, _) => Remedy::Accept,
+            (_, StoreError::Io { error, .. }) if is_device_error(error) => RecoveryHint::Restore,
+            (StoreErrorKind::Temporary, _) => RecoveryHint::Retry,
+            (StoreErrorKind::Marker, _) => RecoveryHint::Accept,
             (_, StoreError::Behind { have, .. }) if *have > backed_up_revision(&part, backups) => {
-                Remedy::AcceptOlder
+                RecoveryHint::AcceptOlder
             }
-            (_, StoreError::Behind { have: 1.., .. }) => Remedy::RestoreOrAccept,
-            (StoreErrorKind::DataLost, _) => Remedy::Restore,
-            (StoreErrorKind::Other, _) => Remedy::InCause,
+            (_, StoreError::Behind { have: 1.., .. }) => RecoveryHint::RestoreOrAccept,
+            (StoreErrorKind::DataLost, _) => RecoveryHint::Restore,
+            (StoreErrorKind::Other, _) => RecoveryHint::InCause,
         };
-        Self::new(part, error.cause(), remedy, backups)
+        Self::new(part, error.cause(), hint, backups)
     }
 
     pub(super) fn cluster(name: String, error: &OpenError, backups: &Arc<Backups>) -> Self {
         let part = Part::Cluster(name);
-        let remedy = match error {
+        let hint = match error {
             OpenError::Unreadable { error, .. } => match error {
                 ClusterError::Store(error) => return Self::store(part, error, backups),
-                ClusterError::Damaged { .. } | ClusterError::WornOut { .. } => Remedy::Restore,
+                ClusterError::Damaged { .. } | ClusterError::WornOut { .. } => RecoveryHint::Restore,
                 // The commit that records the start has failed.
-                ClusterError::Other(error) if error.code == ReturnCode::DEVICE_MEMORY => Remedy::Retry,
-                _ => Remedy::InCause,
+                ClusterError::Other(error) if error.code == ReturnCode::DEVICE_MEMORY => RecoveryHint::Retry,
+                _ => RecoveryHint::InCause,
             },
             OpenError::InEtcd(MachinesError::Cluster { error: cause, .. })
                 if matches!(**cause, ClusterError::OtherRoot) =>
@@ -86,35 +86,35 @@ impl Unserved {
                     "{error}. If another machine has rotated the root keys, copy them to a directory here, and run \
                      `strongroom root-keys rotate --keys FOLDER`. Otherwise its first record is damaged"
                 );
-                return Self::new(part, cause, Remedy::Restore, backups);
+                return Self::new(part, cause, RecoveryHint::Restore, backups);
             }
-            OpenError::Lost(_) | OpenError::LostInEtcd => Remedy::RestoreOrGiveUp,
-            OpenError::OtherClusterInEtcd => Remedy::AcceptOtherCluster,
-            OpenError::OtherCluster(_) => Remedy::RestoreOrAccept,
-            OpenError::InEtcd(_) => Remedy::Restore,
+            OpenError::Lost(_) | OpenError::LostInEtcd => RecoveryHint::RestoreOrGiveUp,
+            OpenError::OtherClusterInEtcd => RecoveryHint::AcceptOtherCluster,
+            OpenError::OtherCluster(_) => RecoveryHint::RestoreOrAccept,
+            OpenError::InEtcd(_) => RecoveryHint::Restore,
             // Each attempt counts as a start of the cluster, so only a lack of space is retried.
             OpenError::Service(ServiceError::Start(HomeError::Io { error, .. }))
                 if error.kind() == std::io::ErrorKind::StorageFull =>
             {
-                Remedy::Retry
+                RecoveryHint::Retry
             }
             OpenError::Service(_) => {
                 return Self::new(
                     part,
                     format!("{error}. Correct that, and restart the daemon"),
-                    Remedy::InCause,
+                    RecoveryHint::InCause,
                     backups,
                 );
             }
             OpenError::Start(StartError::Etcd(MachinesError::Cluster { error: cause, .. }))
                 if matches!(**cause, ClusterError::Store(StoreError::Stopped(_))) =>
             {
-                Remedy::InCause
+                RecoveryHint::InCause
             }
-            OpenError::Start(_) => Remedy::Retry,
-            OpenError::Renamed { .. } => Remedy::InCause,
+            OpenError::Start(_) => RecoveryHint::Retry,
+            OpenError::Renamed { .. } => RecoveryHint::InCause,
         };
-        Self::new(part, error.to_string(), remedy, backups)
+        Self::new(part, error.to_string(), hint, backups)
     }
 
     pub(crate) fn logged(self) -> Self {
@@ -126,22 +126,22 @@ impl Unserved {
         tracing::error!("{}", CommandTarget::of_home(self.backups.home().path()).complete(&self.to_string()));
     }
 
-    pub(crate) const fn remedy(&self) -> Remedy {
-        self.remedy
+    pub(crate) const fn hint(&self) -> RecoveryHint {
+        self.hint
     }
 
     /// Returns whether the part's store is gone.
     pub(crate) fn is_lost(&self) -> bool {
-        self.remedy == Remedy::RestoreOrGiveUp
+        self.hint == RecoveryHint::RestoreOrGiveUp
     }
 
     /// Returns whether all data is probably there, so that a restore would lose some for nothing.
     pub(crate) const fn is_intact(&self) -> bool {
-        matches!(self.remedy, Remedy::Retry | Remedy::Accept)
+        matches!(self.hint, RecoveryHint::Retry | RecoveryHint::Accept)
     }
 }
 
-impl fmt::Display for Unserved {
+impl fmt::Display for UnavailableError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The problem of an API always follows a sentence that names the API.
         if let Part::Cluster(name) = &self.part {
@@ -149,28 +149,28 @@ impl fmt::Display for Unserved {
         }
         f.write_str(&self.cause)?;
         let restore = || restore_command(&self.part, &self.backups);
-        match self.remedy {
-            Remedy::InCause => Ok(()),
-            Remedy::Retry => f.write_str(". Nothing is lost, and the daemon retries every few seconds"),
-            Remedy::Accept => {
+        match self.hint {
+            RecoveryHint::InCause => Ok(()),
+            RecoveryHint::Retry => f.write_str(". Nothing is lost, and the daemon retries every few seconds"),
+            RecoveryHint::Accept => {
                 write!(f, ". The data needs no backup: {} serves it again", accept_command(&self.part))
             }
-            Remedy::AcceptOlder => write!(
+            RecoveryHint::AcceptOlder => write!(
                 f,
                 ". What is left is newer than any backup here: {} serves that, and keeps a copy of the current files",
                 accept_command(&self.part)
             ),
-            Remedy::Restore => {
+            RecoveryHint::Restore => {
                 write!(f, ". {} replaces it with a backup, and keeps the current files", restore())
             }
-            Remedy::RestoreOrAccept => write!(
+            RecoveryHint::RestoreOrAccept => write!(
                 f,
                 ". {} replaces it with a backup, and keeps the current files. To serve it as it is instead, run {}",
                 restore(),
                 accept_command(&self.part)
             ),
-            Remedy::RestoreOrGiveUp => write!(f, ". {}", restore_or_give_up(&self.part, &restore())),
-            Remedy::AcceptOtherCluster => {
+            RecoveryHint::RestoreOrGiveUp => write!(f, ". {}", restore_or_give_up(&self.part, &restore())),
+            RecoveryHint::AcceptOtherCluster => {
                 if let Part::Cluster(name) = &self.part {
                     let selection = format!("--cluster {name} --name NAME");
                     let restore = restore_from(self.backups.newest_with(&self.part), &selection);
@@ -182,13 +182,13 @@ impl fmt::Display for Unserved {
     }
 }
 
-impl fmt::Debug for Unserved {
+impl fmt::Debug for UnavailableError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
 }
 
-impl std::error::Error for Unserved {}
+impl std::error::Error for UnavailableError {}
 
 /// Returns the command that restores a part from its newest intact backup.
 pub(crate) fn restore_command(part: &Part, backups: &Backups) -> String {

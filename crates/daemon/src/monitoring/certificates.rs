@@ -5,7 +5,7 @@ use crate::manager::certificates::expiry::{CertificateKind, Expiry};
 
 /// Returns the ends of the certificates that belong to no cluster, the earliest first.
 pub(super) fn of_daemon(manager: &ClusterManager) -> Vec<Expiry> {
-    let mut all = manager.own_expiries();
+    let mut all = manager.service_expiries();
     for (id, validity) in manager.hosted_services().iter().flat_map(|api| api.certificate_validities()) {
         let start = u64::try_from(*validity.start()).unwrap_or(0);
         let end = u64::try_from(*validity.end()).unwrap_or(0);

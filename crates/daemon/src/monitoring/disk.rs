@@ -10,7 +10,7 @@ pub(super) struct Space {
 }
 
 impl Space {
-    pub(super) fn of(path: &Path) -> Option<Self> {
+    pub(super) fn query(path: &Path) -> Option<Self> {
         let space = strongroom_os::files::space(path).ok()?;
         Some(Self { size: space.size, free: space.free_for_new_files() })
     }

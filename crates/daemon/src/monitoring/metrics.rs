@@ -19,8 +19,8 @@ use crate::manager::ClusterManager;
 use crate::manager::certificates::expiry::{self, Expiry};
 
 /// Returns the present figures.
-pub(super) fn of(manager: &ClusterManager, troubles: &[ClusterTroubles]) -> Figures {
-    let unserved: Vec<_> = manager.unserved().into_iter().map(|cluster| cluster.name).collect();
+pub(super) fn of(manager: &ClusterManager, problems: &[ClusterTroubles]) -> Figures {
+    let unserved: Vec<_> = manager.unavailable_clusters().into_iter().map(|cluster| cluster.name).collect();
     let mut clusters: Vec<_> =
         manager.services().iter().map(|service| of_cluster(manager, service)).collect();
     // A restore may have ended in between, and no series may appear twice.
@@ -36,15 +36,15 @@ pub(super) fn of(manager: &ClusterManager, troubles: &[ClusterTroubles]) -> Figu
         clusters,
         unserved,
         certificates: of_certificates(certificates::of_daemon(manager)),
-        troubles: troubles.iter().map(of_troubles).collect(),
-        free_bytes: Space::of(manager.home().path()).map(|space| space.free),
+        troubles: problems.iter().map(of_troubles).collect(),
+        free_bytes: Space::query(manager.home().path()).map(|space| space.free),
         aws_calls,
         lost_trail_records: Trail::at(&manager.home().trail()).lost(),
     }
 }
 
 fn of_troubles(of: &ClusterTroubles) -> (Option<String>, TroubleFigures) {
-    let count = |severity| of.troubles.iter().filter(|trouble| trouble.severity == severity).count() as u64;
+    let count = |severity| of.troubles.iter().filter(|problem| problem.severity == severity).count() as u64;
     let cluster = (!of.is_of_daemon()).then(|| of.name.clone());
     (cluster, TroubleFigures { bad: count(Severity::Bad), warnings: count(Severity::Warning) })
 }
@@ -68,7 +68,7 @@ pub(super) fn of_cluster(manager: &ClusterManager, service: &ClusterService) -> 
         audit_bytes: audit::size(manager.home(), &status.name),
         active_faults: service.active_faults(),
         faults_happened: service.faults_happened(),
-        certificates: of_certificates(expiry::of_cluster(service.cluster())),
+        certificates: of_certificates(expiry::cluster_expiries(service.cluster())),
         nodes: status.nodes.iter().map(|node| of_node(service, node, conditions.get(&node.node))).collect(),
         name: status.name,
     }

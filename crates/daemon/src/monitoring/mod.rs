@@ -107,8 +107,8 @@ impl Monitors {
     }
 
     /// Returns what is wrong with the daemon and each cluster, also while no console runs.
-    pub(crate) fn troubles(&self) -> Vec<ClusterTroubles> {
-        problems::troubles(&self.manager, &self.source.consistency)
+    pub(crate) fn problems(&self) -> Vec<ClusterTroubles> {
+        problems::problems(&self.manager, &self.source.consistency)
     }
 
     /// Returns the last calls of a cluster that failed, the oldest first.
@@ -117,7 +117,7 @@ impl Monitors {
         cluster: &str,
         limit: u16,
     ) -> Result<Vec<(FailedCall, CallOrigin)>, ManagerError> {
-        let service = self.manager.cluster_of(cluster)?;
+        let service = self.manager.service(cluster)?;
         let errors = service.interceptor().timeline.last_errors(limit.into(), Moment::now());
 
         let described = errors.into_iter().rev().map(|(call, age, count)| {
@@ -170,7 +170,7 @@ impl Monitors {
             *running_metrics =
                 Some(started.map_err(|error| failed("the server for metrics", listen, error))?);
         }
-        manager.common().set_measured(running_console.is_some() || running_metrics.is_some());
+        manager.shared_state().set_measured(running_console.is_some() || running_metrics.is_some());
         Ok(MonitorStatus {
             console: running_console
                 .as_ref()
@@ -247,8 +247,8 @@ impl RunningConsole {
 
 /// Marks what has happened without a request: to the clock, to nodes and to commits. The daemon calls this
 /// each second.
-pub(crate) fn keep_timelines(manager: &ClusterManager) {
-    let jump = manager.common().clock.follow();
+pub(crate) fn update_timelines(manager: &ClusterManager) {
+    let jump = manager.shared_state().clock.follow();
     for service in manager.services() {
         service.follow();
         if let Some(distance) = &jump {

@@ -8,11 +8,11 @@ use super::metrics::last_backup;
 use crate::cluster::ClusterService;
 use crate::manager::ClusterManager;
 
-pub(super) fn of(manager: &ClusterManager, troubles: &[ClusterTroubles]) -> Value {
-    let (common, now) = (manager.common(), Moment::now());
-    let epoch = common.clock.epoch();
-    let (own, of_clusters): (Vec<_>, Vec<_>) = troubles.iter().partition(|troubles| troubles.is_of_daemon());
-    let mut clusters: Vec<_> = of_clusters.iter().map(|troubles| cluster(manager, troubles, now)).collect();
+pub(super) fn of(manager: &ClusterManager, problems: &[ClusterTroubles]) -> Value {
+    let (shared_state, now) = (manager.shared_state(), Moment::now());
+    let epoch = shared_state.clock.epoch();
+    let (own, of_clusters): (Vec<_>, Vec<_>) = problems.iter().partition(|problems| problems.is_of_daemon());
+    let mut clusters: Vec<_> = of_clusters.iter().map(|problems| cluster(manager, problems, now)).collect();
     for configured in manager.configured_clusters() {
         if let Some(file) = configured.twin.as_ref().and_then(|path| path.file_name())
             && let Some(described) =
@@ -24,32 +24,32 @@ pub(super) fn of(manager: &ClusterManager, troubles: &[ClusterTroubles]) -> Valu
     json!({
         "now": epoch.time(now),
         "started": epoch.time(Moment::default()),
-        "measured_since": common.measured_since().map(|since| epoch.time(since)),
+        "measured_since": shared_state.measured_since().map(|since| epoch.time(since)),
         "version": env!("CARGO_PKG_VERSION"),
         "home": manager.home().path().to_string_lossy(),
         "allows_plans": manager.check_allows_plans().is_ok(),
         "insecure_fast_password_hashes": manager.has_fast_password_hashes(),
-        "troubles": own.iter().flat_map(|own| &own.troubles).map(trouble).collect::<Vec<_>>(),
+        "troubles": own.iter().flat_map(|own| &own.troubles).map(problem).collect::<Vec<_>>(),
         "clusters": clusters,
     })
 }
 
-fn cluster(manager: &ClusterManager, troubles: &ClusterTroubles, now: Moment) -> Value {
-    let mut described = match manager.cluster_of(&troubles.name) {
+fn cluster(manager: &ClusterManager, problems: &ClusterTroubles, now: Moment) -> Value {
+    let mut described = match manager.service(&problems.name) {
         Ok(service) => served(manager, &service, now),
         Err(_) => json!({ "is_served": false, "objects": 0, "revision": 0, "faults": 0, "nodes": [] }),
     };
     described["last_backup"] =
-        last_backup(&manager.backups_of(&troubles.name)).map(|time| time.saturating_mul(1000)).into();
-    described["name"] = troubles.name.as_str().into();
-    described["health"] = troubles.severity().map_or("good".into(), |severity| json!(severity));
-    described["troubles"] = troubles.troubles.iter().map(trouble).collect();
+        last_backup(&manager.backups_of(&problems.name)).map(|time| time.saturating_mul(1000)).into();
+    described["name"] = problems.name.as_str().into();
+    described["health"] = problems.severity().map_or("good".into(), |severity| json!(severity));
+    described["troubles"] = problems.troubles.iter().map(problem).collect();
     described
 }
 
 fn served(manager: &ClusterManager, service: &ClusterService, now: Moment) -> Value {
-    let (status, conditions, common) = (service.status(), service.conditions(), manager.common());
-    let recent = service.interceptor().timeline.recent(common.measured_since().unwrap_or(now), now);
+    let (status, conditions, shared_state) = (service.status(), service.conditions(), manager.shared_state());
+    let recent = service.interceptor().timeline.recent(shared_state.measured_since().unwrap_or(now), now);
     let nodes = status.nodes.iter().filter_map(|node| {
         let condition = conditions.get(&node.node)?;
         let mut described = json!({
@@ -59,10 +59,10 @@ fn served(manager: &ClusterManager, service: &ClusterService, now: Moment) -> Va
                 NodeState::Stopped => "stopped",
                 NodeState::Disconnected => "disconnected",
             },
-            "lacks_etcd": condition.lacks_etcd,
+            "lacks_etcd": condition.has_lost_etcd,
             "faults": condition.faults,
             "delay_ms": service.delay_ms(node.node),
-            "since": condition.since.map(|since| common.clock.epoch().time(since)),
+            "since": condition.since.map(|since| shared_state.clock.epoch().time(since)),
             "machine": node.machine,
             "connections": node.connections,
         });
@@ -97,7 +97,7 @@ fn add_rates(described: &mut Value, totals: &Totals, seconds: u64) {
     described["p99"] = totals.percentile(0.99).into();
 }
 
-fn trouble(Trouble { severity, text, cause, since_ms, about }: &Trouble) -> Value {
+fn problem(Trouble { severity, text, cause, since_ms, about }: &Trouble) -> Value {
     let about = match about {
         About::Cluster | About::Daemon | About::AwsCalls => json!({}),
         About::Nodes => json!({ "nodes": true }),

@@ -9,10 +9,10 @@ use strongroom_model::NodeId;
 use strongroom_monitor::{Action, Figures, Moment, Part, Source, SourceError, short};
 use strongroom_text::CommandTarget;
 
-use super::problems::troubles;
+use super::problems::problems;
 use super::{inventory, metrics, overview};
 use crate::cluster::ClusterService;
-use crate::manager::faults::plans::{PlanError, Reach};
+use crate::manager::faults::plans::{FaultScope, PlanError};
 use crate::manager::{ClusterManager, ManagerError};
 use crate::recovery::Consistency;
 
@@ -35,22 +35,22 @@ impl ManagerSource {
 impl Source for ManagerSource {
     fn overview(&self) -> Result<Value, SourceError> {
         let manager = self.manager()?;
-        let mut troubles = troubles(&manager, &self.consistency);
-        for of_cluster in &mut troubles {
+        let mut problems = problems(&manager, &self.consistency);
+        for of_cluster in &mut problems {
             of_cluster.complete_commands(&CommandTarget::of_home(manager.home().path()));
         }
-        Ok(overview::of(&manager, &troubles))
+        Ok(overview::of(&manager, &problems))
     }
 
     fn part(&self, cluster: &str, part: &Part) -> Result<Value, SourceError> {
         let manager = self.manager()?;
-        let service = manager.cluster_of(cluster).map_err(|error| SourceError::Missing(error.to_string()))?;
+        let service = manager.service(cluster).map_err(|error| SourceError::Missing(error.to_string()))?;
         let timeline = &service.interceptor().timeline;
-        let common = manager.common();
-        let epoch = common.clock.epoch();
+        let shared_state = manager.shared_state();
+        let epoch = shared_state.clock.epoch();
         let now = Moment::now();
         Ok(match part {
-            Part::Timeline { seconds } => timeline.plots(*seconds, common.measured_since(), epoch, now),
+            Part::Timeline { seconds } => timeline.plots(*seconds, shared_state.measured_since(), epoch, now),
             Part::Calls(filter) => timeline.list(filter, epoch, now),
             Part::Objects { search, user, after, limit } => {
                 inventory::objects(service.cluster(), search, user.as_deref(), *after, *limit)
@@ -74,9 +74,9 @@ impl Source for ManagerSource {
             Action::Reconnect { node } => fault(node, Fault::Heal, "Reconnect"),
             Action::Delay { node, ms } => fault(node, Fault::Delay { ms }, "Delay"),
             Action::Clear { node } => fault(node, Fault::Clear, "Clear faults"),
-            Action::LoadPlan { plan } => {
-                manager.load_plan(cluster, CONSOLE_PLAN.to_owned(), plan.as_bytes(), Reach::Daemon).map(drop)
-            }
+            Action::LoadPlan { plan } => manager
+                .load_plan(cluster, CONSOLE_PLAN.to_owned(), plan.as_bytes(), FaultScope::Daemon)
+                .map(drop),
             Action::CheckPlan { plan } => manager.check_plan(cluster, plan.as_bytes()).map(drop),
             Action::ClearPlan {} => manager.clear_plan(cluster).map(drop),
         };
@@ -93,7 +93,7 @@ impl Source for ManagerSource {
     fn figures(&self) -> Figures {
         self.manager
             .upgrade()
-            .map(|manager| metrics::of(&manager, &troubles(&manager, &self.consistency)))
+            .map(|manager| metrics::of(&manager, &problems(&manager, &self.consistency)))
             .unwrap_or_default()
     }
 }
@@ -104,7 +104,7 @@ fn plan(manager: &ClusterManager, service: &ClusterService) -> Value {
     json!({
         "source": plan.map(|plan| short(&plan.origin())),
         "text": plan.map(|plan| &plan.text),
-        "loaded": plan.map(|plan| manager.common().clock.epoch().time(plan.loaded())),
+        "loaded": plan.map(|plan| manager.shared_state().clock.epoch().time(plan.loaded())),
         "faults": plan.map(|plan| plan.judge.status()).unwrap_or_default(),
         "problems": service.plan_status().problems,
     })

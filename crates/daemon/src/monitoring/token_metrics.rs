@@ -33,15 +33,15 @@ struct Saved {
 }
 
 impl Exporter {
-    pub(crate) fn start(&self, manager: &ClusterManager, folder: &Path) {
-        manager.common().set_measured(true);
-        *self.0.lock() = Some(folder.join(format!("{}.{EXTENSION}", std::process::id())));
+    pub(crate) fn start(&self, manager: &ClusterManager, directory: &Path) {
+        manager.shared_state().set_measured(true);
+        *self.0.lock() = Some(directory.join(format!("{}.{EXTENSION}", std::process::id())));
         self.save(manager);
     }
 
     pub(crate) fn save(&self, manager: &ClusterManager) {
         if let Some(file) = &*self.0.lock()
-            && let Ok(service) = manager.cluster_of(CLUSTER)
+            && let Ok(service) = manager.service(CLUSTER)
         {
             let saved =
                 Saved { home: manager.home().path().to_owned(), figures: of_cluster(manager, &service) };
@@ -57,17 +57,17 @@ pub(super) fn collect(home: &Home) -> Vec<ClusterFigures> {
     let is_run_folder = |path: &PathBuf| {
         path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(RUN_FOLDER_PREFIX))
     };
-    let Some(folder) = entries(home.path()).into_iter().flatten().find(is_run_folder) else {
+    let Some(directory) = entries(home.path()).into_iter().flatten().find(is_run_folder) else {
         return Vec::new();
     };
 
-    for home in read(&folder).map(|(_, saved)| saved.home).collect::<BTreeSet<_>>() {
+    for home in read(&directory).map(|(_, saved)| saved.home).collect::<BTreeSet<_>>() {
         // A daemon that has ended has saved its figures already.
         let _ = call::<Status>(&Home::new(home), ControlRequest::Status);
     }
 
     let mut tokens = BTreeMap::new();
-    for (slot, Saved { mut figures, .. }) in read(&folder) {
+    for (slot, Saved { mut figures, .. }) in read(&directory) {
         figures.name = format!("softhsm-{slot}");
         if let Some(earlier) = tokens.remove(&slot) {
             figures.add_counters(earlier);
@@ -78,8 +78,8 @@ pub(super) fn collect(home: &Home) -> Vec<ClusterFigures> {
 }
 
 /// Returns the saved figures with their slots, the oldest first.
-fn read(folder: &Path) -> impl Iterator<Item = (u64, Saved)> {
-    let mut paths = entries(folder).unwrap_or_default();
+fn read(directory: &Path) -> impl Iterator<Item = (u64, Saved)> {
+    let mut paths = entries(directory).unwrap_or_default();
     paths.retain(|path| path.extension() == Some(EXTENSION.as_ref()));
     paths.sort_by_cached_key(|path| files::stamp(path).ok().map(|stamp| stamp.changed));
 

@@ -8,9 +8,9 @@ use strongroom_daemon_home::AwsApi;
 use strongroom_model::is_managed_cluster;
 use strongroom_store::{Revision, SledStore, Snapshot, Store, Write};
 
-use super::corrupt_in_etcd::keep_raw;
+use super::corrupt_in_etcd::save_raw_records;
 use super::{Recovery, RecoveryError};
-use crate::manager::quarantine::SetAside;
+use crate::manager::quarantine::Quarantine;
 
 /// The first format whose certificates all have check digits in their serial numbers.
 const WITH_CHECK_DIGITS: u32 = 5;
@@ -21,7 +21,7 @@ impl Recovery<'_> {
         &self,
         api: AwsApi,
         image: &mut Image,
-        aside: &mut SetAside,
+        quarantine: &mut Quarantine,
     ) -> Result<(), RecoveryError> {
         let manager = self.manager;
         if api == AwsApi::CloudHsm {
@@ -31,7 +31,7 @@ impl Recovery<'_> {
         let confirmed = manager.confirmed_time();
         confirmed.set(image.header.created.min(confirmed.now()));
         let home = manager.home();
-        aside.take_records(api).map_err(|error| aside.move_error(error))?;
+        quarantine.move_records(api).map_err(|error| quarantine.move_error(error))?;
 
         let revision = image.installation.api(api.name()).map_or(0, |records| records.revision);
         let restoration = Restoration {
@@ -53,7 +53,7 @@ impl Recovery<'_> {
         if let Some(damaged) = stores.damaged_records(api.name())? {
             let records = wiping_stack(|| records.collect::<Result<_, ClusterError>>())?;
             // No cluster's name has a dot.
-            keep_raw(aside, &format!("{}.api", api.name()), &damaged.raw)?;
+            save_raw_records(quarantine, &format!("{}.api", api.name()), &damaged.raw)?;
             return Ok(damaged.replace(Snapshot { revision, records })?);
         }
         let store = stores.records(api.name())?;

@@ -8,17 +8,21 @@ use strongroom_store::etcd::EtcdRecord;
 use super::{Recovery, RecoveryError};
 use crate::manager::StartError;
 use crate::manager::machines::open_shared;
-use crate::manager::quarantine::SetAside;
+use crate::manager::quarantine::Quarantine;
 use crate::manager::startup::opening::{OpenError, Opened};
 
 impl Recovery<'_> {
     /// Moves the records of a cluster from etcd into a file, if the cluster is there and can't be served.
-    pub(super) fn take_from_etcd(&self, name: &str, files: &mut SetAside) -> Result<(), RecoveryError> {
+    pub(super) fn take_from_etcd(
+        &self,
+        name: &str,
+        quarantine: &mut Quarantine,
+    ) -> Result<(), RecoveryError> {
         let Some(stores) = self.manager.stores() else { return Ok(()) };
         if !stores.look()?.clusters.iter().any(|other| other == name) {
             return Ok(());
         }
-        self.discard_if_damaged(&stores, name, files)
+        self.discard_if_damaged(&stores, name, quarantine)
             .map_err(|error| RecoveryError::NotDiscarded(name.to_owned(), Box::new(error)))
     }
 
@@ -26,7 +30,7 @@ impl Recovery<'_> {
         &self,
         stores: &SharedStores,
         name: &str,
-        files: &mut SetAside,
+        quarantine: &mut Quarantine,
     ) -> Result<(), StartError> {
         let store = stores.store_of(name).map_err(MachinesError::Store)?;
         let records = store.read_abandoned().map_err(MachinesError::Store)?;
@@ -41,10 +45,10 @@ impl Recovery<'_> {
             manager.clocks(),
             manager.hash_cost,
         );
-        if !matches!(opened?, Opened::Unserved(OpenError::InEtcd(_))) {
+        if !matches!(opened?, Opened::Unavailable(OpenError::InEtcd(_))) {
             return Ok(());
         }
-        keep_raw(files, name, &records)?;
+        save_raw_records(quarantine, name, &records)?;
 
         // After a crash, the cluster must count as lost, and not as deleted by another machine.
         manager
@@ -55,8 +59,8 @@ impl Recovery<'_> {
 }
 
 /// Writes a file with a line of JSON for each record, as etcd's HTTP interface takes it.
-pub(super) fn keep_raw(
-    files: &mut SetAside,
+pub(super) fn save_raw_records(
+    quarantine: &mut Quarantine,
     name: &str,
     records: &[EtcdRecord],
 ) -> Result<(), MachinesError> {
@@ -65,5 +69,5 @@ pub(super) fn keep_raw(
         json!({"key": key, "value": value}).to_string() + "\n"
     };
     let lines: String = records.iter().map(line).collect();
-    files.keep(&format!("{name}.etcd.jsonl"), &lines).map_err(MachinesError::File)
+    quarantine.write_file(&format!("{name}.etcd.jsonl"), &lines).map_err(MachinesError::File)
 }

@@ -4,7 +4,7 @@ use std::io;
 
 use strongroom_daemon_control::{Part, RequestError};
 
-use super::plan::Refusal;
+use super::plan::RestorePlanError;
 use super::rotation::RotationError;
 use crate::manager::restore_marker::RestoreMarker;
 use crate::manager::{ManagerError, StartError};
@@ -15,7 +15,7 @@ use crate::manager::{ManagerError, StartError};
 pub enum RecoveryError {
     /// No plan fits the request. Nothing was changed.
     #[error(transparent)]
-    Refused(#[from] Refusal),
+    Rejected(#[from] RestorePlanError),
     /// An earlier restore is unfinished.
     #[error(transparent)]
     Interrupted(#[from] RestoreMarker),
@@ -24,7 +24,7 @@ pub enum RecoveryError {
     Halfway(Box<Self>),
     /// The files of the cluster with this name stay in its place.
     #[error("the files of the former cluster {0} can't be moved away: {1}")]
-    NotSetAside(String, io::Error),
+    NotQuarantined(String, io::Error),
     /// The records of the cluster with this name stay in etcd.
     #[error("cluster {0} in etcd wasn't replaced: {1}")]
     NotDiscarded(String, Box<StartError>),
@@ -56,7 +56,7 @@ impl<E: Into<ManagerError>> From<E> for RecoveryError {
 impl From<RecoveryError> for RequestError {
     fn from(error: RecoveryError) -> Self {
         match error {
-            RecoveryError::Refused(Refusal::Exists) => Self::Exists,
+            RecoveryError::Rejected(RestorePlanError::Exists) => Self::Exists,
             RecoveryError::Manager(error) => error.into(),
             error => Self::Failed(error.to_string()),
         }

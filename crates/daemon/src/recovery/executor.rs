@@ -11,30 +11,30 @@ use strongroom_daemon_home::{AwsApi, Home, HomeError, ListedFile, files};
 use strongroom_model::{NodeId, is_managed_cluster};
 
 use super::api_records::is_of_cloudhsm_api;
-use super::inputs::{HomeFacts, ImageFacts};
-use super::plan::{ClusterStep, FilePlan, Former, KeyStep, Plan, Refusal, plan};
+use super::inputs::{ArchiveInfo, HomeState};
+use super::plan::{ClusterStep, FilePlan, KeyStep, Occupant, Plan, RestorePlanError, plan};
 use super::{Recovery, RecoveryError};
 use crate::manager::ClusterManager;
 use crate::manager::inventory::listed_files::read_intact;
 use crate::manager::lifecycle::deletion;
-use crate::manager::quarantine::SetAside;
+use crate::manager::quarantine::Quarantine;
 use crate::manager::registry::NameReservation;
 use crate::manager::restore_marker::RestoreMarker;
-use crate::manager::root_keys::given_keys;
-use crate::manager::unavailable::{Remedy, Unserved};
+use crate::manager::root_keys::parse_key_copies;
+use crate::manager::unavailable::{RecoveryHint, UnavailableError};
 
 /// A restore that is under way.
 struct Run<'a> {
     request: &'a RestoreRequest,
     plan: &'a Plan,
     opened: &'a mut OpenedImage,
-    aside: SetAside,
+    quarantine: Quarantine,
     done: Restored,
 }
 
 /// Plans a restore, and carries it out unless it's a dry run.
 pub(super) fn restore(manager: &ClusterManager, request: &RestoreRequest) -> Result<Restored, RecoveryError> {
-    let given = request.keys.as_ref().map(given_keys).transpose()?.map(Arc::new);
+    let given = request.keys.as_ref().map(parse_key_copies).transpose()?.map(Arc::new);
     // The schedule does this within seconds anyway. A dry run that skipped it would plan another restore.
     let copied = manager.follow_key_files(true)?;
 
@@ -46,7 +46,7 @@ pub(super) fn restore(manager: &ClusterManager, request: &RestoreRequest) -> Res
 impl Recovery<'_> {
     fn restore(&self, request: &RestoreRequest, mut opened: OpenedImage) -> Result<Restored, RecoveryError> {
         let manager = self.manager;
-        let image = ImageFacts::of(&opened, manager.is_own(&opened.keys))?;
+        let image = ArchiveInfo::new(&opened, manager.is_own_key_ring(&opened.keys))?;
         // Records that another machine has just restored must count as intact.
         if let Some(apis) = manager.apis() {
             apis.retry();
@@ -67,7 +67,7 @@ impl Recovery<'_> {
         let (mut done, plan) = self.without_apis(|| {
             // A client may have created something before the APIs stopped.
             let home =
-                HomeFacts { api_clusters: home.api_clusters, ..self.survey(&image, &opened.keys, true) };
+                HomeState { api_clusters: home.api_clusters, ..self.survey(&image, &opened.keys, true) };
             let plan = plan(&image, &home, request)?;
             Ok((self.execute(request, &plan, &mut opened, &image, &home)?, plan))
         })?;
@@ -83,11 +83,16 @@ impl Recovery<'_> {
         request: &RestoreRequest,
         plan: &Plan,
         opened: &mut OpenedImage,
-        image: &ImageFacts,
-        home: &HomeFacts,
+        image: &ArchiveInfo,
+        home: &HomeState,
     ) -> Result<Restored, RecoveryError> {
-        let run =
-            Run { request, plan, opened, aside: self.begin_set_aside()?, done: plan.report(image, home) };
+        let run = Run {
+            request,
+            plan,
+            opened,
+            quarantine: self.create_quarantine()?,
+            done: plan.report(image, home),
+        };
         let outcome = if plan.is_single { self.run_or_undo(run) } else { self.run_with_marker(run) };
 
         // The image may lack a cluster, and a failed restore may have moved one away.
@@ -98,21 +103,21 @@ impl Recovery<'_> {
     /// Restores one cluster. After a failure, the former one has its files back.
     fn run_or_undo(&self, mut run: Run<'_>) -> Result<Restored, RecoveryError> {
         let plan = run.plan;
-        let reservations = match self.clear_places(plan, &mut run.aside) {
+        let reservations = match self.clear_places(plan, &mut run.quarantine) {
             Ok(reservations) => reservations,
             Err(error) => {
-                run.aside.undo();
+                run.quarantine.undo();
                 return Err(error);
             }
         };
         if let Err(error) = self.write_parts(&mut run, reservations) {
             // The former files need the former root keys.
-            if plan.keys != KeyStep::Adopt || !self.manager.is_own(&run.opened.keys) {
-                self.put_back(&plan.clusters[0].options.name, run.aside);
+            if plan.keys != KeyStep::Adopt || !self.manager.is_own_key_ring(&run.opened.keys) {
+                self.put_back(&plan.clusters[0].options.name, run.quarantine);
             }
             return Err(error);
         }
-        Ok(Restored { set_aside: run.aside.finish(), ..run.done })
+        Ok(Restored { set_aside: run.quarantine.finish(), ..run.done })
     }
 
     /// Restores several parts. Until all are complete, a marker keeps the daemon from relying on them.
@@ -122,10 +127,11 @@ impl Recovery<'_> {
         let mut marker = earlier.unwrap_or_else(|| RestoreMarker::new(run.done.plan.backup.clone()));
         marker.parts.extend(run.plan.restored());
         marker.save(home)?;
-        let written =
-            self.clear_places(run.plan, &mut run.aside).and_then(|places| self.write_parts(&mut run, places));
-        let Run { request, opened, aside, mut done, .. } = run;
-        done.set_aside = aside.finish();
+        let written = self
+            .clear_places(run.plan, &mut run.quarantine)
+            .and_then(|places| self.write_parts(&mut run, places));
+        let Run { request, opened, quarantine, mut done, .. } = run;
+        done.set_aside = quarantine.finish();
         written.map_err(|error| RecoveryError::Halfway(Box::new(error)))?;
 
         // Another backup may lack a cluster of the interrupted one. Incomplete records stay unserved.
@@ -140,18 +146,19 @@ impl Recovery<'_> {
     fn clear_places<'a>(
         &'a self,
         plan: &'a Plan,
-        aside: &mut SetAside,
+        quarantine: &mut Quarantine,
     ) -> Result<Vec<NameReservation<'a>>, RecoveryError> {
-        let restored = plan.clusters.iter().map(|step| (&step.options.name, step.former == Former::Empty));
+        let restored =
+            plan.clusters.iter().map(|step| (&step.options.name, step.occupant == Occupant::Empty));
         let mut reservations = Vec::new();
         for (name, may_end) in restored.chain(plan.displaced.iter().map(|name| (name, true))) {
             let mut reservation = self.reserve(name, may_end)?;
             if plan.displaced.contains(name) {
-                self.manager.unlist_cluster(name);
+                self.manager.remove_cluster_from_inventory(name);
             }
-            self.move_cluster(name, aside)?;
+            self.move_cluster(name, quarantine)?;
             if !plan.is_single {
-                reservation.forget_unserved();
+                reservation.clear_unavailable();
             }
             reservations.push(reservation);
         }
@@ -163,7 +170,7 @@ impl Recovery<'_> {
         run: &mut Run<'_>,
         mut reservations: Vec<NameReservation<'_>>,
     ) -> Result<(), RecoveryError> {
-        let Run { plan, opened: OpenedImage { image, keys, .. }, aside, done, .. } = run;
+        let Run { plan, opened: OpenedImage { image, keys, .. }, quarantine, done, .. } = run;
         let manager = self.manager;
         let home = manager.home();
         match plan.keys {
@@ -172,21 +179,21 @@ impl Recovery<'_> {
             KeyStep::Adopt => {
                 // Both describe the clusters that were just moved away.
                 for file in [home.client_config(), home.secrets()].into_iter().filter(|_| !plan.is_single) {
-                    aside.take(file).map_err(|error| aside.move_error(error))?;
+                    quarantine.move_in(file).map_err(|error| quarantine.move_error(error))?;
                 }
                 if !plan.is_single {
                     manager.inventory().change(|inventory| inventory.slots.clear());
                 }
-                manager.adopt(keys, aside)?;
+                manager.adopt(keys, quarantine)?;
                 for reservation in &mut reservations {
-                    reservation.forget_unserved();
+                    reservation.clear_unavailable();
                 }
             }
         }
 
         manager.inventory().change(|inventory| inventory.extend(plan.expected.clone()));
         if plan.has_files {
-            self.write_files(&plan.files, aside)?;
+            self.write_files(&plan.files, quarantine)?;
             manager
                 .inventory()
                 .change(|inventory| inventory.recreated.retain(|file| !has_complete_file(image, *file)));
@@ -196,23 +203,23 @@ impl Recovery<'_> {
             self.restore_cluster(image, step, reservation, &mut done.warnings)?;
         }
         for api in &plan.apis {
-            self.restore_records(*api, image, aside)?;
+            self.restore_records(*api, image, quarantine)?;
         }
         Ok(())
     }
 
     /// Writes all files but `client.toml` and `secrets.json`, which the command writes.
-    fn write_files(&self, plan: &FilePlan, aside: &mut SetAside) -> Result<(), RecoveryError> {
+    fn write_files(&self, plan: &FilePlan, quarantine: &mut Quarantine) -> Result<(), RecoveryError> {
         let manager = self.manager;
         let home = manager.home();
 
         // Somebody may have removed the directory of the CAs while the daemon runs.
         home.prepare()?;
         if let Some(chain) = plan.listed.get(&ListedFile::ApiChain) {
-            aside.take(home.api_chain()).map_err(|error| aside.move_error(error))?;
+            quarantine.move_in(home.api_chain()).map_err(|error| quarantine.move_error(error))?;
             write(&home.api_chain(), chain, files::PUBLIC)?;
         }
-        manager.authorities.import(&plan.listed, |path| aside.take(path))?;
+        manager.authorities.import(&plan.listed, |path| quarantine.move_in(path))?;
         manager.authorities.repair();
         if let Some(chain) = manager.api_chain() {
             write(&home.api_ca(), chain.root.to_pem().as_bytes(), files::PUBLIC)?;
@@ -227,12 +234,12 @@ impl Recovery<'_> {
         }
         if let Some(content) = &plan.config {
             if read_intact(ListedFile::DaemonConfig, &home.config()).is_none() {
-                aside.take(home.config()).map_err(|error| aside.move_error(error))?;
+                quarantine.move_in(home.config()).map_err(|error| quarantine.move_error(error))?;
             }
             write(&home.config(), content, files::PRIVATE)?;
         }
 
-        manager.list_files(&ListedFile::OF_AUTHORITIES);
+        manager.add_files_to_inventory(&ListedFile::OF_AUTHORITIES);
         manager.inventory().confirm();
         Ok(())
     }
@@ -258,7 +265,7 @@ impl Recovery<'_> {
                 }
             } else if is_managed_cluster(name) {
                 // Each HSM has an address.
-                manager.addresses.allot(name, NodeId(node), None)?;
+                manager.addresses.assign(name, NodeId(node), None)?;
             }
         }
         let options =
@@ -272,43 +279,46 @@ impl Recovery<'_> {
     fn reserve<'a>(&'a self, name: &'a str, may_end: bool) -> Result<NameReservation<'a>, RecoveryError> {
         let clusters = &self.manager.clusters;
         let Some(service) = clusters.find(name).filter(|_| may_end) else {
-            return Ok(clusters.reserve_again(name)?);
+            return Ok(clusters.reserve_or_take_over(name)?);
         };
         // An application may create a key until the last call has ended.
-        service.end(|| match service.cluster().info().objects as u64 {
+        service.shut_down(|| match service.cluster().info().objects as u64 {
             0 => Ok(()),
-            objects => Err(RecoveryError::Refused(Refusal::HasObjects { name: name.to_owned(), objects })),
+            objects => {
+                Err(RecoveryError::Rejected(RestorePlanError::HasObjects { name: name.to_owned(), objects }))
+            }
         })?;
         drop(service);
         let cause = "it was to be replaced by a backup, which failed: restart the daemon".to_owned();
         let part = Part::Cluster(name.to_owned());
-        Ok(clusters.replace(name, Unserved::new(part, cause, Remedy::InCause, self.manager.backups())))
+        Ok(clusters
+            .replace(name, UnavailableError::new(part, cause, RecoveryHint::InCause, self.manager.backups())))
     }
 
-    pub(super) fn begin_set_aside(&self) -> Result<SetAside, HomeError> {
+    pub(super) fn create_quarantine(&self) -> Result<Quarantine, HomeError> {
         let home = self.manager.home();
-        SetAside::begin(home, &self.manager.keys())
+        Quarantine::create(home, &self.manager.keys())
             .map_err(|error| HomeError::io("write", &home.replaced(), error))
     }
 
     /// Moves the files of a former cluster away, and its records in etcd.
-    pub(super) fn move_cluster(&self, name: &str, aside: &mut SetAside) -> Result<(), RecoveryError> {
+    pub(super) fn move_cluster(&self, name: &str, quarantine: &mut Quarantine) -> Result<(), RecoveryError> {
         // A cluster here and one in etcd can have the same name. Then the one here is meant.
         if !self.manager.home().cluster(name).exists() {
-            self.take_from_etcd(name, aside)?;
+            self.take_from_etcd(name, quarantine)?;
         }
-        aside.take_cluster(name).map_err(|error| RecoveryError::NotSetAside(name.to_owned(), error))
+        quarantine.move_cluster(name).map_err(|error| RecoveryError::NotQuarantined(name.to_owned(), error))
     }
 
     /// Deletes what a failed restore has left, and moves the files of the former cluster back.
-    fn put_back(&self, name: &str, aside: SetAside) {
+    fn put_back(&self, name: &str, quarantine: Quarantine) {
         let home = self.manager.home();
         let marked = if home.cluster(name).exists() { deletion::mark(home, name) } else { Ok(()) };
         match marked.and_then(|()| deletion::finish_removal(home, name)) {
-            Ok(()) => aside.undo(),
+            Ok(()) => quarantine.undo(),
             Err(error) => tracing::error!(
                 "a restore of cluster {name} failed, and what is left of it can't be deleted: {error}. The former cluster is in {}",
-                aside.path().display()
+                quarantine.path().display()
             ),
         }
     }

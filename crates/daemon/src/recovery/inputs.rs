@@ -15,7 +15,7 @@ pub(super) type PasswordHashes = BTreeMap<(Role, UserName), String>;
 /// What an image has.
 #[derive(Clone, Default)]
 #[cfg_attr(test, derive(Debug))]
-pub(super) struct ImageFacts {
+pub(super) struct ArchiveInfo {
     pub(super) id: String,
     pub(super) created: u64,
     pub(super) bytes: u64,
@@ -28,7 +28,7 @@ pub(super) struct ImageFacts {
     /// The parts that couldn't be read, as phrases.
     pub(super) missing: Vec<String>,
     /// Those among them that an inventory lists.
-    pub(super) lacking: Inventory,
+    pub(super) missing_parts: Inventory,
     /// The content of the CAs, `client.toml` and `secrets.json`.
     pub(super) files: BTreeMap<ListedFile, Blob>,
     pub(super) config: Option<Blob>,
@@ -56,18 +56,18 @@ pub(super) struct BackedUpCluster {
 /// What an installation has. The default is a new home directory.
 #[derive(Clone, Default)]
 #[cfg_attr(test, derive(Debug))]
-pub(super) struct HomeFacts {
+pub(super) struct HomeState {
     pub(super) path: PathBuf,
-    pub(super) clusters: BTreeMap<String, PresentCluster>,
+    pub(super) clusters: BTreeMap<String, ExistingCluster>,
     pub(super) inventory: Inventory,
     /// The APIs that have data or a problem.
-    pub(super) apis: BTreeMap<AwsApi, PresentRecords>,
+    pub(super) apis: BTreeMap<AwsApi, ExistingRecords>,
     /// The clusters that the CloudHSM API knows, and whether each has HSMs.
     pub(super) api_clusters: BTreeMap<String, bool>,
     /// The oldest comes first.
     pub(super) backups: Vec<BackupInfo>,
     pub(super) uses_etcd: bool,
-    pub(super) keys: KeyFacts,
+    pub(super) keys: KeyComparison,
     /// The parts of an earlier restore that was interrupted.
     pub(super) interrupted: Option<Vec<Part>>,
     pub(super) free_bytes: Option<u64>,
@@ -88,21 +88,21 @@ pub(super) struct HomeFacts {
 
 /// How the root keys of an installation relate to those of an image.
 #[derive(Clone, Debug, Default)]
-pub(super) struct KeyFacts {
+pub(super) struct KeyComparison {
     /// The source of the root keys, if the daemon can't make it give those of the image.
     pub(super) fixed_source: Option<String>,
     /// Whether the files are symbolic links.
-    pub(super) are_linked: bool,
+    pub(super) are_keys_linked: bool,
     /// Whether the image knows former keys that the daemon lacks.
-    pub(super) lacks_former: bool,
+    pub(super) has_unknown_previous_keys: bool,
     /// Whether the installation's very first key is among those.
-    pub(super) lacks_first: bool,
+    pub(super) has_other_first_key: bool,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum PresentCluster {
+pub(super) enum ExistingCluster {
     Served(ServedCluster),
-    Unserved(Problem),
+    Unavailable(DataState),
 }
 
 #[derive(Clone, Debug)]
@@ -114,20 +114,20 @@ pub(super) struct ServedCluster {
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum PresentRecords {
+pub(super) enum ExistingRecords {
     WithData,
-    Unserved(Problem),
+    Unavailable(DataState),
 }
 
 /// Why a part isn't served.
 #[derive(Clone, Debug)]
-pub(super) enum Problem {
-    Damaged,
+pub(super) enum DataState {
+    Corrupt,
     /// It can come back without a loss, as this message says.
     Intact(String),
 }
 
-impl ImageFacts {
+impl ArchiveInfo {
     /// Returns the place of the cluster with a name.
     pub(super) fn position(&self, name: &str) -> Option<usize> {
         self.clusters.iter().position(|cluster| cluster.name == name)
@@ -139,7 +139,7 @@ impl ImageFacts {
     }
 }
 
-impl HomeFacts {
+impl HomeState {
     /// Returns the paths of the home directory.
     pub(super) fn paths(&self) -> Home {
         Home::new(&self.path)
@@ -148,26 +148,26 @@ impl HomeFacts {
     /// Returns the clusters that work, with their names.
     pub(super) fn served(&self) -> impl Iterator<Item = (&str, &ServedCluster)> {
         self.clusters.iter().filter_map(|(name, cluster)| match cluster {
-            PresentCluster::Served(served) => Some((name.as_str(), served)),
-            PresentCluster::Unserved(_) => None,
+            ExistingCluster::Served(served) => Some((name.as_str(), served)),
+            ExistingCluster::Unavailable(_) => None,
         })
     }
 
     /// Returns the image's entry in the list of backups.
-    pub(super) fn entry_of(&self, image: &ImageFacts) -> Option<&BackupInfo> {
-        self.backups.iter().find(|info| info.id == image.id)
+    pub(super) fn entry_of(&self, archive: &ArchiveInfo) -> Option<&BackupInfo> {
+        self.backups.iter().find(|info| info.id == archive.id)
     }
 
     /// Returns the newest usable backup that is newer than an image, among those that `has_part`.
     pub(super) fn newer_backup(
         &self,
-        image: &ImageFacts,
+        archive: &ArchiveInfo,
         has_part: impl Fn(&BackupInfo) -> bool,
     ) -> Option<&BackupInfo> {
         // The clock can be set back, so the numbers decide if the list has the image.
-        let own = self.entry_of(image);
+        let own = self.entry_of(archive);
         let is_newer =
-            |info: &BackupInfo| own.map_or(info.created > image.created, |own| info.number > own.number);
+            |info: &BackupInfo| own.map_or(info.created > archive.created, |own| info.number > own.number);
         self.backups.iter().rfind(|info| info.is_ready_original() && is_newer(info) && has_part(info))
     }
 }

@@ -31,12 +31,12 @@ use strongroom_node::Clock;
 
 pub(crate) use self::consistency::Consistency;
 pub use self::error::RecoveryError;
-use self::inputs::{HomeFacts, ImageFacts};
-pub(crate) use self::repair::retry_unserved;
-pub use self::schedule::keep_backups;
-pub(crate) use self::schedule::keep_images;
+use self::inputs::{ArchiveInfo, HomeState};
+pub(crate) use self::repair::retry_unavailable;
+pub(crate) use self::schedule::maintain_archives;
+pub use self::schedule::run_scheduled_backups;
 use crate::manager::ClusterManager;
-use crate::manager::root_keys::given_keys;
+use crate::manager::root_keys::parse_key_copies;
 
 /// The right to make or restore a backup, repair a store, or replace the root keys. One thread has it at a
 /// time.
@@ -68,7 +68,7 @@ pub fn backup_command(
             let _recovery = Recovery::begin(manager);
             audited(manager.back_up(&cluster, BackupReason::Requested)?, created)
         }
-        BackupCommand::CreateWhole => audited(Recovery::begin(manager).back_up_whole()?, created),
+        BackupCommand::CreateWhole => audited(Recovery::begin(manager).back_up_installation()?, created),
         BackupCommand::Restore(request) => {
             let restored = executor::restore(manager, &request);
             strongroom_os::process::release_free_memory();
@@ -76,15 +76,15 @@ pub fn backup_command(
         }
         BackupCommand::CheckConsistency => {
             // The command has just written the files of its restore.
-            manager.list_files(&ListedFile::OF_USERS);
-            return Ok(ControlResponse::Disagreements(Consistency::default().troubles(manager)));
+            manager.add_files_to_inventory(&ListedFile::OF_USERS);
+            return Ok(ControlResponse::Disagreements(Consistency::default().problems(manager)));
         }
         BackupCommand::List { cluster } => {
             let all = backups.list(cluster.as_deref());
             return Ok(ControlResponse::Backups(all.into_iter().map(Arc::unwrap_or_clone).collect()));
         }
         BackupCommand::Verify { source, keys } => {
-            let keys = keys.as_ref().map(given_keys).transpose()?.map(Arc::new);
+            let keys = keys.as_ref().map(parse_key_copies).transpose()?.map(Arc::new);
             return Ok(ControlResponse::Verified(backups.verify(&source, keys.as_ref())?));
         }
         BackupCommand::Copy { id, to: None } => audited(backups.copy(&id, None)?, created),
@@ -110,8 +110,8 @@ pub fn plan_for_new_home(
     opened: &OpenedImage,
     request: &RestoreRequest,
 ) -> Result<Restored, RecoveryError> {
-    let image = ImageFacts::of(opened, false)?;
-    let home = HomeFacts::of_new(home);
+    let image = ArchiveInfo::new(opened, false)?;
+    let home = HomeState::for_new_home(home);
     Ok(plan::plan(&image, &home, request)?.report(&image, &home))
 }
 

@@ -12,12 +12,12 @@ use super::api_records::is_of_cloudhsm_api;
 use super::{Recovery, RecoveryError};
 use crate::manager::inventory::listed_files::{Loss, paths_of};
 use crate::manager::startup::opening::accepted_marker;
-use crate::manager::unavailable::{Remedy, Unserved};
+use crate::manager::unavailable::{RecoveryHint, UnavailableError};
 use crate::manager::{ClusterManager, ManagerError};
 
 /// Opens again what has failed for a reason that can pass, such as a full disk.
-pub(crate) fn retry_unserved(manager: &ClusterManager) {
-    let is_waiting = |problem: Arc<Unserved>| problem.remedy() == Remedy::Retry;
+pub(crate) fn retry_unavailable(manager: &ClusterManager) {
+    let is_waiting = |problem: Arc<UnavailableError>| problem.hint() == RecoveryHint::Retry;
     let has_waiting_api = AwsApi::ALL.into_iter().any(|api| manager.may_recover(api));
     if !has_waiting_api && !manager.clusters.problems().into_values().any(is_waiting) {
         return;
@@ -54,41 +54,44 @@ impl Recovery<'_> {
         }
 
         match manager.problem_of(part) {
-            Some(problem) => Err(ManagerError::Unserved(problem).into()),
+            Some(problem) => Err(ManagerError::Unavailable(problem).into()),
             None => Ok(()),
         }
     }
 
-    fn accept_cluster(&self, name: &str, problem: Arc<Unserved>) -> Result<(), RecoveryError> {
+    fn accept_cluster(&self, name: &str, problem: Arc<UnavailableError>) -> Result<(), RecoveryError> {
         if let Some(stores) = self.manager.stores()
-            && problem.remedy() == Remedy::AcceptOtherCluster
+            && problem.hint() == RecoveryHint::AcceptOtherCluster
         {
-            self.manager.unlist_cluster(name);
+            self.manager.remove_cluster_from_inventory(name);
             self.manager.serve_shared(&stores, name);
             return Ok(());
         }
 
         let home = self.manager.home();
         let is_in_etcd = self.manager.stores().is_some() && !home.cluster(name).exists();
-        if is_in_etcd || problem.is_lost() || matches!(problem.remedy(), Remedy::Retry | Remedy::InCause) {
-            return Err(ManagerError::Unserved(problem).into());
+        if is_in_etcd
+            || problem.is_lost()
+            || matches!(problem.hint(), RecoveryHint::Retry | RecoveryHint::InCause)
+        {
+            return Err(ManagerError::Unavailable(problem).into());
         }
 
         let marker = accepted_marker(home, name);
         files::replace(&marker, b"", files::PRIVATE)
             .map_err(|error| HomeError::io("write", &marker, error))?;
         SledStore::accept(&home.cluster(name))?;
-        self.manager.local_stores.forget(&Part::Cluster(name.to_owned()));
+        self.manager.local_stores.reset(&Part::Cluster(name.to_owned()));
         self.manager.reopen(name)?;
 
         self.retry_background_work(name);
         Ok(())
     }
 
-    fn accept_records(&self, api: AwsApi, problem: Arc<Unserved>) -> Result<(), RecoveryError> {
+    fn accept_records(&self, api: AwsApi, problem: Arc<UnavailableError>) -> Result<(), RecoveryError> {
         let manager = self.manager;
-        if problem.remedy() == Remedy::InCause || manager.may_recover(api) {
-            return Err(ManagerError::Unserved(problem).into());
+        if problem.hint() == RecoveryHint::InCause || manager.may_recover(api) {
+            return Err(ManagerError::Unavailable(problem).into());
         }
 
         if problem.is_lost() {
@@ -97,7 +100,7 @@ impl Recovery<'_> {
         }
 
         SledStore::accept(&manager.home().records_of(api))?;
-        manager.local_stores.forget(&Part::Api(api));
+        manager.local_stores.reset(&Part::Api(api));
         self.without_apis(|| Ok(()))
     }
 
@@ -105,7 +108,7 @@ impl Recovery<'_> {
     /// the last error, whose advice the user has just followed.
     fn retry_background_work(&self, cluster: &str) {
         if is_service_cluster(cluster) {
-            self.manager.finish_due_work();
+            self.manager.finish_scheduled_work();
         }
     }
 
@@ -120,18 +123,18 @@ impl Recovery<'_> {
             return Err(RecoveryError::NoLostFiles);
         }
 
-        let mut aside = self.begin_set_aside()?;
+        let mut quarantine = self.create_quarantine()?;
         for (file, loss) in lost {
             // An incomplete file has entries that are in use.
             if loss != Loss::Incomplete {
                 for path in paths_of(file, manager.home()) {
-                    aside.take(path).map_err(|error| aside.move_error(error))?;
+                    quarantine.move_in(path).map_err(|error| quarantine.move_error(error))?;
                 }
             }
-            manager.unlist_file(file);
+            manager.remove_file_from_inventory(file);
             tracing::warn!("somebody has given up {}", file.name());
         }
-        aside.finish();
+        quarantine.finish();
 
         // A start of the APIs writes the new file that their clients must trust.
         manager.authorities.switch_root_keys(&manager.keys().roots());
@@ -140,44 +143,45 @@ impl Recovery<'_> {
 
     /// Deletes a cluster of the home directory that can't be served. It can't get a last backup, so this
     /// moves its files away, and returns their folder.
-    pub(crate) fn delete_unserved(&self, name: &str) -> Result<PathBuf, RecoveryError> {
+    pub(crate) fn delete_unavailable(&self, name: &str) -> Result<PathBuf, RecoveryError> {
         let manager = self.manager;
         manager.check_root_key()?;
-        let problem = match manager.cluster_of(name) {
-            Err(ManagerError::Unserved(problem)) => problem,
+        let problem = match manager.service(name) {
+            Err(ManagerError::Unavailable(problem)) => problem,
             Err(error) => return Err(error.into()),
             Ok(_) => return Err(ManagerError::Exists.into()),
         };
         let may_be_in_etcd = manager.stores().is_some() && !manager.home().cluster(name).exists();
         if !problem.is_lost() && (may_be_in_etcd || AwsApi::of_cluster(name).is_some()) {
-            return Err(ManagerError::Unserved(problem).into());
+            return Err(ManagerError::Unavailable(problem).into());
         }
 
-        let mut reservation = manager.clusters.reserve_again(name)?;
-        let mut aside = self.begin_set_aside()?;
-        if let Err(error) = self.move_cluster(name, &mut aside).and_then(|()| self.give_up_in_etcd(name)) {
-            aside.undo();
+        let mut reservation = manager.clusters.reserve_or_take_over(name)?;
+        let mut quarantine = self.create_quarantine()?;
+        if let Err(error) = self.move_cluster(name, &mut quarantine).and_then(|()| self.give_up_in_etcd(name))
+        {
+            quarantine.undo();
             return Err(error);
         }
 
         manager.addresses.free_all(name);
         manager.backups().note_deletion(name, manager.inventory().get().serial(name));
-        manager.unlist_cluster(name);
-        reservation.forget_unserved();
+        manager.remove_cluster_from_inventory(name);
+        reservation.clear_unavailable();
         drop(reservation);
         self.retry_background_work(name);
 
-        let folder = aside.path().to_owned();
+        let directory = quarantine.path().to_owned();
         tracing::warn!(
             "deleted cluster {name}, which couldn't be served: its files are in {}",
-            folder.display()
+            directory.display()
         );
 
         // The newest backup must not list the cluster, because it replaces a lost inventory.
-        if let Err(error) = self.back_up_whole() {
+        if let Err(error) = self.back_up_installation() {
             tracing::warn!("the backup after that has failed: {error}");
         }
-        Ok(folder)
+        Ok(directory)
     }
 
     /// Tells the other machines that a cluster which etcd has lost is given up.

@@ -10,7 +10,7 @@ use strongroom_daemon_home::{KeyRing, OtherKeysError, RootKeys};
 
 use super::{Recovery, RecoveryError};
 use crate::manager::restore_marker::RestoreMarker;
-use crate::manager::root_keys::given_keys;
+use crate::manager::root_keys::parse_key_copies;
 
 /// Why the root keys can't be replaced.
 #[derive(Debug, thiserror::Error)]
@@ -52,7 +52,7 @@ impl Recovery<'_> {
         let own = manager.keys();
         let external_source = own.source().is_external().then(|| own.source().to_string());
         let keys = Arc::new(match (given, &external_source) {
-            (Some(given), _) => given_keys(given)?,
+            (Some(given), _) => parse_key_copies(given)?,
             (None, Some(source)) => return Err(RotationError::NeedsKeys(source.clone()).into()),
             (None, None) => RootKeys::generate(),
         });
@@ -87,7 +87,7 @@ impl Recovery<'_> {
             manager.audit(service.cluster().name(), &OwnerAction::RotateRootKeys);
             service.cluster().reseal(&manager.keys().root)?;
         }
-        Ok(self.back_up_whole()?.id)
+        Ok(self.back_up_installation()?.id)
     }
 
     /// Learns the former root keys that a backup of this installation knows.

@@ -16,7 +16,7 @@ use crate::manager::{ClusterManager, ScheduleError};
 const RETRY_BACKUPS: Duration = Duration::from_secs(60);
 
 /// Makes the backups that are due. Tries again after a minute if one fails.
-pub fn keep_backups(manager: &ClusterManager) {
+pub fn run_scheduled_backups(manager: &ClusterManager) {
     if manager.is_in_maintenance() {
         return;
     }
@@ -24,12 +24,12 @@ pub fn keep_backups(manager: &ClusterManager) {
     // Backups need the keys, too. Commands that need the files report the error.
     let _ = manager.follow_key_files(false);
     manager.confirmed_time().save_if_due();
-    manager.list_files(&ListedFile::OF_USERS);
+    manager.add_files_to_inventory(&ListedFile::OF_USERS);
 
     let recovery = Recovery::begin(manager);
     attempt(manager, &manager.backup_problem, || {
         let now = SystemClock.now();
-        let mut outcome = recovery.back_up_whole_if_due(now);
+        let mut outcome = recovery.back_up_installation_if_due(now);
         for service in manager.services() {
             outcome =
                 outcome.and(service.back_up_if_due(manager.backups(), now).map_err(RecoveryError::from));
@@ -40,12 +40,12 @@ pub fn keep_backups(manager: &ClusterManager) {
 
 /// Moves images to the bucket if one is configured, checks them, and deletes expired backups. A bucket can be
 /// slow, so this holds no lock.
-pub(crate) fn keep_images(manager: &ClusterManager) {
+pub(crate) fn maintain_archives(manager: &ClusterManager) {
     // A restore may be about to list what an old backup has.
     drop(Recovery::begin(manager));
 
     let backups = manager.backups();
-    attempt(manager, &manager.image_problem, || {
+    attempt(manager, &manager.archive_problem, || {
         backups.copy_from_others();
         Ok(backups
             .move_out()
@@ -60,7 +60,7 @@ fn attempt(
     problem: &Mutex<Option<ScheduleError>>,
     work: impl FnOnce() -> Result<(), RecoveryError>,
 ) {
-    if problem.lock().as_ref().is_some_and(|problem| Instant::now() < problem.next_try) {
+    if problem.lock().as_ref().is_some_and(|problem| Instant::now() < problem.next_attempt) {
         return;
     }
 
@@ -74,6 +74,6 @@ fn attempt(
     *known = outcome.err().map(|error| {
         tracing::warn!("backups: {error}; retrying in {} s", RETRY_BACKUPS.as_secs());
         let since = known.as_ref().map_or_else(Moment::now, |known| known.since);
-        ScheduleError { message: error.to_string(), since, next_try: Instant::now() + RETRY_BACKUPS }
+        ScheduleError { message: error.to_string(), since, next_attempt: Instant::now() + RETRY_BACKUPS }
     });
 }

@@ -14,19 +14,19 @@ use strongroom_node::Clock;
 
 use super::Recovery;
 use super::inputs::{
-    BackedUpCluster, HomeFacts, ImageFacts, KeyFacts, PasswordHashes, PresentCluster, PresentRecords,
-    Problem, ServedCluster,
+    ArchiveInfo, BackedUpCluster, DataState, ExistingCluster, ExistingRecords, HomeState, KeyComparison,
+    PasswordHashes, ServedCluster,
 };
 use crate::manager::inventory::listed_files::{is_intact, is_intact_twin, read_intact};
-use crate::manager::quarantine::are_linked;
+use crate::manager::quarantine::are_keys_linked;
 use crate::manager::restore_marker::RestoreMarker;
-use crate::manager::unavailable::Unserved;
+use crate::manager::unavailable::UnavailableError;
 
 const CONFIG: ListedFile = ListedFile::DaemonConfig;
 
-impl ImageFacts {
+impl ArchiveInfo {
     /// Describes an image. Fails if a cluster in it can't have its name or its nodes.
-    pub(super) fn of(opened: &OpenedImage, has_own_keys: bool) -> Result<Self, ClusterError> {
+    pub(super) fn new(opened: &OpenedImage, has_own_keys: bool) -> Result<Self, ClusterError> {
         let image = &opened.image;
         let installation = &image.installation;
         let apis =
@@ -42,7 +42,7 @@ impl ImageFacts {
             clusters: image.clusters.iter().map(backed_up_cluster).collect::<Result<_, _>>()?,
             apis: apis.collect(),
             missing: installation.missing.clone(),
-            lacking: lacking_parts(installation),
+            missing_parts: lacking_parts(installation),
             files: backed_up_files(installation),
             config: installation.file(CONFIG.name()).filter(|content| is_intact(CONFIG, content)).cloned(),
             twins: twins.map(|file| (file.name.clone(), file.content.clone())).collect(),
@@ -51,9 +51,9 @@ impl ImageFacts {
     }
 }
 
-impl HomeFacts {
+impl HomeState {
     /// Describes a home directory that no daemon has used yet.
-    pub(super) fn of_new(home: &Home) -> Self {
+    pub(super) fn for_new_home(home: &Home) -> Self {
         let now = SystemClock.now();
         Self {
             path: home.path().to_owned(),
@@ -69,7 +69,7 @@ impl HomeFacts {
 impl Recovery<'_> {
     /// Describes the installation, for an image under `keys`. Reading the records of an API that doesn't run
     /// takes time, so that needs `with_apis`.
-    pub(super) fn survey(&self, image: &ImageFacts, keys: &KeyRing, with_apis: bool) -> HomeFacts {
+    pub(super) fn survey(&self, image: &ArchiveInfo, keys: &KeyRing, with_apis: bool) -> HomeState {
         let manager = self.manager;
         let home = manager.home();
         let twins = image.twins.keys().map(|name| home.path().join(name));
@@ -77,7 +77,7 @@ impl Recovery<'_> {
         existing.extend(read_intact(CONFIG, &home.config()).map(|_| home.config()));
         existing.extend(Some(home.root_key()).filter(|path| path.exists()));
 
-        HomeFacts {
+        HomeState {
             clusters: self.present_clusters(),
             apis: if with_apis { self.present_records() } else { BTreeMap::new() },
             inventory: manager.inventory().get(),
@@ -93,11 +93,11 @@ impl Recovery<'_> {
             password_hashes: self.password_hashes(image),
             has_fast_hashes: manager.has_fast_password_hashes(),
             confirmed_time: manager.confirmed_time().now(),
-            ..HomeFacts::of_new(home)
+            ..HomeState::for_new_home(home)
         }
     }
 
-    fn present_clusters(&self) -> BTreeMap<String, PresentCluster> {
+    fn present_clusters(&self) -> BTreeMap<String, ExistingCluster> {
         let mut clusters = BTreeMap::new();
         for service in self.manager.services() {
             let cluster = service.cluster();
@@ -108,24 +108,24 @@ impl Recovery<'_> {
                 objects: info.objects as u64,
                 is_shared: cluster.is_shared(),
             };
-            clusters.insert(info.name, PresentCluster::Served(served));
+            clusters.insert(info.name, ExistingCluster::Served(served));
         }
 
         for (name, unserved) in self.manager.clusters.problems() {
-            clusters.insert(name, PresentCluster::Unserved(problem(&unserved)));
+            clusters.insert(name, ExistingCluster::Unavailable(problem(&unserved)));
         }
         clusters
     }
 
-    fn present_records(&self) -> BTreeMap<AwsApi, PresentRecords> {
+    fn present_records(&self) -> BTreeMap<AwsApi, ExistingRecords> {
         let mut records = BTreeMap::new();
         for api in AwsApi::ALL {
             // An API that doesn't run learns of its damage by this look.
             let has_data = self.manager.has_api_data(api);
             if let Some(unserved) = self.manager.problem_of(&Part::Api(api)) {
-                records.insert(api, PresentRecords::Unserved(problem(&unserved)));
+                records.insert(api, ExistingRecords::Unavailable(problem(&unserved)));
             } else if has_data {
-                records.insert(api, PresentRecords::WithData);
+                records.insert(api, ExistingRecords::WithData);
             }
         }
         records
@@ -139,20 +139,21 @@ impl Recovery<'_> {
         })
     }
 
-    fn compare_keys(&self, of_image: &KeyRing) -> KeyFacts {
+    fn compare_keys(&self, of_image: &KeyRing) -> KeyComparison {
         let own = self.manager.keys();
         let merged = own.merged(of_image);
         let is_fixed = own.source().is_external() && !own.is_same(of_image);
 
-        KeyFacts {
+        KeyComparison {
             fixed_source: is_fixed.then(|| own.source().to_string()),
-            are_linked: are_linked(self.manager.home(), &own),
-            lacks_former: own.changed().is_none() && merged.pairs().count() != own.pairs().count(),
-            lacks_first: merged.first_root().to_bytes() != own.first_root().to_bytes(),
+            are_keys_linked: are_keys_linked(self.manager.home(), &own),
+            has_unknown_previous_keys: own.changed().is_none()
+                && merged.pairs().count() != own.pairs().count(),
+            has_other_first_key: merged.first_root().to_bytes() != own.first_root().to_bytes(),
         }
     }
 
-    fn password_hashes(&self, image: &ImageFacts) -> BTreeMap<String, PasswordHashes> {
+    fn password_hashes(&self, image: &ArchiveInfo) -> BTreeMap<String, PasswordHashes> {
         let mut all = BTreeMap::<_, PasswordHashes>::new();
         let Some(file) = image.files.get(&ListedFile::SavedPasswords) else { return all };
 
@@ -210,6 +211,6 @@ fn listed_files(read: impl Fn(ListedFile) -> Option<Blob>) -> BTreeMap<ListedFil
     files
 }
 
-fn problem(unserved: &Unserved) -> Problem {
-    if unserved.is_intact() { Problem::Intact(unserved.to_string()) } else { Problem::Damaged }
+fn problem(unserved: &UnavailableError) -> DataState {
+    if unserved.is_intact() { DataState::Intact(unserved.to_string()) } else { DataState::Corrupt }
 }

@@ -12,7 +12,7 @@ use strongroom_formats::v2::{Installation, NamedBytes};
 use strongroom_model::{is_managed_cluster, is_service_cluster};
 
 use super::{Recovery, RecoveryError};
-use crate::cluster::{BACKUP_CLAIM, ClusterService};
+use crate::cluster::{BACKUP_CLAIM_SECONDS, ClusterService};
 use crate::manager::inventory::listed_files::{is_intact_twin, read_intact, twin_name};
 use crate::manager::restore_marker::RestoreMarker;
 
@@ -20,10 +20,10 @@ const CLIENT_CONFIG: &str = ListedFile::ClientConfig.name();
 
 impl Recovery<'_> {
     /// Makes a backup of the installation on request.
-    pub(super) fn back_up_whole(&self) -> Result<BackupInfo, RecoveryError> {
+    pub(super) fn back_up_installation(&self) -> Result<BackupInfo, RecoveryError> {
         let manager = self.manager;
         let backup =
-            self.make_whole(manager.served(&manager.first_cluster()).as_ref(), BackupReason::Requested)?;
+            self.make_whole(manager.served(&manager.default_cluster()).as_ref(), BackupReason::Requested)?;
 
         // A scheduled backup must not end this warning before somebody has seen it.
         manager.inventory().change(|inventory| inventory.has_lost_backups = false);
@@ -31,7 +31,7 @@ impl Recovery<'_> {
     }
 
     /// Makes a backup of the installation if one is due. It also counts as that of the first cluster.
-    pub(super) fn back_up_whole_if_due(&self, now: u64) -> Result<(), RecoveryError> {
+    pub(super) fn back_up_installation_if_due(&self, now: u64) -> Result<(), RecoveryError> {
         let mut used = self.manager.services();
         used.retain(|service| service.cluster().info().initialized);
         // A cluster of the CloudHSM API that has no HSMs exists only in its backups.
@@ -40,14 +40,14 @@ impl Recovery<'_> {
         {
             return Ok(());
         }
-        let name = self.manager.first_cluster();
+        let name = self.manager.default_cluster();
         // The CloudHSM API would show the backup as its own.
         let own = used.iter().filter(|service| AwsApi::of_cluster(service.cluster().name()).is_none());
         let first = own.min_by_key(|service| service.cluster().name() != name);
         let of_first = first.and_then(|service| self.manager.backups().due(service.cluster(), now));
         let scheduled = || self.manager.backups().is_installation_due(now).then_some(BackupReason::Scheduled);
         let Some(reason) = of_first.or_else(scheduled) else { return Ok(()) };
-        if first.map_or(Ok(true), |service| service.cluster().claim_backup(now, BACKUP_CLAIM))? {
+        if first.map_or(Ok(true), |service| service.cluster().claim_backup(now, BACKUP_CLAIM_SECONDS))? {
             self.make_whole(first, reason)?;
         }
         Ok(())
@@ -121,7 +121,7 @@ impl Recovery<'_> {
     /// backup with all of it doesn't expire.
     fn add_listed_files(&self, installation: &mut Installation) {
         let manager = self.manager;
-        manager.list_files(&ListedFile::OF_USERS);
+        manager.add_files_to_inventory(&ListedFile::OF_USERS);
         let lost = manager.lost_files();
 
         for file in ListedFile::OF_USERS.into_iter().chain([ListedFile::ApiChain]) {

@@ -21,7 +21,7 @@ use strongroom_wire::token_gate::{CLUSTER, NODES};
 pub use self::error::TokenServiceError;
 use self::imported::ImportedToken;
 use self::store::TokenStore;
-use crate::manager::inspection::summary;
+use crate::manager::inspection::object_summary;
 
 /// The files of a token, by who has created it.
 pub(crate) enum Storage {
@@ -89,8 +89,9 @@ impl Storage {
 pub fn token_objects(directory: &TokenDirectory) -> Result<Vec<ObjectSummary>, TokenServiceError> {
     let storage = Storage::open(directory, false)?;
     let cluster = storage.open_cluster(storage.store(), Arc::new(SystemClock))?;
-    Ok(cluster
-        .read(|state| state.objects_after(None).map(|(handle, object)| summary(handle, object)).collect()))
+    Ok(cluster.read(|state| {
+        state.objects_after(None).map(|(handle, object)| object_summary(handle, object)).collect()
+    }))
 }
 
 fn open_in_memory(directory: &TokenDirectory) -> Result<(Cluster, SealingKey), TokenServiceError> {

@@ -59,7 +59,7 @@ struct Decision {
 
 impl Interceptor for AwsInterceptor {
     fn intercept(self: Arc<Self>, call: &ApiCall<'_>) -> Box<dyn Interception> {
-        self.manager.common().is_used.store(true, Ordering::Relaxed);
+        self.manager.shared_state().is_used.store(true, Ordering::Relaxed);
         Box::new(Attempt { begun: Instant::now(), decision: self.watch(call), interceptor: self })
     }
 }
@@ -107,7 +107,7 @@ impl AwsInterceptor {
 
     /// Counts an attempt and asks the plan about it, if there is a plan or a recording.
     fn watch(&self, call: &ApiCall<'_>) -> Option<Decision> {
-        let recorder = &self.manager.common().recorder;
+        let recorder = &self.manager.shared_state().recorder;
         let file = self.manager.aws_recording.read().clone();
         if !recorder.is_watching() && file.is_none() {
             return None;
@@ -129,7 +129,7 @@ impl AwsInterceptor {
     /// Adds an attempt to the recordings, which may have begun during the call.
     fn record(&self, call: &ApiCall<'_>, result: &CallResult, decision: Decision, begun: Instant) {
         let Decision { cluster, plan, outcome, attempt, time, mut key_names, file } = decision;
-        let recorder = &self.manager.common().recorder;
+        let recorder = &self.manager.shared_state().recorder;
         if file.is_none() && !recorder.is_on() {
             return;
         }
@@ -171,7 +171,7 @@ impl AwsInterceptor {
         planned.or_else(|| {
             let mut cached = self.default_cluster.lock();
             cached.take_if(|(_, read)| read.elapsed() > CACHE_TIME);
-            let (name, _) = cached.get_or_insert_with(|| (self.manager.first_cluster(), Instant::now()));
+            let (name, _) = cached.get_or_insert_with(|| (self.manager.default_cluster(), Instant::now()));
             self.manager.served(name)
         })
     }
@@ -209,7 +209,7 @@ impl AwsInterceptor {
 
     /// Adds an attempt to the timeline: each one while the daemon measures, and otherwise those that fail.
     fn list(&self, call: &ApiCall<'_>, result: &CallResult, fault: Option<usize>, begun: Instant) {
-        if (result.is_err() || self.manager.common().is_measured())
+        if (result.is_err() || self.manager.shared_state().is_measured())
             && let Some(cluster) = self.cluster_for(call)
         {
             let listed = ListedCall {

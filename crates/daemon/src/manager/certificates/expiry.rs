@@ -40,18 +40,18 @@ pub(crate) struct ServiceCertificates {
 
 /// Returns the ends of a cluster's certificate, of the authority that has signed it, and of the trust anchors
 /// for its clients.
-pub(crate) fn of_cluster(cluster: &Cluster) -> Vec<Expiry> {
+pub(crate) fn cluster_expiries(cluster: &Cluster) -> Vec<Expiry> {
     let certificates = cluster.certificates().unwrap_or_default();
     let own = [
         (CertificateKind::Cluster, certificates.cluster),
         (CertificateKind::CustomerAuthority, certificates.trust_anchor),
     ];
-    let own = own
-        .into_iter()
-        .filter_map(|(kind, pem)| Some(Expiry::of(kind, String::new(), &Certificate::from_pem(&pem?).ok()?)));
+    let own = own.into_iter().filter_map(|(kind, pem)| {
+        Some(Expiry::new(kind, String::new(), &Certificate::from_pem(&pem?).ok()?))
+    });
     let anchors = cluster.trust_anchors().into_iter().filter_map(|anchor| {
         let id = format!("{:#04x}", anchor.reference);
-        Some(Expiry::of(CertificateKind::TrustAnchor, id, &Certificate::from_der(&anchor.certificate).ok()?))
+        Some(Expiry::new(CertificateKind::TrustAnchor, id, &Certificate::from_der(&anchor.certificate).ok()?))
     });
     own.chain(anchors).collect()
 }
@@ -59,16 +59,16 @@ pub(crate) fn of_cluster(cluster: &Cluster) -> Vec<Expiry> {
 impl Expiry {
     /// Reads the first end of the chain in a file. Call it when the service reads the file: a later file
     /// isn't the one in use.
-    pub(crate) fn of_file(kind: CertificateKind, file: &Path) -> Option<Self> {
+    pub(crate) fn from_file(kind: CertificateKind, file: &Path) -> Option<Self> {
         let chain = strongroom_tls::certificates(file).ok()?;
         let first = chain
             .iter()
             .filter_map(|der| Certificate::from_der(der).ok())
             .min_by_key(Certificate::not_after)?;
-        Some(Self::of(kind, String::new(), &first))
+        Some(Self::new(kind, String::new(), &first))
     }
 
-    fn of(kind: CertificateKind, id: String, certificate: &Certificate) -> Self {
+    fn new(kind: CertificateKind, id: String, certificate: &Certificate) -> Self {
         Self { kind, id, start: certificate.not_before(), end: certificate.not_after() }
     }
 }
@@ -103,16 +103,17 @@ impl CertificateKind {
 impl ServiceCertificates {
     /// Notes the certificate with which the daemon has just connected to etcd, if there is one.
     pub(crate) fn add_etcd(&self, settings: &StoreSettings) {
-        self.etcd.get_or_init(|| Expiry::of_file(CertificateKind::EtcdClient, settings.cert_file.as_ref()?));
+        self.etcd
+            .get_or_init(|| Expiry::from_file(CertificateKind::EtcdClient, settings.cert_file.as_ref()?));
     }
 
     /// Notes the certificate that the XKS proxy has just read.
     pub(crate) fn add_xks_proxy(&self, file: &Path) {
-        self.xks_proxy.get_or_init(|| Expiry::of_file(CertificateKind::XksProxy, file));
+        self.xks_proxy.get_or_init(|| Expiry::from_file(CertificateKind::XksProxy, file));
     }
 
     /// Returns their ends.
-    pub(crate) fn ends(&self) -> Vec<Expiry> {
+    pub(crate) fn expiries(&self) -> Vec<Expiry> {
         [&self.etcd, &self.xks_proxy].into_iter().filter_map(|end| end.get()?.clone()).collect()
     }
 }

@@ -47,7 +47,7 @@ impl ClusterManager {
         signed_cert: &str,
         trust_anchor: &str,
     ) -> Result<ClusterCertificates, ManagerError> {
-        self.with(cluster, |service| service.initialize(signed_cert, trust_anchor))?;
+        self.with_cluster(cluster, |service| service.initialize(signed_cert, trust_anchor))?;
         tracing::info!("cluster {cluster} was initialized with its customer's certificate");
         self.certificates(cluster)
     }
@@ -118,7 +118,7 @@ impl ClusterManager {
     }
 
     /// Returns the ends of the certificates that belong to no cluster.
-    pub(crate) fn own_expiries(&self) -> Vec<Expiry> {
-        self.service_certificates.ends()
+    pub(crate) fn service_expiries(&self) -> Vec<Expiry> {
+        self.service_certificates.expiries()
     }
 }

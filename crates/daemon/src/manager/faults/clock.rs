@@ -25,13 +25,13 @@ pub(crate) struct HsmClocks {
 
 impl HsmClocks {
     /// Returns the clock of a cluster.
-    pub(crate) fn of(&self, cluster: &str) -> Arc<HsmClock> {
+    pub(crate) fn get(&self, cluster: &str) -> Arc<HsmClock> {
         Arc::clone(self.clocks.lock().entry(cluster.to_owned()).or_default())
     }
 
     /// Moves the clock of a cluster by so many seconds from the right time.
     pub(crate) fn move_by(&self, cluster: &str, is_first: bool, seconds: i64) {
-        let clock = self.of(cluster);
+        let clock = self.get(cluster);
         clock.moved_by.store(seconds, Ordering::Relaxed);
         if is_first {
             *self.first.lock() = clock;

@@ -49,7 +49,7 @@ pub enum PlanError {
 
 /// What somebody's faults may affect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reach {
+pub(crate) enum FaultScope {
     /// Only the cluster of the plan.
     Cluster,
     /// Also the daemon's other clusters, and the AWS APIs.
@@ -75,22 +75,22 @@ impl ClusterManager {
         self: &Arc<Self>,
         cluster: &str,
         command: FaultPlanCommand,
-        reach: Reach,
+        scope: FaultScope,
     ) -> Result<ControlResponse, ManagerError> {
         match command {
-            FaultPlanCommand::Load { source, text } => self.load_plan(cluster, source, &text, reach),
+            FaultPlanCommand::Load { source, text } => self.load_plan(cluster, source, &text, scope),
             FaultPlanCommand::Status => self.plan_status(cluster),
             FaultPlanCommand::Clear => self.clear_plan(cluster),
             // `protect_new_cluster` knows only the last plan of a remote client.
             FaultPlanCommand::LoadNested { .. } | FaultPlanCommand::ClearNested
-                if reach == Reach::Cluster =>
+                if scope == FaultScope::Cluster =>
             {
                 Err(PlanError::RemoteNesting.into())
             }
             FaultPlanCommand::LoadNested { source, text } => self.load_nested_plan(cluster, source, &text),
             FaultPlanCommand::ClearNested => self.clear_nested_plan(cluster),
             FaultPlanCommand::Nodes => {
-                return Ok(ControlResponse::Cluster(self.cluster_of(cluster)?.status()));
+                return Ok(ControlResponse::Cluster(self.service(cluster)?.status()));
             }
         }
         .map(ControlResponse::FaultPlan)
@@ -101,15 +101,15 @@ impl ClusterManager {
         self: &Arc<Self>,
         cluster: &str,
         port: u16,
-        reach: Reach,
+        scope: FaultScope,
     ) -> Result<Option<u16>, ManagerError> {
         self.check_allows_plans()?;
-        let service = self.cluster_of(cluster)?;
+        let service = self.service(cluster)?;
         let (manager, allowed, name) = (Arc::downgrade(self), Arc::downgrade(&service), cluster.to_owned());
         let handler: Arc<Handler> = Arc::new(move |request| {
             // A later cluster with the same name doesn't inherit the permission.
             let manager = manager.upgrade().filter(|manager| {
-                manager.cluster_of(&name).is_ok_and(|service| Arc::as_ptr(&service) == allowed.as_ptr())
+                manager.service(&name).is_ok_and(|service| Arc::as_ptr(&service) == allowed.as_ptr())
             });
             let manager =
                 manager.ok_or_else(|| RequestError::Failed(format!("cluster {name} has stopped")))?;
@@ -120,14 +120,14 @@ impl ClusterManager {
                     fault,
                     &format!("A remote client ran {}", fault_command(fault)),
                 )?),
-                FaultRequest::Plan(command) => manager.plan_command(&name, command, reach)?,
+                FaultRequest::Plan(command) => manager.plan_command(&name, command, scope)?,
             })
         });
         Ok(service
             .allow_remote_faults(
                 &self.home.fault_socket(cluster),
                 port,
-                matches!(reach, Reach::Daemon),
+                matches!(scope, FaultScope::Daemon),
                 &handler,
             )
             .map_err(PlanError::Remote)?)
@@ -143,11 +143,11 @@ impl ClusterManager {
         cluster: &str,
         source: String,
         text: &[u8],
-        reach: Reach,
+        scope: FaultScope,
     ) -> Result<FaultPlanStatus, ManagerError> {
         let plan = self.check_plan(cluster, text)?;
-        let service = self.cluster_of(cluster)?;
-        if reach == Reach::Cluster {
+        let service = self.service(cluster)?;
+        if scope == FaultScope::Cluster {
             plan.check_confined(self.neighbors_of(cluster)).map_err(PlanError::Invalid)?;
             // An earlier plan of a remote client must not stay suspended, where nothing would check it.
             self.clear_plan(cluster)?;
@@ -175,7 +175,7 @@ impl ClusterManager {
         let mark = Mark::new(MarkKind::Plan, "A fault plan was loaded");
         let mark = mark.because(format!("It comes from {}", running.origin()));
         service.interceptor().timeline.mark(mark, running.loaded());
-        if reach == Reach::Cluster {
+        if scope == FaultScope::Cluster {
             *service.confined_plan.lock() = Arc::downgrade(&running);
         }
 
@@ -184,7 +184,7 @@ impl ClusterManager {
         if let Some(other) = other {
             self.retire_plan(&service, &other);
         }
-        self.common().recorder.count_plan();
+        self.shared_state().recorder.count_plan();
         self.watch_requests();
         tracing::warn!("cluster {cluster} has a fault plan");
         Ok(service.plan_status())
@@ -197,7 +197,7 @@ impl ClusterManager {
         source: String,
         text: &[u8],
     ) -> Result<FaultPlanStatus, ManagerError> {
-        let service = self.cluster_of(cluster)?;
+        let service = self.service(cluster)?;
         {
             let mut suspended = service.interceptor().suspended_plans.lock();
             if suspended.len() >= MAX_NESTED {
@@ -206,12 +206,13 @@ impl ClusterManager {
             suspended.push(service.interceptor().plan.write().take());
         }
 
-        self.load_plan(cluster, source, text, Reach::Daemon).inspect_err(|_| _ = self.resume_plan(&service))
+        self.load_plan(cluster, source, text, FaultScope::Daemon)
+            .inspect_err(|_| _ = self.resume_plan(&service))
     }
 
     /// Ends a cluster's plan, and resumes the one that was suspended last, with its counts.
     fn clear_nested_plan(&self, cluster: &str) -> Result<FaultPlanStatus, ManagerError> {
-        let service = self.cluster_of(cluster)?;
+        let service = self.service(cluster)?;
         self.end_plan(&service);
         self.resume_plan(&service);
         Ok(service.plan_status())
@@ -254,7 +255,7 @@ impl ClusterManager {
         Neighbors {
             clusters: names.any(|name| name != cluster && !is_service_cluster(name)),
             apis,
-            apis_share_clock: apis && cluster == self.first_cluster(),
+            apis_share_clock: apis && cluster == self.default_cluster(),
         }
     }
 
@@ -262,11 +263,11 @@ impl ClusterManager {
     pub(crate) fn check_plan(&self, cluster: &str, text: &[u8]) -> Result<Plan, ManagerError> {
         self.check_allows_plans()?;
         let plan = Plan::parse(text).map_err(PlanError::Invalid)?;
-        let service = self.cluster_of(cluster)?;
+        let service = self.service(cluster)?;
         let inventory = Inventory {
             cluster: cluster.to_owned(),
             nodes: service.node_ids(),
-            has_backup: self.newest_image(cluster).is_some(),
+            has_backup: self.newest_archive(cluster).is_some(),
             uses_disk: !service.cluster().is_shared(),
         };
         plan.check(&inventory).map_err(PlanError::Invalid)?;
@@ -279,7 +280,7 @@ impl ClusterManager {
     ///
     /// [`ManagerError`] if there is no such cluster.
     pub fn plan_status(&self, cluster: &str) -> Result<FaultPlanStatus, ManagerError> {
-        Ok(self.cluster_of(cluster)?.plan_status())
+        Ok(self.service(cluster)?.plan_status())
     }
 
     /// Removes a cluster's fault plans, and ends everything that they cause. Calls are numbered from 1 again,
@@ -289,7 +290,7 @@ impl ClusterManager {
     ///
     /// [`ManagerError`] if there is no such cluster.
     pub fn clear_plan(&self, cluster: &str) -> Result<FaultPlanStatus, ManagerError> {
-        let service = self.cluster_of(cluster)?;
+        let service = self.service(cluster)?;
         self.end_plan(&service);
         while self.resume_plan(&service) {
             self.end_plan(&service);
@@ -319,7 +320,7 @@ impl ClusterManager {
     }
 
     /// Remembers the faults that never fired in the plans of a cluster that is being deleted.
-    pub(in crate::manager) fn note_last_plans(&self, service: &ClusterService) {
+    pub(in crate::manager) fn record_unfired_faults(&self, service: &ClusterService) {
         for plan in service.suspended_plans().into_iter().chain([service.plan_status()]) {
             self.unfired.lock().add(service.cluster().name(), plan);
         }
@@ -347,7 +348,7 @@ impl ClusterManager {
         hsm_type: Option<HsmType>,
     ) -> Result<ClusterStatus, ManagerError> {
         self.check_allows_plans()?;
-        let service = self.cluster_of(cluster)?;
+        let service = self.service(cluster)?;
         *service.interceptor().capacity.write() = hsm_type.map(Capacity);
         self.watch_requests();
         Ok(service.status())
@@ -356,7 +357,7 @@ impl ClusterManager {
     /// Makes the nodes look at each request if something needs that, and tells modules whether to announce
     /// calls.
     pub(crate) fn watch_requests(&self) {
-        self.common().recorder.publish_plans(|| {
+        self.shared_state().recorder.publish_plans(|| {
             self.services().iter().filter_map(|service| service.interceptor().plan.read().clone()).collect()
         });
         self.services().iter().for_each(|service| service.watch_requests());
@@ -385,10 +386,10 @@ impl ClusterManager {
             Event::FullAuditLog => self.logs.simulate_full_disk(begins),
             Event::Clock(seconds) => {
                 let name = service.cluster().name();
-                let is_first = name == self.first_cluster();
+                let is_first = name == self.default_cluster();
                 self.clocks.move_by(name, is_first, if begins { *seconds } else { 0 });
                 if is_first || is_service_cluster(name) {
-                    self.finish_due_work();
+                    self.finish_scheduled_work();
                 }
             }
             Event::RemoveToken if begins => service.remove_token(),
@@ -401,8 +402,9 @@ impl ClusterManager {
 
     /// Changes a byte in the middle of a cluster's newest backup.
     fn damage_backup(&self, cluster: &str) -> Result<(), EventError> {
-        let newest =
-            self.newest_image(cluster).ok_or_else(|| EventError::NoBackup { cluster: cluster.to_owned() })?;
+        let newest = self
+            .newest_archive(cluster)
+            .ok_or_else(|| EventError::NoBackup { cluster: cluster.to_owned() })?;
         let damage = || {
             let file = fs::OpenOptions::new().read(true).write(true).open(&newest)?;
             let middle = file.metadata()?.len() / 2;

@@ -26,7 +26,7 @@ pub(crate) enum Loss {
 
 impl ClusterManager {
     /// Lists those of these files that have any content, or whose certificate has.
-    pub(crate) fn list_files(&self, files: &[ListedFile]) {
+    pub(crate) fn add_files_to_inventory(&self, files: &[ListedFile]) {
         // New root keys move the files away.
         let _key_files = self.key_files.lock();
         self.inventory().change(|inventory| {
@@ -47,7 +47,7 @@ impl ClusterManager {
     }
 
     /// Takes a file that somebody has given up out of the inventory.
-    pub(crate) fn unlist_file(&self, file: ListedFile) {
+    pub(crate) fn remove_file_from_inventory(&self, file: ListedFile) {
         self.inventory().change(|inventory| {
             inventory.files.remove(&file);
             inventory.recreated.remove(&file);
@@ -60,7 +60,7 @@ impl ClusterManager {
     }
 
     /// Notes that a command is about to write a file. If the file is lost, the new one must not hide that.
-    pub(crate) fn note_writing(&self, file: ListedFile) {
+    pub(crate) fn record_pending_write(&self, file: ListedFile) {
         if matches!(self.loss_of(file, &self.inventory().get()), Some(Loss::Missing | Loss::Damaged)) {
             self.inventory().change(|inventory| inventory.recreated.insert(file));
         }
@@ -150,7 +150,7 @@ fn damage_in(file: ListedFile, content: &[u8]) -> Option<String> {
 
     let text = match strongroom_text::decode(content) {
         Ok(text) => text,
-        Err(why) => return Some(format!("it {why}")),
+        Err(reason) => return Some(format!("it {reason}")),
     };
     let error = match file {
         ListedFile::SavedPasswords => strongroom_text::from_json::<SavedPasswords>(&text).err(),

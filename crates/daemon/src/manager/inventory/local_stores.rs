@@ -39,7 +39,7 @@ impl LocalStores {
     }
 
     /// Makes the next call of [`Self::check_and_watch`] accept any store of a part.
-    pub(crate) fn forget(&self, part: &Part) {
+    pub(crate) fn reset(&self, part: &Part) {
         let mut watches = self.watches.lock();
         self.lower_revision(part, 0);
         watches.remove(part);
@@ -56,7 +56,7 @@ impl LocalStores {
     }
 
     /// Notes the revisions of all stores in the inventory.
-    pub(in crate::manager) fn note_revisions(&self) {
+    pub(in crate::manager) fn record_revisions(&self) {
         let watches = self.watches.lock();
         self.inventory.change(|inventory| {
             for (part, watch) in &*watches {

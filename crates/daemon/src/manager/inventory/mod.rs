@@ -8,7 +8,7 @@ use strongroom_daemon_home::{AwsApi, InventoryFile, ListedCluster, ListedFile};
 use crate::cluster::ClusterService;
 use crate::manager::ClusterManager;
 use crate::manager::startup::opening::OpenError;
-use crate::manager::unavailable::Unserved;
+use crate::manager::unavailable::UnavailableError;
 
 impl ClusterManager {
     pub(crate) fn inventory(&self) -> &InventoryFile {
@@ -16,7 +16,7 @@ impl ClusterManager {
     }
 
     /// Lists a cluster, or updates its entry.
-    pub(super) fn list_cluster(&self, service: &ClusterService) {
+    pub(super) fn add_cluster_to_inventory(&self, service: &ClusterService) {
         let ListedCluster { serial, nodes, is_shared, .. } = service.listing();
         self.inventory().change(|inventory| {
             let listed = inventory.clusters.entry(service.cluster().name().to_owned()).or_default();
@@ -39,22 +39,22 @@ impl ClusterManager {
             return;
         }
 
-        self.local_stores.note_revisions();
+        self.local_stores.record_revisions();
         self.backups.note_newest_backup();
-        self.list_files(&ListedFile::OF_USERS);
-        self.list_slots();
+        self.add_files_to_inventory(&ListedFile::OF_USERS);
+        self.copy_slots_to_inventory();
         self.inventory().repair();
     }
 
     /// Takes a cluster that somebody has deleted out of the inventory.
-    pub(crate) fn unlist_cluster(&self, name: &str) {
+    pub(crate) fn remove_cluster_from_inventory(&self, name: &str) {
         self.inventory().change(|inventory| inventory.clusters.remove(name));
     }
 
     /// Registers each listed cluster that the daemon doesn't have as unserved. That keeps its name taken,
     /// and makes `status` and backups report it.
     pub(crate) fn register_lost_clusters(&self) {
-        self.clusters.add_unserved(
+        self.clusters.add_unavailable(
             || self.inventory().get().clusters.into_keys().collect(),
             |name| {
                 let was_shared =
@@ -64,7 +64,7 @@ impl ClusterManager {
                 } else {
                     OpenError::Lost(self.home.cluster(name))
                 };
-                Unserved::cluster(name.to_owned(), &error, &self.backups)
+                UnavailableError::cluster(name.to_owned(), &error, &self.backups)
             },
         );
     }

@@ -39,7 +39,7 @@ pub(crate) fn finish_removal(home: &Home, name: &str) -> io::Result<()> {
 }
 
 /// Deletes the files of all clusters that are marked as removed.
-pub(crate) fn finish(home: &Home) -> Result<(), HomeError> {
+pub(crate) fn finish_all(home: &Home) -> Result<(), HomeError> {
     let dir = home.clusters();
     let unreadable = |error| HomeError::io("read", &dir, error);
     for entry in fs::read_dir(&dir).map_err(unreadable)? {
@@ -80,7 +80,7 @@ mod tests {
         fs::remove_dir_all(home.cluster("half-gone")).unwrap();
         mark(&home, "staying").unwrap();
         unmark(&home, "staying").unwrap();
-        finish(&home).unwrap();
+        finish_all(&home).unwrap();
         let mut left: Vec<_> = fs::read_dir(home.clusters())
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())

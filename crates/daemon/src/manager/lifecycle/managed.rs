@@ -43,7 +43,7 @@ impl ClusterManager {
         image: &str,
         address: Option<Ipv4Addr>,
     ) -> Result<NodeId, ManagerError> {
-        let first_node = self.fresh_number(name);
+        let first_node = self.next_unused_node(name);
         self.at_address(name, first_node, address, || {
             self.follow_key_files(true)?;
             let mut image = self.backups.read(image)?;
@@ -76,14 +76,14 @@ impl ClusterManager {
 
     /// Makes a backup of a cluster; for [`BackupReason::Activated`] only if there is none yet.
     pub(crate) fn back_up(&self, cluster: &str, reason: BackupReason) -> Result<BackupInfo, ManagerError> {
-        self.with(cluster, |service| match reason {
+        self.with_cluster(cluster, |service| match reason {
             BackupReason::Activated => service.back_up_once(&self.backups, reason),
             _ => service.back_up(&self.backups, reason),
         })
     }
 
     /// Removes a cluster. With `keep`, makes a backup after its nodes have stopped taking calls.
-    pub(crate) fn end_cluster(&self, name: &str, keep: bool) -> Result<(), ManagerError> {
+    pub(crate) fn remove_cluster(&self, name: &str, keep: bool) -> Result<(), ManagerError> {
         let service = self.clusters.get(name)?;
         let last = || {
             if keep {
@@ -98,21 +98,21 @@ impl ClusterManager {
                     .remove(name)?);
             }
             // After a crash in between, the next start finds the cluster, and lists it again.
-            self.unlist_cluster(name);
+            self.remove_cluster_from_inventory(name);
             // Without a complete mark, the next start must not remove the cluster.
             deletion::mark(&self.home, name).map_err(|error| {
                 let _ = deletion::unmark(&self.home, name);
-                self.list_cluster(&service);
+                self.add_cluster_to_inventory(&service);
                 ManagerError::NotMarked(name.to_owned(), error)
             })
         };
 
-        service.end(last)?;
-        self.note_last_plans(&service);
+        service.shut_down(last)?;
+        self.record_unfired_faults(&service);
         drop(service);
 
-        self.clusters.clear_away(name, || {
-            self.unlist_cluster(name);
+        self.clusters.remove_with(name, || {
+            self.remove_cluster_from_inventory(name);
             self.remove_ended(name);
         });
         strongroom_os::process::release_free_memory();
@@ -181,7 +181,7 @@ impl ClusterManager {
     }
 
     /// Returns a number that no node of a cluster with this name has had. Each node has left an audit log.
-    pub(in crate::manager) fn fresh_number(&self, cluster: &str) -> u16 {
+    pub(in crate::manager) fn next_unused_node(&self, cluster: &str) -> u16 {
         let Ok(entries) = fs::read_dir(self.home.audit_of(cluster)) else { return 0 };
         let numbers = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u16>().ok());
         numbers.max().map_or(0, |last| last.saturating_add(1))

@@ -37,7 +37,7 @@ impl ClusterManager {
 
     /// Returns the TCP address of a node, if it has one.
     pub fn address_of(&self, cluster: &str, node: NodeId) -> Option<SocketAddrV4> {
-        self.addresses.of(cluster, node)
+        self.addresses.get(cluster, node)
     }
 
     /// Gives a node a TCP address, also before the node or its cluster exists. A node that has an address
@@ -53,7 +53,7 @@ impl ClusterManager {
         node: NodeId,
         wanted: Option<Ipv4Addr>,
     ) -> Result<SocketAddrV4, ManagerError> {
-        let address = self.addresses.allot(cluster, node, wanted)?;
+        let address = self.addresses.assign(cluster, node, wanted)?;
         if let Some(service) = self.clusters.find(cluster) {
             service.listen_at_addresses()?;
         }
@@ -66,7 +66,7 @@ impl ClusterManager {
     ///
     /// [`ManagerError`].
     pub fn listen(&self, cluster: &str) -> Result<ClusterStatus, ManagerError> {
-        self.with(cluster, |service| {
+        self.with_cluster(cluster, |service| {
             service.listen()?;
             Ok(service.status())
         })
@@ -96,6 +96,8 @@ impl ClusterManager {
         cluster: &str,
         change: impl FnOnce(&ClusterService) -> Result<T, ServiceError>,
     ) -> Result<T, ManagerError> {
-        self.with(cluster, |service| change(service).inspect(|_| self.list_cluster(service)))
+        self.with_cluster(cluster, |service| {
+            change(service).inspect(|_| self.add_cluster_to_inventory(service))
+        })
     }
 }

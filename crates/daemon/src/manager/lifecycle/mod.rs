@@ -84,7 +84,7 @@ impl ClusterManager {
     ) -> Result<NodeId, ManagerError> {
         self.follow_key_files(true)?;
         let hardware = self.authorities.hardware()?;
-        let first_node = self.fresh_number(name);
+        let first_node = self.next_unused_node(name);
         let options = CreateOptions {
             name: name.to_owned(),
             label: None,
@@ -113,7 +113,7 @@ impl ClusterManager {
         }
         let serial = service.cluster().info().serial;
         let before = self.backups.list(Some(name));
-        service.deleting(|| self.end_cluster(name, true))?;
+        service.deleting(|| self.remove_cluster(name, true))?;
         self.backups.note_deletion(name, Some(&serial));
         let is_new = |backup: &Arc<BackupInfo>| before.iter().all(|earlier| earlier.id != backup.id);
         let last = self.backups.list(Some(name)).into_iter().rfind(is_new).map(Arc::unwrap_or_clone);
@@ -123,7 +123,7 @@ impl ClusterManager {
     /// Replaces a cluster's masking key.
     pub(crate) fn rotate_masking_key(&self, cluster: &str) -> Result<ClusterStatus, ManagerError> {
         self.check_sealing()?;
-        self.with(cluster, |service| {
+        self.with_cluster(cluster, |service| {
             service.replace_masking_key(&self.keys().root)?;
             Ok(service.status())
         })
@@ -131,7 +131,7 @@ impl ClusterManager {
 
     /// Sets a user's password for the daemon's owner.
     pub(crate) fn reset_password(&self, reset: &ResetPassword) -> Result<ClusterStatus, ManagerError> {
-        self.with(&reset.cluster, |service| service.reset_password(reset).map(|()| service.status()))
+        self.with_cluster(&reset.cluster, |service| service.reset_password(reset).map(|()| service.status()))
     }
 
     /// Returns whether a cluster was created to allow that.

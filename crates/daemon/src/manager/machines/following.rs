@@ -9,7 +9,7 @@ use strongroom_model::is_service_cluster;
 use crate::manager::ClusterManager;
 use crate::manager::machines::open_shared;
 use crate::manager::startup::opening::OpenError;
-use crate::manager::unavailable::{Remedy, Unserved};
+use crate::manager::unavailable::{RecoveryHint, UnavailableError};
 
 /// The delay before a cluster is opened again after a failure.
 const RETRY: Duration = Duration::from_secs(5);
@@ -18,7 +18,7 @@ const TIDY_EVERY: Duration = Duration::from_secs(3600);
 
 /// What a thread remembers that follows other machines.
 #[derive(Default)]
-pub(crate) struct Followed {
+pub(crate) struct FollowerState {
     /// When clusters that can't be opened are tried again.
     later: BTreeMap<String, Instant>,
     next_tidying: Option<Instant>,
@@ -29,7 +29,7 @@ pub(crate) struct Followed {
 impl ClusterManager {
     /// Does what the work of other machines requires here. To be called every second, and more often after
     /// this has returned true.
-    pub(crate) fn follow_machines(&self, followed: &mut Followed) -> bool {
+    pub(crate) fn follow_machines(&self, followed: &mut FollowerState) -> bool {
         let Some(stores) = self.stores() else { return false };
         let mut is_copied = false;
         match stores.look() {
@@ -44,12 +44,12 @@ impl ClusterManager {
         }
 
         for service in self.clusters.all().iter().filter(|service| service.cluster().is_shared()) {
-            service.end_removed();
+            service.shut_down_removed_nodes();
             let name = service.cluster().name();
-            if let Some(why) = service.cluster().stopped()
+            if let Some(reason) = service.cluster().stopped()
                 && !followed.stopped.iter().any(|stopped| stopped == name)
             {
-                tracing::error!("cluster {name} isn't served here any more: {why}");
+                tracing::error!("cluster {name} isn't served here any more: {reason}");
                 service.stop();
                 followed.stopped.push(name.to_owned());
             }
@@ -74,24 +74,25 @@ impl ClusterManager {
 
     /// Takes the unserved clusters out of the inventory that are gone from etcd for a known reason. Others
     /// stay, and count as lost. `names` are the clusters in etcd.
-    pub(in crate::manager) fn forget_deleted(&self, stores: &SharedStores, names: &[String]) {
+    pub(in crate::manager) fn remove_deleted_clusters(&self, stores: &SharedStores, names: &[String]) {
         for (name, problem) in self.clusters.problems() {
             if names.contains(&name) || self.has_local_store(&name) {
                 continue;
             }
             let Some(fate) = self.fate_of(stores, &name) else { continue };
             let is_deleted = self.is_deleted(&name, fate);
-            if !is_deleted && matches!(problem.remedy(), Remedy::RestoreOrGiveUp | Remedy::InCause) {
+            if !is_deleted && matches!(problem.hint(), RecoveryHint::RestoreOrGiveUp | RecoveryHint::InCause)
+            {
                 continue;
             }
 
             // A restore may be creating the cluster.
-            let Ok(mut reservation) = self.clusters.reserve_again(&name) else { continue };
+            let Ok(mut reservation) = self.clusters.reserve_or_take_over(&name) else { continue };
             if is_deleted {
-                self.unlist_cluster(&name);
+                self.remove_cluster_from_inventory(&name);
             }
             stores.forget(&name);
-            reservation.forget_unserved();
+            reservation.clear_unavailable();
             drop(reservation);
             self.register_lost_clusters();
         }
@@ -119,7 +120,7 @@ impl ClusterManager {
     }
 
     /// Ends the clusters that etcd no longer has.
-    fn follow_deletions(&self, stores: &SharedStores, messages: &Messages, followed: &mut Followed) {
+    fn follow_deletions(&self, stores: &SharedStores, messages: &Messages, followed: &mut FollowerState) {
         for service in self.clusters.all() {
             let name = service.cluster().name().to_owned();
             let is_present = messages.clusters.contains(&name) && !messages.replaced.contains(&name);
@@ -129,31 +130,31 @@ impl ClusterManager {
             let Some(fate) = self.fate_of(stores, &name) else { continue };
 
             // A move or a removal by this daemon may just have done the same.
-            if service.end_at_once().is_ok() {
+            if service.shut_down_now().is_ok() {
                 tracing::info!("cluster {name} is gone from etcd");
                 drop(service);
-                self.clusters.clear_away(&name, || {
+                self.clusters.remove_with(&name, || {
                     stores.forget(&name);
                     if self.is_deleted(&name, fate) {
-                        self.unlist_cluster(&name);
+                        self.remove_cluster_from_inventory(&name);
                     }
                 });
                 self.register_lost_clusters();
                 followed.stopped.retain(|stopped| *stopped != name);
             }
         }
-        self.forget_deleted(stores, &messages.clusters);
+        self.remove_deleted_clusters(stores, &messages.clusters);
     }
 
     /// Serves the clusters that other machines have created or repaired.
-    fn follow_creations(&self, stores: &SharedStores, messages: &Messages, followed: &mut Followed) {
+    fn follow_creations(&self, stores: &SharedStores, messages: &Messages, followed: &mut FollowerState) {
         followed.later.retain(|_, later| Instant::now() < *later);
         let problems = self.clusters.problems();
 
         for name in &messages.clusters {
             // Each attempt counts as a start of the cluster, and would find the same other cluster.
             let is_other_cluster =
-                problems.get(name).is_some_and(|problem| problem.remedy() == Remedy::AcceptOtherCluster)
+                problems.get(name).is_some_and(|problem| problem.hint() == RecoveryHint::AcceptOtherCluster)
                     && !messages.replaced.contains(name);
             if is_other_cluster || followed.later.contains_key(name) || self.clusters.served(name).is_some() {
                 continue;
@@ -166,8 +167,8 @@ impl ClusterManager {
 
     /// Opens and serves a cluster in etcd. After a failure, registers it as unserved and returns false.
     pub(crate) fn serve_shared(&self, stores: &SharedStores, name: &str) -> bool {
-        let Ok(mut reservation) = self.clusters.reserve_again(name) else { return true };
-        if reservation.is_of_unserved() && self.has_local_store(name) {
+        let Ok(mut reservation) = self.clusters.reserve_or_take_over(name) else { return true };
+        if reservation.replaces_unavailable() && self.has_local_store(name) {
             return true;
         }
 
@@ -178,7 +179,7 @@ impl ClusterManager {
         let Err(error) = served else { return true };
 
         tracing::warn!("{error}");
-        reservation.set_unserved(Unserved::cluster(name.to_owned(), &error, &self.backups));
+        reservation.set_unavailable(UnavailableError::cluster(name.to_owned(), &error, &self.backups));
         false
     }
 

@@ -81,7 +81,7 @@ pub(crate) fn open_shared(
         error: Box::new(error),
     };
     let store = stores.store(name, false).map_err(|error| problem(ClusterError::Store(error)))?;
-    let cluster = match open_cluster(store, keys, clocks.of(name), hash_cost) {
+    let cluster = match open_cluster(store, keys, clocks.get(name), hash_cost) {
         Err(ClusterError::Empty) => return Ok(Opened::Incomplete),
         // Other clusters there can be intact.
         Err(
@@ -90,7 +90,7 @@ pub(crate) fn open_shared(
             | ClusterError::OtherRoot
             | ClusterError::WornOut { .. }),
         ) => {
-            return Ok(Opened::Unserved(OpenError::InEtcd(problem(error))));
+            return Ok(Opened::Unavailable(OpenError::InEtcd(problem(error))));
         }
         cluster => cluster.map_err(problem)?,
     };
@@ -108,7 +108,7 @@ pub(crate) fn open_shared(
         && listed.serial.as_ref().is_some_and(|serial| *serial != info.serial)
         && !is_managed_cluster(name)
     {
-        return Ok(Opened::Unserved(OpenError::OtherClusterInEtcd));
+        return Ok(Opened::Unavailable(OpenError::OtherClusterInEtcd));
     }
     tracing::info!(
         "opened cluster {name} in etcd: {} nodes here, {} in all, {} token objects, revision {}",
@@ -253,7 +253,7 @@ impl ClusterManager {
         let stores = self.need_stores()?;
         let moved =
             if to_etcd { self.move_to_etcd(&service, &stores) } else { self.move_home(&service, &stores) };
-        self.list_cluster(&service);
+        self.add_cluster_to_inventory(&service);
         moved.map_err(|error| ManagerError::NotMoved(name.to_owned(), Box::new(error)))?;
         tracing::info!("moved cluster {name} to {}", if to_etcd { "etcd" } else { "the home directory" });
         Ok(service.status())

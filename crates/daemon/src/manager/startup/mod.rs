@@ -28,7 +28,7 @@ use crate::manager::machines::{check_histories, finish_moves, open_shared, share
 use crate::manager::registry::Registry;
 use crate::manager::startup::early_stores::EarlyStores;
 use crate::manager::startup::opening::{OpenError, Opened, cluster_names, open, start_service};
-use crate::manager::unavailable::Unserved;
+use crate::manager::unavailable::UnavailableError;
 use crate::manager::{ClusterManager, StartError, root_keys};
 
 impl ClusterManager {
@@ -41,7 +41,7 @@ impl ClusterManager {
         Self::start_with(home, BackupPolicy::default(), Network::default(), HashCost::Secure)
     }
 
-    /// Starts as [`ClusterManager::start`] does, with a policy for `keep_backups`, a configuration of the
+    /// Starts as [`ClusterManager::start`] does, with a policy for `run_scheduled_backups`, a configuration of the
     /// nodes' TCP addresses, and the cost of the password hashes of all clusters.
     ///
     /// # Errors
@@ -73,7 +73,7 @@ impl ClusterManager {
         backups.set_keys(&keys);
         let root = keys.first_root();
 
-        deletion::finish(home)?;
+        deletion::finish_all(home)?;
         backups.load_inventory();
         // As late as possible, since an older version can't read the home directory any more. Each cluster
         // notes its start.
@@ -111,7 +111,7 @@ impl ClusterManager {
         }
         opened.extend(names.missing.into_iter().map(|name| {
             let problem = OpenError::Lost(home.cluster(&name));
-            (name, Opened::Unserved(problem))
+            (name, Opened::Unavailable(problem))
         }));
 
         let found: Vec<_> = opened.iter().map(|(name, _)| name.clone()).collect();
@@ -127,24 +127,26 @@ impl ClusterManager {
         if let Some(address) = stores.as_ref().and_then(|stores| own_address(stores.settings())) {
             addresses.set_machine(address);
         }
-        let common: Arc<SharedState> = Arc::default();
-        common.recorder.publish(home)?;
+        let shared_state: Arc<SharedState> = Arc::default();
+        shared_state.recorder.publish(home)?;
         let logs = Arc::new(Logs::new(home, root)?);
 
         let (mut served, mut not_served) = (BTreeMap::new(), BTreeMap::new());
         for (name, cluster) in opened {
             let problem = match cluster {
-                Opened::Cluster(cluster) => match start_service(home, *cluster, &common, &logs, &addresses) {
-                    Ok(service) => {
-                        served.insert(name, service);
-                        continue;
+                Opened::Cluster(cluster) => {
+                    match start_service(home, *cluster, &shared_state, &logs, &addresses) {
+                        Ok(service) => {
+                            served.insert(name, service);
+                            continue;
+                        }
+                        Err(error) => OpenError::Service(error),
                     }
-                    Err(error) => OpenError::Service(error),
-                },
+                }
                 Opened::Incomplete => continue,
-                Opened::Unserved(problem) => problem,
+                Opened::Unavailable(problem) => problem,
             };
-            not_served.insert(name.clone(), Unserved::cluster(name, &problem, &backups));
+            not_served.insert(name.clone(), UnavailableError::cluster(name, &problem, &backups));
         }
 
         let authorities = Authorities::new(home, backups.inventory(), &keys.roots());
@@ -155,7 +157,7 @@ impl ClusterManager {
             service_certificates,
             keys: RwLock::new(keys),
             key_files: Mutex::default(),
-            common,
+            shared_state,
             logs,
             addresses,
             clusters: Registry::new(served, not_served),
@@ -171,7 +173,7 @@ impl ClusterManager {
             unfired: Mutex::default(),
             allows_plans: AtomicBool::new(true),
             backup_problem: Mutex::default(),
-            image_problem: Mutex::default(),
+            archive_problem: Mutex::default(),
             early_stores,
             apis: OnceLock::new(),
             config_file,
@@ -186,14 +188,14 @@ impl ClusterManager {
 
     /// Compares the inventory with the clusters whose stores the start has `found`, in any state.
     fn take_inventory(&self, found: &[String]) {
-        self.list_files(&ListedFile::OF_AUTHORITIES);
+        self.add_files_to_inventory(&ListedFile::OF_AUTHORITIES);
         for service in self.clusters.all() {
-            self.list_cluster(&service);
+            self.add_cluster_to_inventory(&service);
         }
 
         self.register_lost_clusters();
         if let Some(stores) = self.stores() {
-            self.forget_deleted(&stores, found);
+            self.remove_deleted_clusters(&stores, found);
         }
 
         self.record_slots(false);

@@ -29,7 +29,7 @@ pub(crate) enum Opened {
     /// Its creation was interrupted, or another machine is creating it.
     Incomplete,
     /// It can't be served.
-    Unserved(OpenError),
+    Unavailable(OpenError),
 }
 
 /// Why a cluster can't be served, while others can.
@@ -70,7 +70,7 @@ pub(crate) enum OpenError {
 
 impl Opened {
     pub(crate) const fn needs_other_root(&self) -> bool {
-        matches!(self, Self::Unserved(OpenError::Unreadable { error: ClusterError::OtherRoot, .. }))
+        matches!(self, Self::Unavailable(OpenError::Unreadable { error: ClusterError::OtherRoot, .. }))
     }
 }
 
@@ -101,7 +101,7 @@ pub(crate) fn open(
     let opened = open_store(&path, name, local_stores)
         .map(|store| disk_space.limit(Arc::new(store), &path))
         .map_err(ClusterError::from)
-        .and_then(|store| open_cluster(store, keys, clocks.of(name), hash_cost))
+        .and_then(|store| open_cluster(store, keys, clocks.get(name), hash_cost))
         .and_then(|cluster| {
             let accepted = accepted_marker(home, name);
             if accepted.exists() {
@@ -118,7 +118,7 @@ pub(crate) fn open(
         Ok(cluster) if cluster.name() == name => {
             if listed_serial.is_some_and(|listed| listed != cluster.info().serial) {
                 local_stores.unwatch(&Part::Cluster(name.to_owned()));
-                return Ok(Opened::Unserved(OpenError::OtherCluster(path)));
+                return Ok(Opened::Unavailable(OpenError::OtherCluster(path)));
             }
 
             let info = cluster.info();
@@ -131,7 +131,9 @@ pub(crate) fn open(
             );
             Ok(Opened::Cluster(Box::new(cluster)))
         }
-        Ok(cluster) => Ok(Opened::Unserved(OpenError::Renamed { former: cluster.name().to_owned(), path })),
+        Ok(cluster) => {
+            Ok(Opened::Unavailable(OpenError::Renamed { former: cluster.name().to_owned(), path }))
+        }
         Err(ClusterError::Empty) => {
             tracing::warn!(
                 "cluster {name} isn't served, because the command that creates or restores it was interrupted: repeat it"
@@ -141,7 +143,7 @@ pub(crate) fn open(
         Err(error @ ClusterError::Store(StoreError::Locked { .. })) => {
             Err(NotServedError { name: name.to_owned(), path, problem: Box::new(error.into()) }.into())
         }
-        Err(error) => Ok(Opened::Unserved(OpenError::Unreadable { path, error })),
+        Err(error) => Ok(Opened::Unavailable(OpenError::Unreadable { path, error })),
     }
 }
 
@@ -181,7 +183,7 @@ pub(in crate::manager) fn restoring_marker(home: &Home, name: &str) -> PathBuf {
 pub(in crate::manager) fn start_service(
     home: &Home,
     cluster: Cluster,
-    common: &Arc<SharedState>,
+    shared_state: &Arc<SharedState>,
     logs: &Arc<Logs>,
     addresses: &Arc<Addresses>,
 ) -> Result<ClusterService, ServiceError> {
@@ -189,7 +191,7 @@ pub(in crate::manager) fn start_service(
     let marker = restoring_marker(home, &name);
     let is_restored = marker.exists();
 
-    let service = ClusterService::start(home, cluster, is_restored, common, logs, addresses)
+    let service = ClusterService::start(home, cluster, is_restored, shared_state, logs, addresses)
         .inspect_err(|_| logs.forget(&name, false))?;
     if is_restored {
         // Otherwise the next start removes it.

@@ -12,16 +12,16 @@ use strongroom_store::Store;
 use crate::cluster::ClusterService;
 use crate::manager::registry::NameReservation;
 use crate::manager::startup::opening::{OpenError, Opened, open, start_service};
-use crate::manager::unavailable::{Remedy, Unserved};
+use crate::manager::unavailable::{RecoveryHint, UnavailableError};
 use crate::manager::{ClusterManager, ManagerError};
 
 impl ClusterManager {
     /// Returns whether an API isn't served, and can come back without a command on this machine.
     pub(crate) fn may_recover(&self, api: AwsApi) -> bool {
-        match self.problem_of(&Part::Api(api)).map(|problem| problem.remedy()) {
-            Some(Remedy::Retry) => true,
+        match self.problem_of(&Part::Api(api)).map(|problem| problem.hint()) {
+            Some(RecoveryHint::Retry) => true,
             // Another machine may restore records in etcd.
-            Some(Remedy::Restore | Remedy::RestoreOrAccept) => {
+            Some(RecoveryHint::Restore | RecoveryHint::RestoreOrAccept) => {
                 self.stores().is_some() && !self.home.records_of(api).exists()
             }
             _ => false,
@@ -29,7 +29,7 @@ impl ClusterManager {
     }
 
     /// Returns why a part isn't served.
-    pub(crate) fn problem_of(&self, part: &Part) -> Option<Arc<Unserved>> {
+    pub(crate) fn problem_of(&self, part: &Part) -> Option<Arc<UnavailableError>> {
         match part {
             Part::Cluster(name) => self.clusters.problems().remove(name),
             Part::Api(api) => self.apis()?.problem(*api),
@@ -39,7 +39,7 @@ impl ClusterManager {
 
     /// Opens a cluster in the home directory again.
     pub(crate) fn reopen(&self, name: &str) -> Result<(), ManagerError> {
-        let mut reservation = self.clusters.reserve_again(name)?;
+        let mut reservation = self.clusters.reserve_or_take_over(name)?;
         let opened = open(
             &self.home,
             name,
@@ -52,7 +52,7 @@ impl ClusterManager {
         if let Err(error) =
             opened.map_err(OpenError::from).and_then(|opened| self.serve(&mut reservation, opened))
         {
-            reservation.set_unserved(Unserved::cluster(name.to_owned(), &error, &self.backups));
+            reservation.set_unavailable(UnavailableError::cluster(name.to_owned(), &error, &self.backups));
         }
         drop(reservation);
         self.register_lost_clusters();
@@ -68,11 +68,11 @@ impl ClusterManager {
         open: impl FnOnce(Arc<dyn Store>, Arc<dyn Clock>) -> Result<Cluster, E>,
     ) -> Result<(), E> {
         let reservation = self.clusters.reserve(name)?;
-        let cluster = open(self.disk_space.limit(store, path), self.clocks.of(name))?;
+        let cluster = open(self.disk_space.limit(store, path), self.clocks.get(name))?;
         // As after a restore, the cluster is older than its audit logs.
         let service =
-            ClusterService::start(&self.home, cluster, true, &self.common, &self.logs, &self.addresses);
-        reservation.fill(service.map_err(ManagerError::from)?);
+            ClusterService::start(&self.home, cluster, true, &self.shared_state, &self.logs, &self.addresses);
+        reservation.register(service.map_err(ManagerError::from)?);
         Ok(())
     }
 
@@ -87,16 +87,16 @@ impl ClusterManager {
             Opened::Incomplete => {
                 // In etcd, another machine may be restoring it.
                 if self.home.cluster(reservation.name()).exists() {
-                    reservation.forget_unserved();
+                    reservation.clear_unavailable();
                 }
                 return Ok(());
             }
-            Opened::Unserved(problem) => return Err(problem),
+            Opened::Unavailable(problem) => return Err(problem),
         };
         self.protect_new_cluster(reservation.name());
-        let service = start_service(&self.home, cluster, &self.common, &self.logs, &self.addresses)?;
-        self.list_cluster(&service);
-        reservation.fill(service);
+        let service = start_service(&self.home, cluster, &self.shared_state, &self.logs, &self.addresses)?;
+        self.add_cluster_to_inventory(&service);
+        reservation.register(service);
         Ok(())
     }
 }

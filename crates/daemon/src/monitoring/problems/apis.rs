@@ -14,38 +14,38 @@ use crate::manager::ClusterManager;
 
 /// Returns a trouble for each API whose records can't be used.
 pub(super) fn unserved(manager: &ClusterManager) -> Vec<Trouble> {
-    let mut troubles = Vec::new();
+    let mut problems = Vec::new();
     for api in AwsApi::ALL {
         if let Some(problem) = manager.problem_of(&Part::Api(api)) {
             let text = format!("The daemon can't serve {}", api.title());
-            troubles.push(Trouble::of_daemon(Severity::Bad, text, problem));
+            problems.push(Trouble::of_daemon(Severity::Bad, text, problem));
         }
     }
-    troubles
+    problems
 }
 
 /// Converts a trouble that an API reports itself.
 pub(super) fn reported(manager: &ClusterManager, of_api: &ServiceTrouble, about: About) -> Trouble {
-    let trouble = Trouble::new(Severity::Warning, of_api.text.clone(), about).because(&of_api.cause);
-    begun(manager, trouble, of_api.since.map(Moment::of))
+    let problem = Trouble::new(Severity::Warning, of_api.text.clone(), about).because(&of_api.cause);
+    begun(manager, problem, of_api.since.map(Moment::of))
 }
 
 pub(super) fn lost_trail_records(manager: &ClusterManager) -> Option<Trouble> {
     let trail = Trail::at(&manager.home().trail());
     let loss = trail.recent_loss()?;
     let text = format!("The trail of AWS calls has lost {}", counted(trail.lost(), "record"));
-    let trouble = Trouble::of_daemon(Severity::Warning, text, loss.cause);
-    Some(begun(manager, trouble, Some(Moment::of(loss.since))))
+    let problem = Trouble::of_daemon(Severity::Warning, text, loss.cause);
+    Some(begun(manager, problem, Some(Moment::of(loss.since))))
 }
 
 pub(super) fn failing_calls(manager: &ClusterManager) -> Vec<Trouble> {
-    let mut troubles = Vec::new();
+    let mut problems = Vec::new();
     for api in manager.hosted_services() {
         for calls in api.calls().iter().flat_map(|calls| calls.failing(Instant::now())).take(MAX_OF_KIND) {
-            troubles.push(begun(manager, of_calls(api.api().name, &calls), Some(Moment::of(calls.since))));
+            problems.push(begun(manager, of_calls(api.api().name, &calls), Some(Moment::of(calls.since))));
         }
     }
-    troubles
+    problems
 }
 
 fn of_calls(api: &str, calls: &FailingCalls) -> Trouble {

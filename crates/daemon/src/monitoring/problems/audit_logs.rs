@@ -6,7 +6,7 @@ use strongroom_daemon_control::{Severity, Trouble};
 use super::MAX_OF_KIND;
 use crate::manager::ClusterManager;
 
-pub(super) fn troubles(manager: &ClusterManager) -> impl Iterator<Item = Trouble> {
+pub(super) fn problems(manager: &ClusterManager) -> impl Iterator<Item = Trouble> {
     let mut problems = manager.logs().problems();
     problems.sort_by_key(|problem| !problem.is_unwritable);
     problems.into_iter().take(MAX_OF_KIND).map(|LogProblem { cluster, node, is_unwritable, what, advice }| {

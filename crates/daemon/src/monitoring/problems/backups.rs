@@ -13,11 +13,11 @@ pub(super) fn unfinished_restore(manager: &ClusterManager) -> Option<Trouble> {
 }
 
 pub(super) fn failing_schedule(manager: &ClusterManager) -> Option<Trouble> {
-    let problems = [&manager.backup_problem, &manager.image_problem];
+    let problems = [&manager.backup_problem, &manager.archive_problem];
     let ScheduleError { since, message, .. } =
         problems.into_iter().find_map(|problem| problem.lock().clone())?;
-    let trouble = Trouble::of_daemon(Severity::Warning, "Backups fail", message);
-    Some(begun(manager, trouble, Some(since)))
+    let problem = Trouble::of_daemon(Severity::Warning, "Backups fail", message);
+    Some(begun(manager, problem, Some(since)))
 }
 
 pub(super) fn damaged_images(manager: &ClusterManager) -> Option<Trouble> {

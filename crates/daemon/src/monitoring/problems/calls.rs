@@ -82,7 +82,7 @@ pub(super) fn is_wrong_login(code: ReturnCode) -> bool {
 }
 
 /// Describes the errors with one code.
-pub(super) fn trouble(Errors { latest, last, count, .. }: &Errors, now: Moment) -> Trouble {
+pub(super) fn problem(Errors { latest, last, count, .. }: &Errors, now: Moment) -> Trouble {
     let code = latest.result;
     let is_bad = OF_CLUSTER.contains(&code) && now.since(*last) < STILL_FAILS;
     let text = format!("{} failed with {code}", counted(*count, "call"));
@@ -92,10 +92,10 @@ pub(super) fn trouble(Errors { latest, last, count, .. }: &Errors, now: Moment) 
         Some("") => " with a key without a label".to_owned(),
         Some(label) => format!(" with the key {}", short(label)),
     };
-    let why = latest.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
+    let reason = latest.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
     let severity = if is_bad { Severity::Bad } else { Severity::Warning };
     Trouble {
-        cause: Some(plain(&format!("The last was {}{user}{key}{why}", latest.function))),
+        cause: Some(plain(&format!("The last was {}{user}{key}{reason}", latest.function))),
         ..Trouble::new(severity, text, About::Result(code))
     }
 }
@@ -125,7 +125,7 @@ mod tests {
         let after = Moment::of(Instant::now() + Duration::from_secs(60));
         let stopped = Condition {
             state: NodeState::Stopped,
-            lacks_etcd: false,
+            has_lost_etcd: false,
             faults: Vec::new(),
             is_counted: false,
             since: Some(after),

@@ -22,27 +22,27 @@ pub(super) type Symptom<'a> = (Option<Cause<'a>>, Trouble);
 
 /// Returns one trouble for each cause: its worst symptom, whose explanation names the other symptoms.
 pub(super) fn join(mut symptoms: Vec<Symptom<'_>>) -> Vec<Trouble> {
-    symptoms.sort_by_key(|(_, trouble)| Reverse(trouble.severity));
+    symptoms.sort_by_key(|(_, problem)| Reverse(problem.severity));
 
     let mut joined: Vec<Symptom<'_>> = Vec::new();
-    for (cause, trouble) in symptoms {
+    for (cause, problem) in symptoms {
         match joined.iter_mut().find(|(known, _)| cause.is_some() && *known == cause) {
-            Some((_, worst)) => add_sentence(worst, &trouble.text),
-            None => joined.push((cause, trouble)),
+            Some((_, worst)) => add_sentence(worst, &problem.text),
+            None => joined.push((cause, problem)),
         }
     }
 
-    for (cause, trouble) in &mut joined {
+    for (cause, problem) in &mut joined {
         if let Some(Cause::Stated(sentence)) = cause {
-            add_sentence(trouble, sentence);
+            add_sentence(problem, sentence);
         }
     }
-    joined.into_iter().map(|(_, trouble)| trouble).collect()
+    joined.into_iter().map(|(_, problem)| problem).collect()
 }
 
 /// Adds a sentence to the explanation of a trouble.
-pub(super) fn add_sentence(trouble: &mut Trouble, sentence: &str) {
-    trouble.cause = Some(match &trouble.cause {
+pub(super) fn add_sentence(problem: &mut Trouble, sentence: &str) {
+    problem.cause = Some(match &problem.cause {
         Some(earlier) => format!("{earlier}. {sentence}"),
         None => sentence.to_owned(),
     });
@@ -60,15 +60,15 @@ mod tests {
             |cause, severity, text: &str| (cause, Trouble::new(severity, text.to_owned(), About::Plan));
         let throttled = Some(Cause::Stated("It was throttled"));
 
-        let troubles = join(vec![
+        let problems = join(vec![
             symptom(None, Severity::Warning, "One"),
             symptom(throttled, Severity::Warning, "A node is busy"),
             symptom(None, Severity::Warning, "Another"),
             symptom(throttled, Severity::Bad, "Calls failed"),
         ]);
 
-        let texts: Vec<_> = troubles.iter().map(|trouble| trouble.text.as_str()).collect();
+        let texts: Vec<_> = problems.iter().map(|problem| problem.text.as_str()).collect();
         assert_eq!(texts, ["Calls failed", "One", "Another"]);
-        assert_eq!(troubles[0].cause.as_deref(), Some("A node is busy. It was throttled"));
+        assert_eq!(problems[0].cause.as_deref(), Some("A node is busy. It was throttled"));
     }
 }

@@ -12,19 +12,19 @@ use crate::monitoring::certificates;
 
 /// Returns the troubles of the certificates that belong to no cluster.
 pub(super) fn of_daemon(manager: &ClusterManager) -> Vec<Trouble> {
-    let now = manager.common().clock.epoch().time(Moment::now()) as u64 / 1000;
+    let now = manager.shared_state().clock.epoch().time(Moment::now()) as u64 / 1000;
     let ends = certificates::of_daemon(manager);
-    let mut all = ends.iter().filter_map(|end| trouble(end, None, now));
-    let mut troubles: Vec<_> = all.by_ref().take(MAX_OF_KIND).collect();
+    let mut all = ends.iter().filter_map(|end| problem(end, None, now));
+    let mut problems: Vec<_> = all.by_ref().take(MAX_OF_KIND).collect();
     if let more @ 1.. = all.count() as u64 {
         let text = format!("Renewal is due for {}", counted(more, "more certificate"));
-        troubles.push(Trouble::of_daemon(Severity::Warning, text, "The metrics list all"));
+        problems.push(Trouble::of_daemon(Severity::Warning, text, "The metrics list all"));
     }
-    troubles
+    problems
 }
 
 /// Returns a trouble if a certificate has expired, or will soon. `now` is in seconds since 1970.
-pub(super) fn trouble(expiry: &Expiry, cluster: Option<&Cluster>, now: u64) -> Option<Trouble> {
+pub(super) fn problem(expiry: &Expiry, cluster: Option<&Cluster>, now: u64) -> Option<Trouble> {
     // The longer a certificate lasts, the more depends on it, and the less practice its operator has.
     let notice = (expiry.end.saturating_sub(expiry.start) / SECONDS_PER_DAY / 5).clamp(30, 365);
     let (severity, when) = match expiry.end.checked_sub(now).map(|left| left / SECONDS_PER_DAY) {
@@ -38,13 +38,13 @@ pub(super) fn trouble(expiry: &Expiry, cluster: Option<&Cluster>, now: u64) -> O
     Some(Trouble {
         severity,
         text,
-        cause: Some(remedy(expiry.kind, cluster)),
+        cause: Some(hint(expiry.kind, cluster)),
         since_ms: (severity == Severity::Bad).then_some(expiry.end * 1000),
         about: if cluster.is_some() { About::Cluster } else { About::Daemon },
     })
 }
 
-fn remedy(kind: CertificateKind, cluster: Option<&Cluster>) -> String {
+fn hint(kind: CertificateKind, cluster: Option<&Cluster>) -> String {
     match kind {
         CertificateKind::Cluster | CertificateKind::CustomerAuthority => {
             let name = cluster.map(Cluster::name).unwrap_or_default();
@@ -82,7 +82,7 @@ mod tests {
                 start: 0,
                 end: life * SECONDS_PER_DAY,
             };
-            let on = |day| trouble(&expiry, None, day * SECONDS_PER_DAY).map(|trouble| trouble.severity);
+            let on = |day| problem(&expiry, None, day * SECONDS_PER_DAY).map(|problem| problem.severity);
             let expected = [None, Some(Severity::Warning), Some(Severity::Bad)];
             assert_eq!([life - notice, life - notice + 1, life + 1].map(on), expected, "{life}");
         }

@@ -8,7 +8,7 @@ use super::plain;
 use crate::manager::ClusterManager;
 use crate::manager::inventory::listed_files::read_intact;
 
-pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
+pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
     let path = manager.home().client_config();
     let config = match Config::from_file(&path) {
         Ok(config) => config,
@@ -28,19 +28,19 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
     manager.layout_update(&stores, &order)(&mut layout);
     let others = manager.other_machines(&stores);
 
-    let mut troubles = Vec::new();
+    let mut problems = Vec::new();
     for (here, name) in order.iter().enumerate() {
         if let Some(recorded) = layout.other_slot(name, here, &others)
             && manager.served(name).is_some_and(|service| service.cluster().is_shared())
         {
             let text = format!("Cluster {name} has slot {here} here, but slot {recorded} on another machine");
-            let remedy = format!(
+            let hint = format!(
                 "A slot's number, and a command without --cluster, can mean different clusters. Give the tables in {} \
                  the same order on all machines",
                 path.display()
             );
-            troubles.push(Trouble::of_daemon(Severity::Warning, text, remedy));
+            problems.push(Trouble::of_daemon(Severity::Warning, text, hint));
         }
     }
-    troubles
+    problems
 }

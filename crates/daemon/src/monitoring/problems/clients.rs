@@ -18,8 +18,8 @@ pub(super) fn refusals(clients: &Clients) -> Vec<Trouble> {
 fn of_refusals(mut refusals: Vec<Incident>) -> Vec<Trouble> {
     refusals.retain(|refusal| refusal.last.elapsed() < REFUSAL_LASTS);
 
-    let mut troubles = Vec::new();
-    while troubles.len() < MAX_OF_KIND
+    let mut problems = Vec::new();
+    while problems.len() < MAX_OF_KIND
         && let Some(Incident { peer, what, .. }) = refusals.first().cloned()
     {
         let alike: Vec<_> = refusals.extract_if(.., |refusal| refusal.what == what).collect();
@@ -30,21 +30,21 @@ fn of_refusals(mut refusals: Vec<Incident>) -> Vec<Trouble> {
                 (format!("{clients} clients were refused {times}"), format!("The last was {peer}: {what}"))
             }
         };
-        troubles.push(Trouble::new(Severity::Warning, text, About::Cluster).because(plain(&cause)));
+        problems.push(Trouble::new(Severity::Warning, text, About::Cluster).because(plain(&cause)));
     }
-    troubles
+    problems
 }
 
 /// Adds to a trouble's cause where the last failed logins came from: those of one user, or of any.
-pub(super) fn with_failed_logins(mut trouble: Trouble, clients: &Clients, user: Option<&str>) -> Trouble {
+pub(super) fn with_failed_logins(mut problem: Trouble, clients: &Clients, user: Option<&str>) -> Trouble {
     let logins =
         clients.failed_logins().into_iter().filter(|login| user.is_none_or(|user| user == login.what));
     let described = |Incident { peer, what, count, .. }| format!("{count} of {what} from {peer}");
     let sources: Vec<_> = logins.take(MAX_OF_KIND).map(described).collect();
-    if let Some(cause) = trouble.cause.as_mut().filter(|_| !sources.is_empty()) {
+    if let Some(cause) = problem.cause.as_mut().filter(|_| !sources.is_empty()) {
         *cause = format!("{cause}. Failed logins since the cluster's start: {}", plain(&sources.join("; ")));
     }
-    trouble
+    problem
 }
 
 #[cfg(test)]
@@ -62,10 +62,10 @@ mod tests {
             last: Instant::now(),
         };
 
-        let troubles =
+        let problems =
             of_refusals([("a", "too old"), ("b", "no certificate"), ("c", "too old")].map(refusal).into());
 
-        let texts: Vec<_> = troubles.iter().map(|trouble| trouble.text.as_str()).collect();
+        let texts: Vec<_> = problems.iter().map(|problem| problem.text.as_str()).collect();
         assert_eq!(texts, ["2 clients were refused 4 times", "A client was refused 2 times"]);
     }
 }

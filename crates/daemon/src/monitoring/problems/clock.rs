@@ -8,7 +8,7 @@ use crate::manager::ClusterManager;
 /// A shorter jump of the clock, in days, is usually a machine that was off. Deletions wait in any case.
 const NOTABLE_JUMP: u64 = 7;
 
-pub(super) fn trouble(manager: &ClusterManager) -> Option<Trouble> {
+pub(super) fn problem(manager: &ClusterManager) -> Option<Trouble> {
     let days = manager.confirmed_time().lag() / SECONDS_PER_DAY;
     if days < NOTABLE_JUMP {
         return None;

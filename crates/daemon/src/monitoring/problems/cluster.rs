@@ -17,34 +17,34 @@ use crate::manager::ClusterManager;
 use crate::manager::certificates::expiry;
 
 /// Returns the troubles of a cluster, the worst first.
-pub(super) fn troubles(
+pub(super) fn problems(
     manager: &ClusterManager,
     service: &ClusterService,
     of_apis: &[ServiceTrouble],
 ) -> Vec<Trouble> {
-    let mut troubles = of_faults_and_calls(manager, service);
-    troubles.extend(refusals(&service.interceptor().clients));
-    troubles.extend(labels::of_objects(service));
-    troubles.extend(session_objects::trouble(service));
+    let mut problems = of_faults_and_calls(manager, service);
+    problems.extend(refusals(&service.interceptor().clients));
+    problems.extend(labels::of_objects(service));
+    problems.extend(session_objects::problem(service));
 
-    let today = manager.common().clock.epoch().time(Moment::now()) as u64 / 1000;
-    troubles.extend(
-        expiry::of_cluster(service.cluster())
+    let today = manager.shared_state().clock.epoch().time(Moment::now()) as u64 / 1000;
+    problems.extend(
+        expiry::cluster_expiries(service.cluster())
             .iter()
-            .filter_map(|end| certificates::trouble(end, Some(service.cluster()), today)),
+            .filter_map(|end| certificates::problem(end, Some(service.cluster()), today)),
     );
 
-    let own = of_apis.iter().filter(|trouble| trouble.cluster == service.cluster().name());
-    troubles.extend(own.map(|trouble| apis::reported(manager, trouble, About::Cluster)));
+    let own = of_apis.iter().filter(|problem| problem.cluster == service.cluster().name());
+    problems.extend(own.map(|problem| apis::reported(manager, problem, About::Cluster)));
 
     if service.allows_daemon_wide_faults() {
         let text = "Its clients can cause faults in the whole daemon".to_owned();
         let cause = "`up` had --daemon-wide-faults. The permission ends with the daemon";
-        troubles.push(Trouble::new(Severity::Warning, text, About::Cluster).because(cause));
+        problems.push(Trouble::new(Severity::Warning, text, About::Cluster).because(cause));
     }
 
-    troubles.sort_by_key(|trouble| std::cmp::Reverse(trouble.severity));
-    troubles
+    problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+    problems
 }
 
 /// Returns the troubles of the nodes, the plan, the users and the calls, with one trouble for each cause.
@@ -74,12 +74,12 @@ fn of_faults_and_calls(manager: &ClusterManager, service: &ClusterService) -> Ve
         && !symptoms.iter().any(|((cause, _), _)| matches!(cause, Some(Cause::PlanLine(_))))
         && !events.iter().any(|(event, _, cause)| is_shown(event, cause, &nodes))
     {
-        let trouble = Trouble::new(Severity::Warning, "A fault plan is loaded".to_owned(), About::Plan);
-        symptoms.push(((None, trouble.because(format!("It comes from {origin}"))), Some(plan.loaded())));
+        let problem = Trouble::new(Severity::Warning, "A fault plan is loaded".to_owned(), About::Plan);
+        symptoms.push(((None, problem.because(format!("It comes from {origin}"))), Some(plan.loaded())));
     }
 
     let timed =
-        symptoms.into_iter().map(|((cause, trouble), moment)| (cause, begun(manager, trouble, moment)));
+        symptoms.into_iter().map(|((cause, problem), moment)| (cause, begun(manager, problem, moment)));
     causes::join(timed.collect())
 }
 
@@ -93,8 +93,8 @@ fn of_event((event, begun, cause): &(Event, Moment, String)) -> Option<(Symptom<
         Event::Clock(_) => (Severity::Warning, "The clock of the HSMs is wrong"),
         Event::Stop(_) | Event::Disconnect(_) => return None,
     };
-    let trouble = Trouble::new(severity, text.to_owned(), About::Plan);
-    Some(((Some(Cause::Stated(cause)), trouble), Some(*begun)))
+    let problem = Trouble::new(severity, text.to_owned(), About::Plan);
+    Some(((Some(Cause::Stated(cause)), problem), Some(*begun)))
 }
 
 /// Reports whether an event has a trouble. A command can start a node that the plan has stopped.
@@ -109,11 +109,11 @@ fn of_locked_user(service: &ClusterService, user: &UserOverview) -> (Symptom<'st
     let advice = cluster.read(|state| state.unlock_advice(cluster.name(), user.role, &user.name));
 
     let about = About::User { name: name.to_owned(), role: user.role.to_string() };
-    let trouble = Trouble::new(Severity::Bad, format!("The user {name} is locked"), about)
+    let problem = Trouble::new(Severity::Bad, format!("The user {name} is locked"), about)
         .because(format!("Too many logins failed in a row; {advice}"));
-    let trouble = with_failed_logins(trouble, &service.interceptor().clients, Some(name));
+    let problem = with_failed_logins(problem, &service.interceptor().clients, Some(name));
 
-    ((None, trouble), service.interceptor().timeline.last_wrong_password(name, Moment::now()))
+    ((None, problem), service.interceptor().timeline.last_wrong_password(name, Moment::now()))
 }
 
 /// Describes the failed calls. `origin` says where the plan comes from.
@@ -130,13 +130,13 @@ fn of_calls<'a>(
 
     let mut symptoms = Vec::new();
     for (cause, errors) in all.into_iter().take(MAX_OF_KIND) {
-        let mut trouble = calls::trouble(&errors, now);
+        let mut problem = calls::problem(&errors, now);
         if let Some(Cause::PlanLine(line)) = cause {
-            add_sentence(&mut trouble, &format!("It met line {line} of the fault plan from {origin}"));
+            add_sentence(&mut problem, &format!("It met line {line} of the fault plan from {origin}"));
         } else if calls::is_wrong_login(errors.latest.result) {
-            trouble = with_failed_logins(trouble, &service.interceptor().clients, None);
+            problem = with_failed_logins(problem, &service.interceptor().clients, None);
         }
-        symptoms.push(((cause, trouble), Some(errors.since)));
+        symptoms.push(((cause, problem), Some(errors.since)));
     }
     symptoms
 }

@@ -5,30 +5,30 @@ use strongroom_daemon_control::{Severity, Trouble};
 use super::begun;
 use crate::manager::ClusterManager;
 
-pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
+pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
     let Some(stores) = manager.stores() else { return Vec::new() };
     let mut stopped = stores.stopped_records();
     let mut conditions = Vec::new();
     for service in manager.services() {
         match service.cluster().stopped() {
-            Some(why) => stopped.add_cluster(service.cluster().name(), why),
+            Some(reason) => stopped.add_cluster(service.cluster().name(), reason),
             None => conditions.extend(service.conditions().into_values()),
         }
     }
 
-    let mut troubles = Vec::new();
-    for (stores, why) in stopped.into_groups() {
-        troubles.push(Trouble::of_daemon(
+    let mut problems = Vec::new();
+    for (stores, reason) in stopped.into_groups() {
+        problems.push(Trouble::of_daemon(
             Severity::Bad,
             format!("The daemon has stopped serving {stores}"),
-            why,
+            reason,
         ));
     }
 
-    if let Some(node) = conditions.iter().find(|node| node.lacks_etcd) {
-        let remedy = "Check etcd's members, and the network to them";
-        let trouble = Trouble::of_daemon(Severity::Bad, Trouble::ETCD_UNREACHABLE, remedy);
-        troubles.push(begun(manager, trouble, node.since));
+    if let Some(node) = conditions.iter().find(|node| node.has_lost_etcd) {
+        let hint = "Check etcd's members, and the network to them";
+        let problem = Trouble::of_daemon(Severity::Bad, Trouble::ETCD_UNREACHABLE, hint);
+        problems.push(begun(manager, problem, node.since));
     }
-    troubles
+    problems
 }

@@ -13,7 +13,7 @@ use crate::cluster::ClusterService;
 use crate::manager::ClusterManager;
 
 /// Compares the clusters that have a slot in the home directory's `client.toml`.
-pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
+pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
     let configured: Vec<_> = manager.configured_clusters().map(|cluster| cluster.name).collect();
     let mut by_label = BTreeMap::<_, Vec<&str>>::new();
     for name in &configured {
@@ -23,7 +23,7 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
     }
 
     let ambiguous = by_label.iter().filter_map(|(label, clusters)| ambiguous_label(label, clusters));
-    ambiguous.map(|(problem, remedy)| Trouble::of_daemon(Severity::Warning, problem, remedy)).collect()
+    ambiguous.map(|(problem, hint)| Trouble::of_daemon(Severity::Warning, problem, hint)).collect()
 }
 
 /// Reports the labels and IDs that mean different objects of different users. The trouble describes the

@@ -34,18 +34,18 @@ const MAX_OF_KIND: usize = 5;
 
 /// Returns the troubles of the daemon, and then those of each cluster. The worst come first, among clusters
 /// too.
-pub(super) fn troubles(manager: &ClusterManager, consistency: &Consistency) -> Vec<ClusterTroubles> {
+pub(super) fn problems(manager: &ClusterManager, consistency: &Consistency) -> Vec<ClusterTroubles> {
     let of_apis: Vec<_> = manager.hosted_services().iter().flat_map(|api| api.troubles()).collect();
     let served = manager.services().into_iter().map(|service| ClusterTroubles {
         name: service.cluster().name().to_owned(),
-        troubles: cluster::troubles(manager, &service, &of_apis),
+        troubles: cluster::problems(manager, &service, &of_apis),
     });
-    let unserved = manager.unserved().into_iter().map(|cluster| {
+    let unserved = manager.unavailable_clusters().into_iter().map(|cluster| {
         let text = "The daemon can't serve the cluster".to_owned();
-        let trouble = Trouble::new(Severity::Bad, text, About::Cluster);
+        let problem = Trouble::new(Severity::Bad, text, About::Cluster);
         ClusterTroubles {
             name: cluster.name,
-            troubles: vec![Trouble { cause: Some(cluster.problem), ..trouble }],
+            troubles: vec![Trouble { cause: Some(cluster.problem), ..problem }],
         }
     });
     let mut all: Vec<_> = served.chain(unserved).collect();
@@ -54,8 +54,8 @@ pub(super) fn troubles(manager: &ClusterManager, consistency: &Consistency) -> V
     }
     all.sort_by_cached_key(|cluster| (std::cmp::Reverse(cluster.severity()), cluster.name.clone()));
 
-    let troubles = of_daemon(manager, consistency, &of_apis);
-    all.insert(0, ClusterTroubles { name: ClusterTroubles::DAEMON.to_owned(), troubles });
+    let problems = of_daemon(manager, consistency, &of_apis);
+    all.insert(0, ClusterTroubles { name: ClusterTroubles::DAEMON.to_owned(), troubles: problems });
     all
 }
 
@@ -67,34 +67,37 @@ fn of_daemon(
 ) -> Vec<Trouble> {
     // A full disk comes first, because it causes many of the others.
     let home = manager.home().path();
-    let mut troubles = Vec::from_iter(Space::of(home).and_then(|space| disk::trouble(space, home)));
-    troubles.extend(consistency.troubles(manager));
-    troubles.extend(backups::unfinished_restore(manager));
-    troubles.extend(apis::unserved(manager));
-    troubles.extend(backups::damaged_images(manager));
-    troubles.extend(backups::unavailable_images(manager));
-    troubles.extend(backups::missing_parts(manager));
-    troubles.extend(client_config::troubles(manager));
-    troubles.extend(labels::troubles(manager));
-    troubles.extend(clock::trouble(manager));
-    troubles.extend(etcd::troubles(manager));
-    troubles.extend(backups::failing_schedule(manager));
-    troubles.extend(certificates::of_daemon(manager));
-    troubles.extend(audit_logs::troubles(manager));
-    troubles.extend(apis::lost_trail_records(manager));
-    troubles.extend(apis::failing_calls(manager));
-    let without_cluster = of_apis.iter().filter(|trouble| manager.served(&trouble.cluster).is_none());
-    troubles.extend(
-        without_cluster.take(MAX_OF_KIND).map(|trouble| apis::reported(manager, trouble, About::Daemon)),
+    let mut problems = Vec::from_iter(Space::query(home).and_then(|space| disk::problem(space, home)));
+    problems.extend(consistency.problems(manager));
+    problems.extend(backups::unfinished_restore(manager));
+    problems.extend(apis::unserved(manager));
+    problems.extend(backups::damaged_images(manager));
+    problems.extend(backups::unavailable_images(manager));
+    problems.extend(backups::missing_parts(manager));
+    problems.extend(client_config::problems(manager));
+    problems.extend(labels::problems(manager));
+    problems.extend(clock::problem(manager));
+    problems.extend(etcd::problems(manager));
+    problems.extend(backups::failing_schedule(manager));
+    problems.extend(certificates::of_daemon(manager));
+    problems.extend(audit_logs::problems(manager));
+    problems.extend(apis::lost_trail_records(manager));
+    problems.extend(apis::failing_calls(manager));
+    let without_cluster = of_apis.iter().filter(|problem| manager.served(&problem.cluster).is_none());
+    problems.extend(
+        without_cluster.take(MAX_OF_KIND).map(|problem| apis::reported(manager, problem, About::Daemon)),
     );
 
-    troubles.sort_by_key(|trouble| std::cmp::Reverse(trouble.severity));
-    troubles
+    problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+    problems
 }
 
 /// Returns a trouble with the time at which it began.
-fn begun(manager: &ClusterManager, trouble: Trouble, moment: Option<Moment>) -> Trouble {
-    Trouble { since_ms: moment.map(|moment| manager.common().clock.epoch().time(moment) as u64), ..trouble }
+fn begun(manager: &ClusterManager, problem: Trouble, moment: Option<Moment>) -> Trouble {
+    Trouble {
+        since_ms: moment.map(|moment| manager.shared_state().clock.epoch().time(moment) as u64),
+        ..problem
+    }
 }
 
 /// Returns a number with its noun.

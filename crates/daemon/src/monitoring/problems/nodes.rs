@@ -29,24 +29,24 @@ impl Nodes {
         let mut symptoms = Vec::new();
         let mut groups = self.groups();
 
-        if let Some((text, remedy)) = self.outage() {
-            let mut trouble = Trouble::new(Severity::Bad, text.to_owned(), About::Nodes);
+        if let Some((text, hint)) = self.outage() {
+            let mut problem = Trouble::new(Severity::Bad, text.to_owned(), About::Nodes);
             let mut since = None;
             for down in groups.extract_if(.., |group| group.condition.state != NodeState::Running) {
-                add_sentence(&mut trouble, &down.trouble().text);
+                add_sentence(&mut problem, &down.problem().text);
                 if let Some(cause) = &down.condition.cause {
-                    add_sentence(&mut trouble, cause);
+                    add_sentence(&mut problem, cause);
                 }
                 since = since.max(down.since);
             }
-            if let Some(remedy) = remedy {
-                add_sentence(&mut trouble, remedy);
+            if let Some(hint) = hint {
+                add_sentence(&mut problem, hint);
             }
-            symptoms.push(((Some(Cause::Outage), trouble), since));
+            symptoms.push(((Some(Cause::Outage), problem), since));
         }
 
         for group in groups {
-            symptoms.push(((self.cause_of(group.condition), group.trouble()), group.since));
+            symptoms.push(((self.cause_of(group.condition), group.problem()), group.since));
         }
         symptoms
     }
@@ -106,7 +106,7 @@ impl Group<'_> {
         node.state == self.condition.state && node.cause == self.condition.cause && has_same_faults
     }
 
-    fn trouble(&self) -> Trouble {
+    fn problem(&self) -> Trouble {
         let (last, others) = self.nodes.split_last().expect("a group has a node");
         let (severity, what) = match self.condition.state {
             NodeState::Running => (Severity::Warning, self.condition.faults.join(", and ")),
@@ -139,10 +139,10 @@ mod tests {
     use super::*;
 
     /// Returns the text and the cause of each trouble. A node that runs has a fault if it has a cause.
-    fn troubles(profile: Profile, nodes: &[(NodeState, Option<&str>)]) -> Vec<String> {
+    fn problems(profile: Profile, nodes: &[(NodeState, Option<&str>)]) -> Vec<String> {
         let condition = |&(state, cause): &(NodeState, Option<&str>)| Condition {
             state,
-            lacks_etcd: false,
+            has_lost_etcd: false,
             faults: Vec::from_iter(cause.map(|_| "answers nothing".to_owned())),
             is_counted: true,
             since: None,
@@ -152,7 +152,7 @@ mod tests {
             Nodes { profile, conditions: (0..).map(NodeId).zip(nodes.iter().map(condition)).collect() };
 
         let joined = join(nodes.symptoms().into_iter().map(|(symptom, _)| symptom).collect());
-        joined.into_iter().map(|trouble| format!("{}: {}", trouble.text, trouble.cause.unwrap())).collect()
+        joined.into_iter().map(|problem| format!("{}: {}", problem.text, problem.cause.unwrap())).collect()
     }
 
     #[test]
@@ -161,7 +161,7 @@ mod tests {
         let nodes = [(Stopped, a), (Stopped, b), (Stopped, a), (Running, c), (Running, c), (Running, None)];
 
         assert_eq!(
-            troubles(Profile::Standard, &nodes),
+            problems(Profile::Standard, &nodes),
             [
                 "Nodes 0 and 2 are stopped: A",
                 "Node 1 is stopped: B",
@@ -174,11 +174,11 @@ mod tests {
     fn outage_is_one_trouble_that_names_its_nodes() {
         let down = [(Stopped, Some("A")), (Stopped, Some("A")), (Disconnected, Some("B"))];
         assert_eq!(
-            troubles(Profile::Standard, &down),
+            problems(Profile::Standard, &down),
             ["No node is up: Nodes 0 and 1 are stopped. A. Node 2 is disconnected. B"]
         );
 
-        let one_left = troubles(Profile::CloudHsm, &[(Running, None), (Stopped, Some("A"))]);
+        let one_left = problems(Profile::CloudHsm, &[(Running, None), (Stopped, Some("A"))]);
         assert!(
             matches!(&one_left[..], [only] if only.contains("can be used: Node 1 is stopped. A")),
             "{one_left:?}"

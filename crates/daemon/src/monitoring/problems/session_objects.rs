@@ -10,7 +10,7 @@ const MANY_OBJECTS: usize = 1000;
 /// The same for each session. A large pool of sessions has many objects without a leak.
 const MANY_PER_SESSION: usize = 10;
 
-pub(super) fn trouble(service: &ClusterService) -> Option<Trouble> {
+pub(super) fn problem(service: &ClusterService) -> Option<Trouble> {
     let mut objects = 0;
     let mut sessions = 0;
     for node in service.cluster().nodes() {

@@ -19,7 +19,7 @@ enum Mismatch {
     Unrecorded,
 }
 
-pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
+pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
     // A cluster that opens or closes between the two looks at it isn't reported.
     let running = || {
         let services = manager.services().into_iter().filter(|service| service.cluster().has_customer_ca());
@@ -47,7 +47,7 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
         Mismatch::Unrecorded => {
             let part = Part::Api(AwsApi::CloudHsm);
             let has_cluster = |info: Arc<BackupInfo>| info.clusters().any(|cluster| cluster == name);
-            let remedy = if records.is_empty() && backups.newest_with(&part).is_some_and(has_cluster) {
+            let hint = if records.is_empty() && backups.newest_with(&part).is_some_and(has_cluster) {
                 format!("The API has no records at all. {} brings them back", restore_command(&part, backups))
             } else {
                 format!(
@@ -58,7 +58,7 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
             Trouble::of_daemon(
                 Severity::Warning,
                 format!("The CloudHSM API has no record of the HSMs of {name}"),
-                remedy,
+                hint,
             )
         }
     };

@@ -12,42 +12,42 @@ use crate::manager::unavailable::{restore_command, restore_file_command, restore
 
 pub(super) const UNUSABLE_CA: &str = "A CA of the home directory can't be used";
 
-pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
-    let mut troubles = Vec::new();
+pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
+    let mut problems = Vec::new();
 
     // A move or a deletion removes the files last, so the look at them comes first.
     for (part, file) in manager.local_stores.detached() {
         if is_served_locally(manager, &part) {
-            troubles.push(of_store(&part, &file));
+            problems.push(of_store(&part, &file));
         }
     }
 
     // Under a wrong root key, every CA seems lost.
     if manager.check_root_key().is_ok() {
-        troubles.extend(manager.lost_files().into_iter().map(|(file, loss)| of_file(manager, file, loss)));
+        problems.extend(manager.lost_files().into_iter().map(|(file, loss)| of_file(manager, file, loss)));
     }
-    troubles
+    problems
         .extend(manager.lost_twins().into_iter().map(|(cluster, file)| of_twin(manager, &cluster, &file)));
 
     let inventory = manager.inventory().get();
     if inventory.has_lost_backups {
-        let remedy = format!(
+        let hint = format!(
             "{} lacks the newest backup, and may lack others. Put back any copy of it, and run `strongroom backup \
              create`",
             manager.home().backups().display()
         );
-        troubles.push(Trouble::of_daemon(Severity::Warning, "Backups have disappeared", remedy));
+        problems.push(Trouble::of_daemon(Severity::Warning, "Backups have disappeared", hint));
     }
 
     if inventory.is_rebuilt {
-        let remedy = format!(
+        let hint = format!(
             "The daemon has rebuilt {} from the disk and the newest backup, so it can't miss a part that neither \
              has. Check that all clusters are there, then run `strongroom backup create`",
             manager.inventory().path().display()
         );
-        troubles.push(Trouble::of_daemon(Severity::Warning, "The inventory was missing or damaged", remedy));
+        problems.push(Trouble::of_daemon(Severity::Warning, "The inventory was missing or damaged", hint));
     }
-    troubles
+    problems
 }
 
 fn is_served_locally(manager: &ClusterManager, part: &Part) -> bool {
@@ -60,12 +60,12 @@ fn is_served_locally(manager: &ClusterManager, part: &Part) -> bool {
 
 fn of_store(part: &Part, file: &Path) -> Trouble {
     let state = if file.exists() { "was replaced" } else { "has disappeared" };
-    let remedy = format!(
+    let hint = format!(
         "{} isn't the file that the daemon has opened, so the daemon serves the data from memory, and refuses \
          changes. Run `strongroom backup create` now, then restart the daemon, and follow its advice",
         file.display()
     );
-    Trouble::of_daemon(Severity::Bad, format!("The store of {part} {state}"), remedy)
+    Trouble::of_daemon(Severity::Bad, format!("The store of {part} {state}"), hint)
 }
 
 fn of_file(manager: &ClusterManager, file: ListedFile, loss: Loss) -> Trouble {
@@ -102,16 +102,16 @@ fn of_file(manager: &ClusterManager, file: ListedFile, loss: Loss) -> Trouble {
         Some(_) => restore_command(&Part::Files, manager.backups()),
         None => restore_file_command(file.name(), manager.backups()),
     };
-    let remedy = restore_or_give_up(&Part::Files, &restore);
-    let cause = format!("{} is {state}{detail}. {what_works}. {remedy}", file.path(manager.home()).display());
+    let hint = restore_or_give_up(&Part::Files, &restore);
+    let cause = format!("{} is {state}{detail}. {what_works}. {hint}", file.path(manager.home()).display());
     Trouble::of_daemon(Severity::Warning, text, cause)
 }
 
 fn of_twin(manager: &ClusterManager, cluster: &str, file: &Path) -> Trouble {
-    let remedy = format!(
+    let hint = format!(
         "{} is missing or damaged. {} restores it, and so does the cluster's `up` line",
         file.display(),
         restore_file_command(twin_name(manager.home(), file).unwrap_or_default(), manager.backups())
     );
-    Trouble::of_daemon(Severity::Warning, format!("The file of the twin {cluster} can't be used"), remedy)
+    Trouble::of_daemon(Severity::Warning, format!("The file of the twin {cluster} can't be used"), hint)
 }

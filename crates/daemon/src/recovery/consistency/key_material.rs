@@ -54,21 +54,21 @@ impl Loss {
 }
 
 impl Comparison {
-    pub(super) fn troubles(&self, manager: &ClusterManager) -> Vec<Trouble> {
+    pub(super) fn problems(&self, manager: &ClusterManager) -> Vec<Trouble> {
         let mut last = self.0.lock();
-        if let Some((troubles, _)) = last.as_ref().filter(|(_, until)| Instant::now() < *until) {
-            return troubles.clone();
+        if let Some((problems, _)) = last.as_ref().filter(|(_, until)| Instant::now() < *until) {
+            return problems.clone();
         }
-        let mut troubles = Vec::new();
+        let mut problems = Vec::new();
         let mut keys = 0;
         for api in manager.hosted_services() {
             let needed = api.key_material();
             keys += needed.len();
-            troubles.extend(without_material(manager, &*api, needed));
-            troubles.extend(without_records(manager, &*api));
+            problems.extend(without_material(manager, &*api, needed));
+            problems.extend(without_records(manager, &*api));
         }
-        *last = Some((troubles.clone(), Instant::now() + REUSE_PER_KEY.mul_f64(keys as f64)));
-        troubles
+        *last = Some((problems.clone(), Instant::now() + REUSE_PER_KEY.mul_f64(keys as f64)));
+        problems
     }
 }
 
@@ -133,12 +133,12 @@ fn describe(manager: &ClusterManager, cluster: &str, loss: Loss, arns: &[String]
     let text = format!("The cluster {cluster} lacks {what} of {} {keys}", arns.len());
     let named = arns[..arns.len().min(MAX_NAMED)].join(", ");
     let more = if arns.len() > MAX_NAMED { " and more" } else { "" };
-    let remedy = remedy(manager, cluster);
-    let cause = format!("That affects {named}{more}. {remedy}. If no backup has the material, {last_resort}");
+    let hint = hint(manager, cluster);
+    let cause = format!("That affects {named}{more}. {hint}. If no backup has the material, {last_resort}");
     Trouble::of_daemon(severity, text, cause)
 }
 
-fn remedy(manager: &ClusterManager, cluster: &str) -> String {
+fn hint(manager: &ClusterManager, cluster: &str) -> String {
     if manager.served(cluster).is_some() {
         return format!(
             "To go on from another backup of the cluster, stop the daemon, move {} and its .witness file away, and \
@@ -159,8 +159,8 @@ fn without_records(manager: &ClusterManager, service: &dyn HostedService) -> Opt
     (manager.status_of(cluster)?.objects > 0).then(|| {
         let text = format!("The API {} has no records of the keys in the cluster {cluster}", service.api().name);
         let restore = restore_command(&part, manager.backups());
-        let remedy = format!("They stay there, but nobody can use them. {restore} brings back the records, if that backup has any");
-        Trouble::of_daemon(Severity::Warning, text, remedy)
+        let hint = format!("They stay there, but nobody can use them. {restore} brings back the records, if that backup has any");
+        Trouble::of_daemon(Severity::Warning, text, hint)
     })
 }
 
@@ -168,7 +168,7 @@ fn without_records(manager: &ClusterManager, service: &dyn HostedService) -> Opt
 /// for an unserved cluster, which has its own trouble.
 fn keys_in(manager: &ClusterManager, cluster: &str) -> Option<HashSet<(String, String)>> {
     let Some(service) = manager.served(cluster) else {
-        return manager.unserved().iter().all(|other| other.name != cluster).then(HashSet::new);
+        return manager.unavailable_clusters().iter().all(|other| other.name != cluster).then(HashSet::new);
     };
     // Commits wait while the state is being read.
     let objects: Vec<_> = service

@@ -38,21 +38,21 @@ enum Verdict {
 }
 
 impl Verifier {
-    pub(super) fn troubles(&self, manager: &ClusterManager) -> Vec<Trouble> {
+    pub(super) fn problems(&self, manager: &ClusterManager) -> Vec<Trouble> {
         let mut results = self.0.lock();
         let earlier = std::mem::take(&mut *results);
         let mut round =
             Round { manager, earlier, results: &mut results, deadline: Instant::now() + HASHING_TIME };
-        let mut troubles = round.of_key_stores();
-        troubles.extend(round.of_xks_proxy());
-        troubles.extend(round.of_saved_passwords());
-        troubles
+        let mut problems = round.of_key_stores();
+        problems.extend(round.of_xks_proxy());
+        problems.extend(round.of_saved_passwords());
+        problems
     }
 }
 
 impl Round<'_> {
     fn of_key_stores(&mut self) -> Vec<Trouble> {
-        let mut troubles = Vec::new();
+        let mut problems = Vec::new();
         for login in self.manager.hosted_services().iter().flat_map(|service| service.key_store_logins()) {
             let Ok(user) = login.user.parse() else { continue };
             let cluster = &login.cluster;
@@ -61,18 +61,18 @@ impl Round<'_> {
                 Verdict::NoUser => ("doesn't exist", "create"),
                 Verdict::Right | Verdict::Unknown => continue,
             };
-            let remedy = format!(
+            let hint = format!(
                 "The user {user} of {cluster} {state}. Call DisconnectCustomKeyStore, and have an officer run `strongroom \
                  user {command} --cluster {cluster} --username {user} --role crypto-user`. Then call UpdateCustomKeyStore \
                  with that password, and ConnectCustomKeyStore"
             );
-            troubles.push(Trouble::of_daemon(
+            problems.push(Trouble::of_daemon(
                 Severity::Bad,
                 format!("The key store {} can't log in", login.store),
-                remedy,
+                hint,
             ));
         }
-        troubles
+        problems
     }
 
     fn of_xks_proxy(&mut self) -> Option<Trouble> {
@@ -86,16 +86,16 @@ impl Round<'_> {
             Verdict::Wrong => format!("The user {user} of cluster {cluster} has another password. Change it"),
             Verdict::Right | Verdict::Unknown => return None,
         };
-        let remedy = format!(
+        let hint = format!(
             "{problem}, or correct [xks] in {} and restart the daemon",
             manager.config_file.display()
         );
-        Some(Trouble::of_daemon(Severity::Warning, "The XKS proxy can't log in", remedy))
+        Some(Trouble::of_daemon(Severity::Warning, "The XKS proxy can't log in", hint))
     }
 
     fn of_saved_passwords(&mut self) -> Vec<Trouble> {
         let home = self.manager.home();
-        let mut troubles = Vec::new();
+        let mut problems = Vec::new();
         for (cluster, secrets) in SavedPasswords::read(home).clusters() {
             for (role, user) in secrets.users() {
                 if self.verify(cluster, role, &user.username, user.password.as_bytes()) == Verdict::Wrong {
@@ -103,15 +103,15 @@ impl Round<'_> {
                         "The saved password of {role} {} in cluster {cluster} is outdated",
                         user.username
                     );
-                    let remedy = format!(
+                    let hint = format!(
                         "The next command that uses it fails, and removes it. Correct or delete it in {}",
                         home.secrets().display()
                     );
-                    troubles.push(Trouble::of_daemon(Severity::Warning, text, remedy));
+                    problems.push(Trouble::of_daemon(Severity::Warning, text, hint));
                 }
             }
         }
-        troubles
+        problems
     }
 
     fn verify(&mut self, cluster: &str, role: Role, user: &UserName, given: &[u8]) -> Verdict {

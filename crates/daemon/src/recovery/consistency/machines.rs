@@ -10,19 +10,19 @@ use strongroom_store::etcd::DaemonId;
 
 use crate::manager::ClusterManager;
 
-pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
+pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
     let Some(stores) = manager.stores() else { return Vec::new() };
     let others = manager.other_machines(&stores);
     let layout = stores.layout();
 
-    let mut troubles = Vec::new();
+    let mut problems = Vec::new();
     for service in manager.services() {
-        troubles.extend(name_conflict(service.cluster(), &stores, &layout, &others));
+        problems.extend(name_conflict(service.cluster(), &stores, &layout, &others));
         if !others.is_empty() {
-            troubles.extend(on_one_machine(service.cluster()));
+            problems.extend(on_one_machine(service.cluster()));
         }
     }
-    troubles
+    problems
 }
 
 fn name_conflict(

@@ -22,13 +22,13 @@ pub(crate) struct Consistency {
 
 impl Consistency {
     /// Returns all disagreements.
-    pub(crate) fn troubles(&self, manager: &ClusterManager) -> Vec<Trouble> {
-        let mut troubles = root_keys::troubles(manager);
-        troubles.extend(inventory::troubles(manager));
-        troubles.extend(clusters::troubles(manager));
-        troubles.extend(machines::troubles(manager));
-        troubles.extend(self.key_material.troubles(manager));
-        troubles.extend(self.logins.troubles(manager));
-        troubles
+    pub(crate) fn problems(&self, manager: &ClusterManager) -> Vec<Trouble> {
+        let mut problems = root_keys::problems(manager);
+        problems.extend(inventory::problems(manager));
+        problems.extend(clusters::problems(manager));
+        problems.extend(machines::problems(manager));
+        problems.extend(self.key_material.problems(manager));
+        problems.extend(self.logins.problems(manager));
+        problems
     }
 }

@@ -8,10 +8,10 @@ use strongroom_daemon_home::{Home, KeyFile};
 
 use super::inventory::UNUSABLE_CA;
 use crate::manager::ClusterManager;
-use crate::manager::quarantine::are_linked;
+use crate::manager::quarantine::are_keys_linked;
 
-pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
-    let mut troubles = Vec::new();
+pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
+    let mut problems = Vec::new();
     match manager.changed_key() {
         Some((KeyFile::Root, error)) => {
             return vec![Trouble::of_daemon(Severity::Bad, "root.key is wrong", error)];
@@ -21,7 +21,7 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
                 "{error}. If no copy is left, `strongroom root-keys rotate` makes new keys, which can't decrypt the \
                  existing backups"
             );
-            troubles.push(Trouble::of_daemon(
+            problems.push(Trouble::of_daemon(
                 Severity::Bad,
                 "maker.key is wrong, so the daemon makes no backups",
                 cause,
@@ -30,31 +30,31 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
         None => {}
     }
     if manager.has_outdated_keys() {
-        troubles.push(Trouble::of_daemon(
+        problems.push(Trouble::of_daemon(
             Severity::Bad,
             "This machine's root keys are outdated",
             OutdatedKeysError,
         ));
     } else {
-        troubles.extend(unreadable_backups(manager));
+        problems.extend(unreadable_backups(manager));
     }
-    troubles.extend(copies_of_linked_keys(manager));
+    problems.extend(copies_of_linked_keys(manager));
     let source = manager.key_source();
     if source.is_external() && (manager.home().root_key().exists() || manager.home().maker_key().exists()) {
         let home = manager.home().path().display();
         let cause = format!(
             "The keys come from {source}. Delete root.key and maker.key in {home} and in its subdirectory `replaced`"
         );
-        troubles.push(Trouble::of_daemon(
+        problems.push(Trouble::of_daemon(
             Severity::Warning,
             "Root keys are still stored with the data",
             cause,
         ));
     }
-    if let Some(error) = manager.authority_damage() {
-        troubles.push(Trouble::of_daemon(Severity::Warning, UNUSABLE_CA, error));
+    if let Some(error) = manager.authority_error() {
+        problems.push(Trouble::of_daemon(Severity::Warning, UNUSABLE_CA, error));
     }
-    troubles
+    problems
 }
 
 fn unreadable_backups(manager: &ClusterManager) -> Option<Trouble> {
@@ -64,24 +64,25 @@ fn unreadable_backups(manager: &ClusterManager) -> Option<Trouble> {
         count => format!("{count} backups need root keys that the daemon lacks"),
     };
     let source = next.map_or_else(|| "--file FILE".to_owned(), |id| format!("--id {id}"));
-    let remedy = format!(
+    let hint = format!(
         "If keyring.json was lost, `strongroom backup restore {source} --only files` brings the former keys back from a \
          later backup. If the keys are lost, delete the backups that `strongroom backup verify` refuses"
     );
-    Some(Trouble::of_daemon(Severity::Warning, text, remedy))
+    Some(Trouble::of_daemon(Severity::Warning, text, hint))
 }
 
 /// Earlier versions copied linked keys when they set files aside.
 fn copies_of_linked_keys(manager: &ClusterManager) -> Option<Trouble> {
     let home = manager.home();
-    if !are_linked(home, &manager.keys()) {
+    if !are_keys_linked(home, &manager.keys()) {
         return None;
     }
-    let mut folders = fs::read_dir(home.replaced()).ok()?.flatten().map(|folder| Home::new(folder.path()));
-    let copy = folders.find(|folder| folder.root_key().is_file())?;
-    let remedy = format!(
+    let mut directories =
+        fs::read_dir(home.replaced()).ok()?.flatten().map(|directory| Home::new(directory.path()));
+    let copy = directories.find(|directory| directory.root_key().is_file())?;
+    let hint = format!(
         "root.key is a link, but {} has copies of root.key and maker.key. Move them away",
         copy.path().display()
     );
-    Some(Trouble::of_daemon(Severity::Warning, "Root keys are still stored with the data", remedy))
+    Some(Trouble::of_daemon(Severity::Warning, "Root keys are still stored with the data", hint))
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 /// Why a restore doesn't begin. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum RestorePlanError {
     #[error("a cluster with this name already exists")]
     Exists,
     #[error("cluster {0} is in etcd, where other machines use it: restore the backup under another --name")]

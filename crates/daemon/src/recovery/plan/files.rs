@@ -39,7 +39,7 @@ impl<'a> Planner<'a> {
             return files;
         }
 
-        files.twins = self.image.twins.clone();
+        files.twins = self.archive.twins.clone();
         files.twins.retain(|name, _| !self.home.existing.contains(&self.home.path.join(name)));
 
         self.add_authorities(plan, &mut files);
@@ -62,7 +62,7 @@ impl<'a> Planner<'a> {
         let are_in_use = !plan.untouched(self.home).is_empty();
 
         for file in ListedFile::OF_AUTHORITIES {
-            let Some(content) = self.image.files.get(&file) else { continue };
+            let Some(content) = self.archive.files.get(&file) else { continue };
             match self.present_file(plan, file) {
                 Some(present) if present == content => {}
                 Some(_) if are_in_use => files.warnings.push(format!(
@@ -76,7 +76,7 @@ impl<'a> Planner<'a> {
     }
 
     fn add_aws_address(self, files: &mut FilePlan) {
-        let Some(address) = self.image.aws else { return };
+        let Some(address) = self.archive.aws else { return };
 
         if self.request.all_settings || address.ip().is_loopback() {
             files.aws = Some(address);
@@ -88,14 +88,14 @@ impl<'a> Planner<'a> {
     }
 
     fn add_client_config(self, plan: &Plan, files: &mut FilePlan) {
-        let Some(whole) = self.image.files.get(&ListedFile::ClientConfig) else { return };
+        let Some(whole) = self.archive.files.get(&ListedFile::ClientConfig) else { return };
         let present = self.present_file(plan, ListedFile::ClientConfig);
         if present == Some(whole) {
             return;
         }
 
         let home = self.home.paths();
-        let clusters: Vec<_> = self.image.clusters.iter().map(|cluster| cluster.name.clone()).collect();
+        let clusters: Vec<_> = self.archive.clusters.iter().map(|cluster| cluster.name.clone()).collect();
         let filtered = settings::of_clients(whole, &clusters, &home.sockets());
         let allowed = self.allowed_settings(whole, filtered, &home.client_config(), files);
 
@@ -122,7 +122,7 @@ impl<'a> Planner<'a> {
 
     fn add_config(self, plan: &Plan, files: &mut FilePlan) {
         let home = self.home;
-        let Some(whole) = &self.image.config else { return };
+        let Some(whole) = &self.archive.config else { return };
         if home.config.as_ref() == Some(whole) {
             return;
         }

@@ -23,9 +23,9 @@ use strongroom_cluster::RestoreOptions;
 use strongroom_daemon_control::{Part, RestoreRequest};
 use strongroom_daemon_home::{AwsApi, Inventory};
 
-pub(crate) use self::error::Refusal;
+pub(crate) use self::error::RestorePlanError;
 pub(super) use self::files::FilePlan;
-use super::inputs::{HomeFacts, ImageFacts, ServedCluster};
+use super::inputs::{ArchiveInfo, HomeState, ServedCluster};
 
 const MIB: u64 = 1024 * 1024;
 
@@ -68,12 +68,12 @@ pub(super) struct ClusterStep {
     /// Its place in the image.
     pub(super) index: usize,
     pub(super) options: RestoreOptions,
-    pub(super) former: Former,
+    pub(super) occupant: Occupant,
 }
 
 /// What has a restored cluster's name so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Former {
+pub(super) enum Occupant {
     Nothing,
     /// A working cluster without objects.
     Empty,
@@ -94,18 +94,22 @@ pub(super) enum Skip {
 
 #[derive(Clone, Copy)]
 struct Planner<'a> {
-    image: &'a ImageFacts,
-    home: &'a HomeFacts,
+    archive: &'a ArchiveInfo,
+    home: &'a HomeState,
     request: &'a RestoreRequest,
 }
 
 /// Returns the plan for a request, or why there is none.
-pub(super) fn plan(image: &ImageFacts, home: &HomeFacts, request: &RestoreRequest) -> Result<Plan, Refusal> {
-    let planner = Planner { image, home, request };
+pub(super) fn plan(
+    archive: &ArchiveInfo,
+    home: &HomeState,
+    request: &RestoreRequest,
+) -> Result<Plan, RestorePlanError> {
+    let planner = Planner { archive, home, request };
 
     let mut plan = planner.select()?;
     for step in &plan.clusters {
-        step.options.check().map_err(|error| Refusal::InvalidOptions(error.to_string()))?;
+        step.options.check().map_err(|error| RestorePlanError::InvalidOptions(error.to_string()))?;
     }
 
     planner.choose_root_keys(&mut plan)?;
@@ -136,7 +140,7 @@ impl Plan {
     }
 
     /// Returns the working clusters that the restore leaves alone.
-    fn untouched<'a>(&self, home: &'a HomeFacts) -> Vec<(&'a str, &'a ServedCluster)> {
+    fn untouched<'a>(&self, home: &'a HomeState) -> Vec<(&'a str, &'a ServedCluster)> {
         let mut served: Vec<_> = home.served().collect();
         served.retain(|(name, _)| {
             self.step(name).is_none() && !self.displaced.iter().any(|other| other == name)
@@ -147,26 +151,26 @@ impl Plan {
 
 impl ClusterStep {
     /// Returns the label that the token gets.
-    fn label<'a>(&'a self, image: &'a ImageFacts) -> &'a str {
-        self.options.label.as_ref().unwrap_or(&image.clusters[self.index].label)
+    fn label<'a>(&'a self, archive: &'a ArchiveInfo) -> &'a str {
+        self.options.label.as_ref().unwrap_or(&archive.clusters[self.index].label)
     }
 }
 
 impl Planner<'_> {
     /// Refuses a restore that would fill the disk halfway. A store takes up to three times the size of its
     /// records, and needs a reserve for each commit.
-    fn check_space(self, plan: &Plan) -> Result<(), Refusal> {
+    fn check_space(self, plan: &Plan) -> Result<(), RestorePlanError> {
         let parts = plan.restored().len() as u64;
         let bytes = if plan.apis.is_empty() {
-            plan.clusters.iter().map(|step| self.image.clusters[step.index].bytes).sum()
+            plan.clusters.iter().map(|step| self.archive.clusters[step.index].bytes).sum()
         } else {
-            self.image.bytes
+            self.archive.bytes
         };
         let needed = 3 * bytes + (4 * bytes).min(32 * MIB) + (16 + parts) * MIB;
 
         match self.home.free_bytes {
             Some(free) if parts > 0 && free < needed => {
-                Err(Refusal::NoSpace { home: self.home.path.clone(), needed, free })
+                Err(RestorePlanError::NoSpace { home: self.home.path.clone(), needed, free })
             }
             _ => Ok(()),
         }

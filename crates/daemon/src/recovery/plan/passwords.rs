@@ -9,26 +9,27 @@ use super::{Plan, Planner};
 impl Planner<'_> {
     /// Returns the new content of `secrets.json`, unless it stays as it is.
     pub(super) fn saved_passwords(self, plan: &Plan) -> Option<Blob> {
-        let backup = SavedPasswords::parse(self.image.files.get(&ListedFile::SavedPasswords)?);
+        let backup = SavedPasswords::parse(self.archive.files.get(&ListedFile::SavedPasswords)?);
         let file = self.present_file(plan, ListedFile::SavedPasswords);
         let present = file.map(|file| SavedPasswords::parse(file)).unwrap_or_default();
 
-        let mut wanted = if plan.has_files { backup.clone() } else { SavedPasswords::default() };
+        let mut selection = if plan.has_files { backup.clone() } else { SavedPasswords::default() };
         for step in &plan.clusters {
             let name = &step.options.name;
             // A clone gets none, unless those of an earlier cluster with its name would stay.
             if (step.options.is_in_place || present.of(name).is_some())
-                && let Some(secrets) = backup.of(&self.image.clusters[step.index].name)
+                && let Some(secrets) = backup.of(&self.archive.clusters[step.index].name)
             {
-                wanted.set(name, secrets.clone());
+                selection.set(name, secrets.clone());
             }
         }
 
-        let mut merged =
-            merge(present.clone(), &wanted, |cluster, role, user| self.is_right(plan, cluster, role, user));
+        let mut merged = merge(present.clone(), &selection, |cluster, role, user| {
+            self.is_right(plan, cluster, role, user)
+        });
 
         // A restored cluster has the approval keys of its backup, whichever were saved since.
-        for (cluster, secrets) in wanted.clusters().filter(|(cluster, _)| plan.step(cluster).is_some()) {
+        for (cluster, secrets) in selection.clusters().filter(|(cluster, _)| plan.step(cluster).is_some()) {
             for (officer, key) in &secrets.approval_keys {
                 merged.set_approval_key(cluster, officer, Some(key.clone()));
             }
@@ -41,7 +42,7 @@ impl Planner<'_> {
     /// Returns whether a cluster accepts a password after the restore.
     fn is_right(self, plan: &Plan, cluster: &str, role: Role, user: &UserSecret) -> bool {
         let hashes = match plan.step(cluster) {
-            Some(step) => Some(&self.image.clusters[step.index].password_hashes),
+            Some(step) => Some(&self.archive.clusters[step.index].password_hashes),
             None => self.home.password_hashes.get(cluster),
         };
         let Some(hash) = hashes.and_then(|hashes| hashes.get(&(role, user.username.clone()))) else {

@@ -4,14 +4,14 @@ use strongroom_cluster::RestoreOptions;
 use strongroom_daemon_control::ClusterSelection;
 use strongroom_model::{is_managed_cluster, is_service_cluster};
 
-use super::{Former, Planner, Refusal};
-use crate::recovery::inputs::{BackedUpCluster, HomeFacts, PresentCluster, Problem};
+use super::{Occupant, Planner, RestorePlanError};
+use crate::recovery::inputs::{BackedUpCluster, DataState, ExistingCluster, HomeState};
 
 impl Planner<'_> {
     /// Returns what a cluster replaces under its own name, or `None` if it works here.
-    pub(super) fn own_place(self, cluster: &BackedUpCluster) -> Result<Option<Former>, Refusal> {
+    pub(super) fn own_place(self, cluster: &BackedUpCluster) -> Result<Option<Occupant>, RestorePlanError> {
         let name = &cluster.name;
-        let Some(PresentCluster::Served(served)) = self.home.clusters.get(name) else {
+        let Some(ExistingCluster::Served(served)) = self.home.clusters.get(name) else {
             return self.named_place(name, cluster, false).map(Some);
         };
 
@@ -21,32 +21,32 @@ impl Planner<'_> {
         }
 
         if served.objects > 0 {
-            return Err(Refusal::OtherData(format!("a cluster {name} with objects")));
+            return Err(RestorePlanError::OtherData(format!("a cluster {name} with objects")));
         }
 
         // A service creates its cluster by itself, so nobody misses an empty one.
         if !self.request.replace && !is_service_cluster(name) {
-            return Err(Refusal::NeedsReplace(name.clone()));
+            return Err(RestorePlanError::NeedsReplace(name.clone()));
         }
 
         if served.is_shared {
-            return Err(Refusal::InEtcd(name.clone()));
+            return Err(RestorePlanError::InEtcd(name.clone()));
         }
-        Ok(Some(Former::Empty))
+        Ok(Some(Occupant::Empty))
     }
 
     /// Fails if a working cluster has the name, unless it's empty and the user wants it replaced.
-    pub(super) fn check_replaceable(self, name: &str) -> Result<(), Refusal> {
-        let Some(PresentCluster::Served(served)) = self.home.clusters.get(name) else { return Ok(()) };
+    pub(super) fn check_replaceable(self, name: &str) -> Result<(), RestorePlanError> {
+        let Some(ExistingCluster::Served(served)) = self.home.clusters.get(name) else { return Ok(()) };
 
         if !self.request.replace {
-            return Err(Refusal::Exists);
+            return Err(RestorePlanError::Exists);
         }
         if served.is_shared {
-            return Err(Refusal::InEtcd(name.to_owned()));
+            return Err(RestorePlanError::InEtcd(name.to_owned()));
         }
         if served.objects > 0 {
-            return Err(Refusal::HasObjects { name: name.to_owned(), objects: served.objects });
+            return Err(RestorePlanError::HasObjects { name: name.to_owned(), objects: served.objects });
         }
         Ok(())
     }
@@ -58,30 +58,30 @@ impl Planner<'_> {
         name: &str,
         cluster: &BackedUpCluster,
         is_chosen: bool,
-    ) -> Result<Former, Refusal> {
+    ) -> Result<Occupant, RestorePlanError> {
         match self.home.clusters.get(name) {
-            None => return Ok(Former::Nothing),
-            Some(PresentCluster::Served(_)) => return Ok(Former::Empty),
-            Some(PresentCluster::Unserved(problem)) => self.check_not_intact(problem)?,
+            None => return Ok(Occupant::Nothing),
+            Some(ExistingCluster::Served(_)) => return Ok(Occupant::Empty),
+            Some(ExistingCluster::Unavailable(problem)) => self.check_not_intact(problem)?,
         }
 
         if is_chosen {
-            return Ok(Former::Namesake);
+            return Ok(Occupant::Namesake);
         }
 
-        let Some(here) = namesake_serial(self.home, name, cluster) else { return Ok(Former::Damaged) };
+        let Some(here) = namesake_serial(self.home, name, cluster) else { return Ok(Occupant::Damaged) };
         if self.insists() {
-            return Ok(Former::Namesake);
+            return Ok(Occupant::Namesake);
         }
 
         let in_backup = cluster.lineage.serial.clone();
-        Err(Refusal::Namesake { name: name.to_owned(), here: here.to_owned(), in_backup })
+        Err(RestorePlanError::Namesake { name: name.to_owned(), here: here.to_owned(), in_backup })
     }
 
     /// Fails if a part can come back without a loss, unless the user insists.
-    pub(super) fn check_not_intact(self, problem: &Problem) -> Result<(), Refusal> {
+    pub(super) fn check_not_intact(self, problem: &DataState) -> Result<(), RestorePlanError> {
         match problem {
-            Problem::Intact(advice) if !self.insists() => Err(Refusal::Intact(advice.clone())),
+            DataState::Intact(advice) if !self.insists() => Err(RestorePlanError::Intact(advice.clone())),
             _ => Ok(()),
         }
     }
@@ -106,32 +106,32 @@ impl Planner<'_> {
     pub(super) fn named_options(
         self,
         cluster: &BackedUpCluster,
-        wanted: &ClusterSelection,
+        selection: &ClusterSelection,
     ) -> RestoreOptions {
-        let own = self.own_options(cluster, &wanted.name);
-        let label = self.new_label(cluster, wanted, own.is_in_place);
-        if keeps_nodes(&own, wanted.nodes) {
+        let own = self.own_options(cluster, &selection.name);
+        let label = self.new_label(cluster, selection, own.is_in_place);
+        if keeps_nodes(&own, selection.nodes) {
             return RestoreOptions { label, ..own };
         }
 
-        RestoreOptions { label, nodes: (0..wanted.nodes).collect(), next_node: 0, ..own }
+        RestoreOptions { label, nodes: (0..selection.nodes).collect(), next_node: 0, ..own }
     }
 
     /// Returns the token's label, unless it keeps that of the backup.
     fn new_label(
         self,
         cluster: &BackedUpCluster,
-        wanted: &ClusterSelection,
+        selection: &ClusterSelection,
         is_in_place: bool,
     ) -> Option<String> {
-        if wanted.label.is_some() || is_in_place {
-            return wanted.label.clone();
+        if selection.label.is_some() || is_in_place {
+            return selection.label.clone();
         }
 
         // Applications that select the working token by its label would find two.
         let is_taken =
-            self.home.served().any(|(name, served)| name != wanted.name && served.label == cluster.label);
-        is_taken.then(|| wanted.name.clone())
+            self.home.served().any(|(name, served)| name != selection.name && served.label == cluster.label);
+        is_taken.then(|| selection.name.clone())
     }
 
     /// Returns whether the user has agreed to replace unserved parts, now or for an interrupted restore.
@@ -141,7 +141,7 @@ impl Planner<'_> {
 }
 
 /// Returns the nodes that a cluster had last. The inventory can be newer than the image.
-pub(super) fn former_nodes<'a>(home: &'a HomeFacts, name: &str, cluster: &'a BackedUpCluster) -> &'a [u16] {
+pub(super) fn former_nodes<'a>(home: &'a HomeState, name: &str, cluster: &'a BackedUpCluster) -> &'a [u16] {
     if let Some(listed) = home.inventory.clusters.get(name)
         && !listed.nodes.is_empty()
         && namesake_serial(home, name, cluster).is_none()
@@ -152,7 +152,7 @@ pub(super) fn former_nodes<'a>(home: &'a HomeFacts, name: &str, cluster: &'a Bac
 }
 
 /// Returns the serial number of the listed cluster with a name, if that is another cluster than the image's.
-fn namesake_serial<'a>(home: &'a HomeFacts, name: &str, cluster: &BackedUpCluster) -> Option<&'a str> {
+fn namesake_serial<'a>(home: &'a HomeState, name: &str, cluster: &BackedUpCluster) -> Option<&'a str> {
     let serial = home.inventory.serial(name)?;
 
     // The ID of a cluster of the CloudHSM API is never used twice.

@@ -4,13 +4,13 @@ use strongroom_daemon_control::Part;
 use strongroom_daemon_home::OtherKeysError;
 use strongroom_model::is_service_cluster;
 
-use super::{KeyStep, Plan, Planner, Refusal};
-use crate::recovery::inputs::PresentCluster;
+use super::{KeyStep, Plan, Planner, RestorePlanError};
+use crate::recovery::inputs::ExistingCluster;
 
 impl Planner<'_> {
     /// Sets the plan's root keys, and the empty clusters that go with the present ones.
-    pub(super) fn choose_root_keys(self, plan: &mut Plan) -> Result<(), Refusal> {
-        if self.image.has_own_keys {
+    pub(super) fn choose_root_keys(self, plan: &mut Plan) -> Result<(), RestorePlanError> {
+        if self.archive.has_own_keys {
             plan.keys = self.merge(plan)?;
             return Ok(());
         }
@@ -27,9 +27,9 @@ impl Planner<'_> {
     }
 
     /// Decides whether the installation learns former keys from one of its own backups.
-    fn merge(self, plan: &Plan) -> Result<KeyStep, Refusal> {
+    fn merge(self, plan: &Plan) -> Result<KeyStep, RestorePlanError> {
         let home = self.home;
-        if !home.keys.lacks_former {
+        if !home.keys.has_unknown_previous_keys {
             return Ok(KeyStep::Keep);
         }
 
@@ -39,36 +39,36 @@ impl Planner<'_> {
         }
 
         // The names of all records in etcd depend on the first key.
-        if home.keys.lacks_first && home.uses_etcd {
-            return Err(Refusal::OtherKeysInEtcd);
+        if home.keys.has_other_first_key && home.uses_etcd {
+            return Err(RestorePlanError::OtherKeysInEtcd);
         }
-        Ok(KeyStep::Merge { changes_first: home.keys.lacks_first })
+        Ok(KeyStep::Merge { changes_first: home.keys.has_other_first_key })
     }
 
     /// Checks that nothing of value needs the present root keys. Returns the empty clusters that go with
     /// them.
-    fn displaced_by_adoption(self, plan: &Plan) -> Result<Vec<String>, Refusal> {
+    fn displaced_by_adoption(self, plan: &Plan) -> Result<Vec<String>, RestorePlanError> {
         let home = self.home;
         if home.uses_etcd {
-            return Err(Refusal::OtherKeysInEtcd);
+            return Err(RestorePlanError::OtherKeysInEtcd);
         }
 
         if let Some(source) = &home.keys.fixed_source {
-            return Err(Refusal::FixedKeys(OtherKeysError::External(source.clone()).to_string()));
+            return Err(RestorePlanError::FixedKeys(OtherKeysError::External(source.clone()).to_string()));
         }
 
         if let Some(api) = home.apis.keys().find(|api| !plan.apis.contains(api)) {
-            return Err(Refusal::OtherData(format!("data in {}", api.title())));
+            return Err(RestorePlanError::OtherData(format!("data in {}", api.title())));
         }
 
         let mut displaced = Vec::new();
         for (name, cluster) in home.clusters.iter().filter(|(name, _)| plan.step(name).is_none()) {
             let part = Part::Cluster(name.clone());
-            let PresentCluster::Served(served) = cluster else {
-                return Err(Refusal::OtherData(part.to_string()));
+            let ExistingCluster::Served(served) = cluster else {
+                return Err(RestorePlanError::OtherData(part.to_string()));
             };
             if served.objects > 0 || plan.kept.contains(&part) {
-                return Err(Refusal::OtherData(format!("a cluster {name} under another root key")));
+                return Err(RestorePlanError::OtherData(format!("a cluster {name} under another root key")));
             }
             displaced.push(name.clone());
         }
@@ -76,11 +76,11 @@ impl Planner<'_> {
         if !self.request.replace
             && let Some(name) = displaced.iter().find(|name| !is_service_cluster(name))
         {
-            return Err(Refusal::NeedsReplace(name.clone()));
+            return Err(RestorePlanError::NeedsReplace(name.clone()));
         }
 
         if let Some(backup) = home.backups.iter().find(|info| info.has_data()) {
-            return Err(Refusal::OtherData(backup.id.clone()));
+            return Err(RestorePlanError::OtherData(backup.id.clone()));
         }
         Ok(displaced)
     }

@@ -4,30 +4,30 @@ use strongroom_daemon_control::{ClusterSelection, Part, Selection};
 use strongroom_daemon_home::{AwsApi, Inventory, ListedCluster};
 use strongroom_model::{is_managed_cluster, is_service_cluster};
 
-use super::{ClusterStep, Plan, Planner, Refusal, Skip};
-use crate::recovery::inputs::{PresentCluster, PresentRecords};
+use super::{ClusterStep, Plan, Planner, RestorePlanError, Skip};
+use crate::recovery::inputs::{ExistingCluster, ExistingRecords};
 
 impl Planner<'_> {
     /// Returns a plan that still lacks its root keys and files.
-    pub(super) fn select(self) -> Result<Plan, Refusal> {
+    pub(super) fn select(self) -> Result<Plan, RestorePlanError> {
         match &self.request.selection {
             Selection::Everything => self.parts(None),
             Selection::Only(part) => self.parts(Some(part)),
-            Selection::Cluster(wanted) if is_service_cluster(&wanted.name) => self.service(wanted),
-            Selection::Cluster(wanted) => self.single(wanted),
+            Selection::Cluster(selection) if is_service_cluster(&selection.name) => self.service(selection),
+            Selection::Cluster(selection) => self.single(selection),
         }
     }
 
     /// Selects all parts that need a restore, or only one.
-    fn parts(self, only: Option<&Part>) -> Result<Plan, Refusal> {
-        if self.image.unnamed_cluster().is_some() {
-            return Err(Refusal::NoName);
+    fn parts(self, only: Option<&Part>) -> Result<Plan, RestorePlanError> {
+        if self.archive.unnamed_cluster().is_some() {
+            return Err(RestorePlanError::NoName);
         }
-        let has_files = self.image.is_whole && is_selected(&Part::Files, only);
+        let has_files = self.archive.is_whole && is_selected(&Part::Files, only);
         let mut plan = Plan { has_files, ..Plan::default() };
 
         let mut kept_apis = Vec::new();
-        for &api in self.image.apis.keys().filter(|api| is_selected(&Part::Api(**api), only)) {
+        for &api in self.archive.apis.keys().filter(|api| is_selected(&Part::Api(**api), only)) {
             if self.needs_records(api)? {
                 plan.apis.push(api);
             } else {
@@ -36,7 +36,7 @@ impl Planner<'_> {
         }
 
         let is_repair = only.is_some() || plan.apis.contains(&AwsApi::CloudHsm);
-        for (index, cluster) in self.image.clusters.iter().enumerate() {
+        for (index, cluster) in self.archive.clusters.iter().enumerate() {
             let part = Part::Cluster(cluster.name.clone());
             if !is_selected(&part, only) {
                 continue;
@@ -44,11 +44,11 @@ impl Planner<'_> {
 
             if let Some(skip) = self.skip(&cluster.name, is_repair) {
                 plan.skipped.push((cluster.name.clone(), skip));
-            } else if let Some(former) = self.own_place(cluster)? {
+            } else if let Some(occupant) = self.own_place(cluster)? {
                 plan.clusters.push(ClusterStep {
                     index,
                     options: self.own_options(cluster, &cluster.name),
-                    former,
+                    occupant,
                 });
             } else {
                 plan.kept.push(part);
@@ -59,78 +59,81 @@ impl Planner<'_> {
         if let Some(part) = only
             && plan == Plan::default()
         {
-            return Err(Refusal::NotInImage(part.to_string()));
+            return Err(RestorePlanError::NotInImage(part.to_string()));
         }
         Ok(Plan { expected: self.expected(only), ..plan })
     }
 
     /// Selects the cluster of KMS or Private CA, which needs the service's records with it.
-    fn service(self, wanted: &ClusterSelection) -> Result<Plan, Refusal> {
-        let name = &wanted.name;
-        if self.image.unnamed_cluster().is_some() {
-            return self.single(wanted);
+    fn service(self, selection: &ClusterSelection) -> Result<Plan, RestorePlanError> {
+        let name = &selection.name;
+        if self.archive.unnamed_cluster().is_some() {
+            return self.single(selection);
         }
-        if self.image.position(name).is_none() || has_other_source(wanted) {
+        if self.archive.position(name).is_none() || has_other_source(selection) {
             return Err(not_in_image(name));
         }
 
         let api = AwsApi::of_cluster(name).expect("the cluster is that of a service");
         let plan = self.parts(Some(&Part::Api(api)))?;
         if plan.restored().is_empty() && self.home.interrupted.is_none() {
-            return Err(Refusal::Exists);
+            return Err(RestorePlanError::Exists);
         }
         Ok(plan)
     }
 
     /// Selects one cluster, under the name that the user has given.
-    fn single(self, wanted: &ClusterSelection) -> Result<Plan, Refusal> {
-        self.check_replaceable(&wanted.name)?;
+    fn single(self, selection: &ClusterSelection) -> Result<Plan, RestorePlanError> {
+        self.check_replaceable(&selection.name)?;
 
-        let index = self.source(wanted)?;
-        let cluster = &self.image.clusters[index];
-        let former = self.named_place(&wanted.name, cluster, has_other_source(wanted))?;
+        let index = self.source(selection)?;
+        let cluster = &self.archive.clusters[index];
+        let occupant = self.named_place(&selection.name, cluster, has_other_source(selection))?;
 
-        let step = ClusterStep { index, options: self.named_options(cluster, wanted), former };
+        let step = ClusterStep { index, options: self.named_options(cluster, selection), occupant };
         Ok(Plan { is_single: true, clusters: vec![step], ..Plan::default() })
     }
 
     /// Returns the place in the image of the cluster that gets a name. It never chooses among several.
-    fn source(self, ClusterSelection { name, source, .. }: &ClusterSelection) -> Result<usize, Refusal> {
-        if let Some(index) = self.image.unnamed_cluster() {
+    fn source(
+        self,
+        ClusterSelection { name, source, .. }: &ClusterSelection,
+    ) -> Result<usize, RestorePlanError> {
+        if let Some(index) = self.archive.unnamed_cluster() {
             return Ok(index);
         }
 
         if let Some(source) = source {
-            return self.image.position(source).ok_or_else(|| not_in_image(source));
+            return self.archive.position(source).ok_or_else(|| not_in_image(source));
         }
 
-        if let Some(index) = self.image.position(name) {
+        if let Some(index) = self.archive.position(name) {
             return Ok(index);
         }
 
-        let mut choices: Vec<_> = self.image.clusters.iter().map(|cluster| cluster.name.clone()).collect();
+        let mut choices: Vec<_> = self.archive.clusters.iter().map(|cluster| cluster.name.clone()).collect();
         if choices.len() > 1 {
             choices.retain(|choice| !is_service_cluster(choice));
         }
-        let Some(first) = choices.first().and_then(|choice| self.image.position(choice)) else {
+        let Some(first) = choices.first().and_then(|choice| self.archive.position(choice)) else {
             return Err(not_in_image(name));
         };
 
         // Whoever names a cluster that has had keys wants those back, and no others.
-        let has_had_keys = matches!(self.home.clusters.get(name), Some(PresentCluster::Unserved(_)))
-            || self.image.lacking.clusters.contains_key(name);
+        let has_had_keys = matches!(self.home.clusters.get(name), Some(ExistingCluster::Unavailable(_)))
+            || self.archive.missing_parts.clusters.contains_key(name);
         if has_had_keys || choices.len() > 1 {
-            return Err(Refusal::NoSource { name: name.clone(), choices });
+            return Err(RestorePlanError::NoSource { name: name.clone(), choices });
         }
         Ok(first)
     }
 
     /// Returns whether the image's records of an API replace the present ones.
-    fn needs_records(self, api: AwsApi) -> Result<bool, Refusal> {
+    fn needs_records(self, api: AwsApi) -> Result<bool, RestorePlanError> {
         match self.home.apis.get(&api) {
-            Some(PresentRecords::Unserved(problem)) => self.check_not_intact(problem).map(|()| true),
-            Some(PresentRecords::WithData) => Ok(false),
-            None => Ok(self.image.apis[&api]),
+            Some(ExistingRecords::Unavailable(problem)) => self.check_not_intact(problem).map(|()| true),
+            Some(ExistingRecords::WithData) => Ok(false),
+            None => Ok(self.archive.apis[&api]),
         }
     }
 
@@ -138,7 +141,7 @@ impl Planner<'_> {
     /// its newest backup. `is_repair` says that the user hasn't asked for this point in time.
     fn skip(self, name: &str, is_repair: bool) -> Option<Skip> {
         let present = self.home.clusters.get(name);
-        if !is_managed_cluster(name) || matches!(present, Some(PresentCluster::Served(_))) {
+        if !is_managed_cluster(name) || matches!(present, Some(ExistingCluster::Served(_))) {
             return None;
         }
 
@@ -146,7 +149,7 @@ impl Planner<'_> {
             return Some(Skip::Deleted);
         }
 
-        if is_repair && let Some(newer) = self.home.newer_backup(self.image, |info| info.cluster == name) {
+        if is_repair && let Some(newer) = self.home.newer_backup(self.archive, |info| info.cluster == name) {
             return Some(Skip::NewerBackup(newer.id.clone()));
         }
         None
@@ -155,34 +158,36 @@ impl Planner<'_> {
     /// Returns the parts that the inventory must list, also if they don't come back.
     fn expected(self, only: Option<&Part>) -> Inventory {
         // The installation that made the backup knows better: it may have given them up since.
-        if self.home.entry_of(self.image).is_some() {
+        if self.home.entry_of(self.archive).is_some() {
             return Inventory::default();
         }
 
-        if self.home.inventory.is_rebuilt && self.image.is_whole && is_selected(&Part::Files, only) {
+        if self.home.inventory.is_rebuilt && self.archive.is_whole && is_selected(&Part::Files, only) {
             return self.whole_inventory();
         }
 
-        let mut lacking = self.image.lacking.clone();
-        lacking.clusters.retain(|name, _| is_selected(&Part::Cluster(name.clone()), only));
-        lacking.apis.retain(|api| is_selected(&Part::Api(*api), only) && !self.home.uses_etcd);
+        let mut missing_parts = self.archive.missing_parts.clone();
+        missing_parts.clusters.retain(|name, _| is_selected(&Part::Cluster(name.clone()), only));
+        missing_parts.apis.retain(|api| is_selected(&Part::Api(*api), only) && !self.home.uses_etcd);
         if !is_selected(&Part::Files, only) {
-            lacking.files.clear();
-            lacking.slots.clear();
+            missing_parts.files.clear();
+            missing_parts.slots.clear();
         }
-        lacking
+        missing_parts
     }
 
     /// Returns all that the image's installation had, to repair an inventory that was lost.
     fn whole_inventory(self) -> Inventory {
-        let mut inventory = self.image.lacking.clone();
-        for cluster in self.image.clusters.iter().filter(|cluster| !is_managed_cluster(&cluster.name)) {
+        let mut inventory = self.archive.missing_parts.clone();
+        for cluster in self.archive.clusters.iter().filter(|cluster| !is_managed_cluster(&cluster.name)) {
             let serial = Some(cluster.lineage.serial.clone());
             let listed = ListedCluster { serial, nodes: cluster.nodes.clone(), ..ListedCluster::default() };
             inventory.clusters.insert(cluster.name.clone(), listed);
         }
 
-        inventory.apis.extend(self.image.apis.iter().filter(|(_, has_data)| **has_data).map(|(api, _)| *api));
+        inventory
+            .apis
+            .extend(self.archive.apis.iter().filter(|(_, has_data)| **has_data).map(|(api, _)| *api));
         if self.home.uses_etcd {
             inventory.apis.clear();
         }
@@ -198,10 +203,10 @@ fn is_selected(part: &Part, only: Option<&Part>) -> bool {
     }
 }
 
-fn has_other_source(wanted: &ClusterSelection) -> bool {
-    wanted.source.as_ref().is_some_and(|source| *source != wanted.name)
+fn has_other_source(selection: &ClusterSelection) -> bool {
+    selection.source.as_ref().is_some_and(|source| *source != selection.name)
 }
 
-fn not_in_image(cluster: &str) -> Refusal {
-    Refusal::NotInImage(Part::Cluster(cluster.to_owned()).to_string())
+fn not_in_image(cluster: &str) -> RestorePlanError {
+    RestorePlanError::NotInImage(Part::Cluster(cluster.to_owned()).to_string())
 }

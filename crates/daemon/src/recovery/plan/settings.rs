@@ -62,10 +62,10 @@ pub(super) fn of_clients(content: &Blob, clusters: &[String], sockets: &Path) ->
     let former: Vec<_> = of_image.flat_map(|(slot, _)| file.socket_folders(slot)).collect();
 
     for (slot, name) in names.iter().enumerate() {
-        let folders = file.socket_folders(slot);
-        if folders.is_empty() || folders.iter().any(|folder| folder != sockets) {
+        let directories = file.socket_folders(slot);
+        if directories.is_empty() || directories.iter().any(|directory| directory != sockets) {
             keep(
-                folders.iter().all(|folder| former.contains(folder)),
+                directories.iter().all(|directory| former.contains(directory)),
                 &format!("nodes of {name}"),
                 &mut withheld,
             );

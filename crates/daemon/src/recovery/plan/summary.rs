@@ -6,18 +6,18 @@ use strongroom_daemon_control::{Part, PlanSummary, PlannedCluster, Restored};
 use strongroom_daemon_home::{AwsApi, Inventory, ListedFile};
 use strongroom_model::is_service_cluster;
 
-use super::{ClusterStep, Former, KeyStep, Plan, Skip};
-use crate::recovery::inputs::{HomeFacts, ImageFacts};
+use super::{ClusterStep, KeyStep, Occupant, Plan, Skip};
+use crate::recovery::inputs::{ArchiveInfo, HomeState};
 
 impl Plan {
     /// Returns the result of the restore, before it has begun.
-    pub(in crate::recovery) fn report(&self, image: &ImageFacts, home: &HomeFacts) -> Restored {
+    pub(in crate::recovery) fn report(&self, archive: &ArchiveInfo, home: &HomeState) -> Restored {
         Restored {
-            plan: self.summary(image, home),
+            plan: self.summary(archive, home),
             files: self.written_files(home),
             set_aside: None,
-            warnings: self.warnings(image, home),
-            has_other_keys: !image.has_own_keys && self.keys != KeyStep::Adopt,
+            warnings: self.warnings(archive, home),
+            has_other_keys: !archive.has_own_keys && self.keys != KeyStep::Adopt,
             needs_restart: self.needs_restart(home),
             aws: self.files.aws,
             client_config: self.files.listed.get(&ListedFile::ClientConfig).cloned(),
@@ -27,21 +27,21 @@ impl Plan {
 
     /// Returns the parts that come back, and those that stay. What an interrupted restore has finished counts
     /// as coming back.
-    pub(super) fn restored_and_kept(&self, home: &HomeFacts) -> (Vec<Part>, Vec<Part>) {
+    pub(super) fn restored_and_kept(&self, home: &HomeState) -> (Vec<Part>, Vec<Part>) {
         let interrupted = home.interrupted.as_deref().unwrap_or_default();
         let (finished, kept) = self.kept.iter().cloned().partition(|part| interrupted.contains(part));
         ([self.restored(), finished].concat(), kept)
     }
 
-    fn summary(&self, image: &ImageFacts, home: &HomeFacts) -> PlanSummary {
+    fn summary(&self, archive: &ArchiveInfo, home: &HomeState) -> PlanSummary {
         let (restored, kept) = self.restored_and_kept(home);
         let mut summary = PlanSummary {
-            backup: image.id.clone(),
-            created: image.created,
+            backup: archive.id.clone(),
+            created: archive.created,
             restored,
             kept,
             skipped: self.skipped.iter().map(|(name, skip)| skipped(name, skip, home)).collect(),
-            lost: [self.lost(home), self.in_newer_backups(image, home)].concat(),
+            lost: [self.lost(home), self.in_newer_backups(archive, home)].concat(),
             revived: self.revived(home),
             ..PlanSummary::default()
         };
@@ -49,19 +49,19 @@ impl Plan {
         if self.is_single
             && let [step] = &self.clusters[..]
         {
-            let source = &image.clusters[step.index];
+            let source = &archive.clusters[step.index];
             if !source.name.is_empty() {
                 summary.source = Some(source.name.clone());
             }
 
-            let label = step.label(image).to_owned();
+            let label = step.label(archive).to_owned();
             summary.cluster =
                 Some(PlannedCluster { label, nodes: step.options.nodes.len(), objects: source.objects });
         }
         summary
     }
 
-    fn written_files(&self, home: &HomeFacts) -> Vec<PathBuf> {
+    fn written_files(&self, home: &HomeState) -> Vec<PathBuf> {
         let paths = home.paths();
         let mut files: Vec<_> = self.files.listed.keys().map(|file| file.path(&paths)).collect();
         files.extend(self.files.twins.keys().map(|name| home.path.join(name)));
@@ -78,7 +78,7 @@ impl Plan {
         files
     }
 
-    fn needs_restart(&self, home: &HomeFacts) -> bool {
+    fn needs_restart(&self, home: &HomeState) -> bool {
         // An interrupted restore may have written the configuration.
         if self.files.config.is_some() || (home.interrupted.is_some() && !self.is_single) {
             return true;
@@ -88,7 +88,7 @@ impl Plan {
         self.keys == KeyStep::Merge { changes_first: true } && !self.untouched(home).is_empty()
     }
 
-    fn lost(&self, home: &HomeFacts) -> Vec<String> {
+    fn lost(&self, home: &HomeState) -> Vec<String> {
         let mut lost = Vec::new();
         if let Some(clusters) = self.clusters_that(|step| step.options.is_in_place) {
             lost.push(format!("later changes in {clusters}"));
@@ -104,7 +104,7 @@ impl Plan {
         }
 
         if let Some(clusters) =
-            self.clusters_that(|step| matches!(step.former, Former::Empty | Former::Namesake))
+            self.clusters_that(|step| matches!(step.occupant, Occupant::Empty | Occupant::Namesake))
         {
             lost.push(format!("the present {clusters}, whose files are set aside"));
         }
@@ -120,25 +120,25 @@ impl Plan {
     }
 
     /// Returns what another backup would bring back instead.
-    fn in_newer_backups(&self, image: &ImageFacts, home: &HomeFacts) -> Vec<String> {
+    fn in_newer_backups(&self, archive: &ArchiveInfo, home: &HomeState) -> Vec<String> {
         let mut lost = Vec::new();
         for step in self.clusters.iter().filter(|step| step.options.is_in_place) {
             let name = &step.options.name;
-            let serial = image.clusters[step.index].lineage.serial.as_str();
-            if let Some(newer) = home.newer_backup(image, |info| info.serial_of(name) == Some(serial)) {
+            let serial = archive.clusters[step.index].lineage.serial.as_str();
+            if let Some(newer) = home.newer_backup(archive, |info| info.serial_of(name) == Some(serial)) {
                 lost.push(format!("what the newer {} has of cluster {name}", newer.id));
             }
         }
 
         for api in &self.apis {
-            if let Some(newer) = home.newer_backup(image, |info| info.has_api(api.name())) {
+            if let Some(newer) = home.newer_backup(archive, |info| info.has_api(api.name())) {
                 lost.push(format!("what the newer {} has of {}", newer.id, api.title()));
             }
         }
         lost
     }
 
-    fn revived(&self, home: &HomeFacts) -> Vec<String> {
+    fn revived(&self, home: &HomeState) -> Vec<String> {
         let mut revived = Vec::new();
         if let Some(clusters) = self.clusters_that(|step| undoes_deletion(step, home)) {
             revived.push(format!("the deleted {clusters}"));
@@ -179,14 +179,14 @@ impl Plan {
     }
 }
 
-fn undoes_deletion(step: &ClusterStep, home: &HomeFacts) -> bool {
+fn undoes_deletion(step: &ClusterStep, home: &HomeState) -> bool {
     let name = &step.options.name;
     step.options.is_in_place
         && !home.inventory.clusters.contains_key(name)
         && home.backups.iter().any(|info| info.cluster == *name && info.parts.is_final)
 }
 
-fn skipped(name: &str, skip: &Skip, home: &HomeFacts) -> String {
+fn skipped(name: &str, skip: &Skip, home: &HomeState) -> String {
     match skip {
         Skip::Deleted => format!(
             "cluster {name}, because the CloudHSM API has deleted it or its HSMs: call CreateHsm, or CreateCluster with \

@@ -7,7 +7,7 @@ use strongroom_daemon_control::{
 use strongroom_daemon_home::{ListedCluster, ListedFile};
 
 use super::*;
-use crate::recovery::inputs::{BackedUpCluster, KeyFacts, PresentCluster, PresentRecords, Problem};
+use crate::recovery::inputs::{BackedUpCluster, DataState, ExistingCluster, ExistingRecords, KeyComparison};
 
 const MANAGED: &str = "cluster-aaaaaaaaaaa";
 
@@ -16,7 +16,7 @@ fn lineage(serial: &str) -> Lineage {
 }
 
 /// Returns a backup of an installation. Each cluster's serial number is its name.
-fn image(clusters: &[&str]) -> ImageFacts {
+fn image(clusters: &[&str]) -> ArchiveInfo {
     let cluster = |name: &&str| BackedUpCluster {
         name: (*name).to_owned(),
         lineage: lineage(name),
@@ -26,31 +26,31 @@ fn image(clusters: &[&str]) -> ImageFacts {
         label: (*name).to_owned(),
         ..BackedUpCluster::default()
     };
-    ImageFacts {
+    ArchiveInfo {
         id: "backup-image".to_owned(),
         created: 10,
         is_whole: true,
         has_own_keys: true,
         clusters: clusters.iter().map(cluster).collect(),
-        ..ImageFacts::default()
+        ..ArchiveInfo::default()
     }
 }
 
-fn served(serial: &str, objects: u64) -> PresentCluster {
-    PresentCluster::Served(working(serial, objects))
+fn served(serial: &str, objects: u64) -> ExistingCluster {
+    ExistingCluster::Served(working(serial, objects))
 }
 
 fn working(serial: &str, objects: u64) -> ServedCluster {
     ServedCluster { lineage: lineage(serial), label: serial.to_owned(), objects, is_shared: false }
 }
 
-const fn damaged() -> PresentCluster {
-    PresentCluster::Unserved(Problem::Damaged)
+const fn damaged() -> ExistingCluster {
+    ExistingCluster::Unavailable(DataState::Corrupt)
 }
 
 /// Returns an installation with clusters: the name, the serial number and the state of each.
-fn home(clusters: &[(&str, &str, PresentCluster)]) -> HomeFacts {
-    let mut home = HomeFacts::default();
+fn home(clusters: &[(&str, &str, ExistingCluster)]) -> HomeState {
+    let mut home = HomeState::default();
     for (name, serial, state) in clusters {
         home.clusters.insert((*name).to_owned(), state.clone());
         home.inventory.clusters.insert(
@@ -91,7 +91,12 @@ fn wanted(name: &str) -> ClusterSelection {
     ClusterSelection { name: name.to_owned(), source: None, nodes: 2, label: None }
 }
 
-fn plan(image: &ImageFacts, home: &HomeFacts, selection: &Selection, replace: bool) -> Result<Plan, Refusal> {
+fn plan(
+    image: &ArchiveInfo,
+    home: &HomeState,
+    selection: &Selection,
+    replace: bool,
+) -> Result<Plan, RestorePlanError> {
     let request = RestoreRequest {
         source: BackupSource::Id(image.id.clone()),
         keys: None,
@@ -104,10 +109,10 @@ fn plan(image: &ImageFacts, home: &HomeFacts, selection: &Selection, replace: bo
 }
 
 /// Describes the clusters of a plan in few words, or names the kind of refusal.
-fn outcome(image: &ImageFacts, home: &HomeFacts, selection: &Selection, replace: bool) -> String {
-    let step = |ClusterStep { index, options, former }: &ClusterStep| {
+fn outcome(image: &ArchiveInfo, home: &HomeState, selection: &Selection, replace: bool) -> String {
+    let step = |ClusterStep { index, options, occupant }: &ClusterStep| {
         let place = if options.is_in_place { "in place" } else { "cloned" };
-        format!("{} {place} over {former:?} {:?}", image.clusters[*index].name, options.nodes)
+        format!("{} {place} over {occupant:?} {:?}", image.clusters[*index].name, options.nodes)
     };
     match plan(image, home, selection, replace) {
         Ok(plan) => plan.clusters.iter().map(step).collect::<Vec<_>>().join("; "),
@@ -119,9 +124,9 @@ fn outcome(image: &ImageFacts, home: &HomeFacts, selection: &Selection, replace:
 fn named_restore_takes_no_source_silently() {
     let two = image(&["default", "pay", "aws-kms"]);
     let one = image(&["default", "aws-kms"]);
-    let new = HomeFacts::default();
+    let new = HomeState::default();
     let hurt = home(&[("pay", "pay", damaged())]);
-    let lacking = ImageFacts { lacking: hurt.inventory.clone(), ..one.clone() };
+    let missing_parts = ArchiveInfo { missing_parts: hurt.inventory.clone(), ..one.clone() };
     for (image, home, selection, expected) in [
         (&two, &new, named("pay", None), "pay in place over Nothing [0, 2]"),
         (&two, &new, named("pay-old", None), "NoSource"),
@@ -130,7 +135,7 @@ fn named_restore_takes_no_source_silently() {
         (&two, &hurt, named("pay", None), "pay in place over Damaged [4, 5]"),
         (&one, &new, named("clone", None), "default cloned over Nothing [0, 1]"),
         (&one, &hurt, named("pay", None), "NoSource"),
-        (&lacking, &new, named("pay", None), "NoSource"),
+        (&missing_parts, &new, named("pay", None), "NoSource"),
         (&one, &hurt, named("pay", Some("default")), "default cloned over Namesake [0, 1]"),
         (&one, &new, named("aws-private-ca", None), "NotInImage"),
         (&one, &new, named("aws-kms", Some("default")), "NotInImage"),
@@ -144,8 +149,8 @@ fn named_restore_takes_no_source_silently() {
 #[test]
 fn restore_replaces_only_what_has_nothing_to_lose() {
     let image = image(&["pay"]);
-    let intact = PresentCluster::Unserved(Problem::Intact("advice".to_owned()));
-    let shared = PresentCluster::Served(ServedCluster { is_shared: true, ..working("other", 0) });
+    let intact = ExistingCluster::Unavailable(DataState::Intact("advice".to_owned()));
+    let shared = ExistingCluster::Served(ServedCluster { is_shared: true, ..working("other", 0) });
     let over = |former| format!("pay in place over {former}");
     // The results are for everything and for the named cluster, each without and with --replace.
     for (serial, state, expected) in [
@@ -179,16 +184,16 @@ fn image_without_names_keeps_the_serial_number_only_once() {
 
 #[test]
 fn api_cluster_never_comes_back_over_its_newest_backup() {
-    let image = ImageFacts { apis: [(AwsApi::CloudHsm, true)].into(), ..image(&[MANAGED]) };
-    let mut home = HomeFacts { backups: vec![later_backup(MANAGED)], ..HomeFacts::default() };
-    home.apis.insert(AwsApi::CloudHsm, PresentRecords::Unserved(Problem::Damaged));
+    let image = ArchiveInfo { apis: [(AwsApi::CloudHsm, true)].into(), ..image(&[MANAGED]) };
+    let mut home = HomeState { backups: vec![later_backup(MANAGED)], ..HomeState::default() };
+    home.apis.insert(AwsApi::CloudHsm, ExistingRecords::Unavailable(DataState::Corrupt));
     for selection in [Selection::Everything, Selection::Only(Part::Api(AwsApi::CloudHsm))] {
         let plan = plan(&image, &home, &selection, false).unwrap();
         assert_eq!(plan.restored(), [Part::Api(AwsApi::CloudHsm)]);
         assert_eq!(plan.skipped, [(MANAGED.to_owned(), Skip::NewerBackup("backup-later".to_owned()))]);
     }
 
-    home.apis.insert(AwsApi::CloudHsm, PresentRecords::WithData);
+    home.apis.insert(AwsApi::CloudHsm, ExistingRecords::WithData);
     home.api_clusters.insert(MANAGED.to_owned(), false);
     assert_eq!(plan(&image, &home, &Selection::Everything, false).unwrap().skipped[0].1, Skip::Deleted);
     // With HSMs in its record it's missing, and the user has chosen this point in time.
@@ -200,10 +205,10 @@ fn api_cluster_never_comes_back_over_its_newest_backup() {
 
 #[test]
 fn root_keys_are_adopted_only_if_nothing_needs_the_present_ones() {
-    let image = ImageFacts { has_own_keys: false, ..image(&["default"]) };
+    let image = ArchiveInfo { has_own_keys: false, ..image(&["default"]) };
     let with_records =
-        HomeFacts { apis: [(AwsApi::Kms, PresentRecords::WithData)].into(), ..HomeFacts::default() };
-    let fixed_keys = KeyFacts { fixed_source: Some("a command".to_owned()), ..KeyFacts::default() };
+        HomeState { apis: [(AwsApi::Kms, ExistingRecords::WithData)].into(), ..HomeState::default() };
+    let fixed_keys = KeyComparison { fixed_source: Some("a command".to_owned()), ..KeyComparison::default() };
     // The results are whether everything, and whether the named cluster, adopts them.
     for (home, of_everything, of_named) in [
         (home(&[]), true, true),
@@ -212,9 +217,9 @@ fn root_keys_are_adopted_only_if_nothing_needs_the_present_ones() {
         (home(&[("used", "new", served("new", 1))]), false, false),
         (home(&[("hurt", "new", damaged())]), false, false),
         (with_records, false, false),
-        (HomeFacts { backups: vec![later_backup("gone")], ..HomeFacts::default() }, false, false),
-        (HomeFacts { uses_etcd: true, ..HomeFacts::default() }, false, false),
-        (HomeFacts { keys: fixed_keys, ..HomeFacts::default() }, false, false),
+        (HomeState { backups: vec![later_backup("gone")], ..HomeState::default() }, false, false),
+        (HomeState { uses_etcd: true, ..HomeState::default() }, false, false),
+        (HomeState { keys: fixed_keys, ..HomeState::default() }, false, false),
     ] {
         let everything = plan(&image, &home, &Selection::Everything, true).ok().map(|plan| plan.keys);
         assert_eq!(everything, of_everything.then_some(KeyStep::Adopt), "{home:?}");
@@ -225,24 +230,24 @@ fn root_keys_are_adopted_only_if_nothing_needs_the_present_ones() {
 
 #[test]
 fn service_cluster_comes_with_its_records_unless_they_work() {
-    let image = ImageFacts { apis: [(AwsApi::Kms, true)].into(), ..image(&["default", "aws-kms"]) };
+    let image = ArchiveInfo { apis: [(AwsApi::Kms, true)].into(), ..image(&["default", "aws-kms"]) };
     let cluster = Part::Cluster("aws-kms".to_owned());
-    let mut home = HomeFacts::default();
+    let mut home = HomeState::default();
     let restored =
-        |home: &HomeFacts| plan(&image, home, &named("aws-kms", None), false).map(|plan| plan.restored());
+        |home: &HomeState| plan(&image, home, &named("aws-kms", None), false).map(|plan| plan.restored());
     assert_eq!(restored(&home), Ok(vec![cluster.clone(), Part::Api(AwsApi::Kms)]));
-    home.apis.insert(AwsApi::Kms, PresentRecords::WithData);
+    home.apis.insert(AwsApi::Kms, ExistingRecords::WithData);
     assert_eq!(restored(&home), Ok(vec![cluster]));
     home.free_bytes = Some(MIB);
-    assert!(matches!(restored(&home), Err(Refusal::NoSpace { .. })));
+    assert!(matches!(restored(&home), Err(RestorePlanError::NoSpace { .. })));
     home.clusters.insert("aws-kms".to_owned(), served("aws-kms", 3));
-    assert_eq!(restored(&home), Err(Refusal::Exists));
+    assert_eq!(restored(&home), Err(RestorePlanError::Exists));
     assert_eq!(outcome(&image, &home, &Selection::Only(Part::Api(AwsApi::PrivateCa)), false), "NotInImage");
 }
 
 #[test]
 fn copy_gets_a_label_of_its_own_or_a_warning() {
-    let image = ImageFacts { is_whole: false, ..image(&["pay"]) };
+    let image = ArchiveInfo { is_whole: false, ..image(&["pay"]) };
     let beside_source = home(&[("pay", "pay", served("pay", 1))]);
 
     for (home, label, expected) in [
@@ -271,9 +276,9 @@ fn cluster_gets_its_former_nodes_or_a_warning() {
 
 #[test]
 fn named_restore_needs_space_only_for_its_cluster() {
-    let mut image = ImageFacts { bytes: 100 * MIB, ..image(&["large", "small"]) };
+    let mut image = ArchiveInfo { bytes: 100 * MIB, ..image(&["large", "small"]) };
     image.clusters[0].bytes = image.bytes;
-    let home = HomeFacts { free_bytes: Some(20 * MIB), ..HomeFacts::default() };
+    let home = HomeState { free_bytes: Some(20 * MIB), ..HomeState::default() };
 
     assert_eq!(outcome(&image, &home, &named("large", None), false), "NoSpace");
     assert_eq!(outcome(&image, &home, &named("small", None), false), "small in place over Nothing [0, 2]");
@@ -281,7 +286,7 @@ fn named_restore_needs_space_only_for_its_cluster() {
 
 #[test]
 fn other_ca_stays_with_a_warning_while_a_cluster_works() {
-    let image = ImageFacts { files: [(ListedFile::CustomerCa, b"former"[..].into())].into(), ..image(&[]) };
+    let image = ArchiveInfo { files: [(ListedFile::CustomerCa, b"former"[..].into())].into(), ..image(&[]) };
 
     for (state, expected) in [(served("pay", 1), (0, 1)), (damaged(), (1, 0))] {
         let mut home = home(&[("pay", "pay", state)]);

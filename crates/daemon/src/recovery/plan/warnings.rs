@@ -6,42 +6,42 @@ use strongroom_crypto::password::HashCost;
 use strongroom_daemon_control::ambiguous_label;
 
 use super::placement::former_nodes;
-use super::{ClusterStep, Former, KeyStep, Plan};
+use super::{ClusterStep, KeyStep, Occupant, Plan};
 use crate::manager::confirmed_time::is_jump;
-use crate::recovery::inputs::{HomeFacts, ImageFacts};
+use crate::recovery::inputs::{ArchiveInfo, HomeState};
 
 impl Plan {
     /// Returns sentences without a full stop.
-    pub(super) fn warnings(&self, image: &ImageFacts, home: &HomeFacts) -> Vec<String> {
+    pub(super) fn warnings(&self, archive: &ArchiveInfo, home: &HomeState) -> Vec<String> {
         let mut warnings = self.files.warnings.clone();
-        warnings.extend(self.clusters.iter().flat_map(|step| of_cluster(step, image, home)));
-        warnings.extend(self.of_labels(image, home));
+        warnings.extend(self.clusters.iter().flat_map(|step| of_cluster(step, archive, home)));
+        warnings.extend(self.of_labels(archive, home));
 
-        if self.keys == KeyStep::Adopt && home.keys.are_linked {
+        if self.keys == KeyStep::Adopt && home.keys.are_keys_linked {
             warnings.push(
                 "root.key and maker.key are symbolic links, and become files with the backup's keys".into(),
             );
         }
 
-        if !self.apis.is_empty() && is_jump(image.created.min(home.confirmed_time), home.now) {
+        if !self.apis.is_empty() && is_jump(archive.created.min(home.confirmed_time), home.now) {
             let warning = "For 24 hours, deletions go by the backup's time. Cancel those that you no longer want, then \
                            run `strongroom clock confirm`";
             warnings.push(warning.to_owned());
         }
 
-        if home.entry_of(image).is_some_and(|info| info.delete_at.is_some()) {
+        if home.entry_of(archive).is_some_and(|info| info.delete_at.is_some()) {
             warnings.push(format!(
                 "The backup is pending deletion: `strongroom backup undelete --id {}` keeps it",
-                image.id
+                archive.id
             ));
         }
 
         if !self.is_single {
-            for part in &image.missing {
+            for part in &archive.missing {
                 warnings
                     .push(format!("The backup lacks {part}, which the daemon couldn't read at that time"));
             }
-        } else if image.is_whole && self.begins_installation(home) {
+        } else if archive.is_whole && self.begins_installation(home) {
             let warning = "The backup has the rest of the installation and the former slots, too: restore that \
                            without --name";
             warnings.push(warning.to_owned());
@@ -49,15 +49,15 @@ impl Plan {
         warnings
     }
 
-    fn begins_installation(&self, home: &HomeFacts) -> bool {
-        let is_new = self.clusters.iter().all(|step| step.former == Former::Nothing);
+    fn begins_installation(&self, home: &HomeState) -> bool {
+        let is_new = self.clusters.iter().all(|step| step.occupant == Occupant::Nothing);
         self.keys == KeyStep::Adopt || (is_new && home.served().next().is_none())
     }
 
-    fn of_labels(&self, image: &ImageFacts, home: &HomeFacts) -> Vec<String> {
+    fn of_labels(&self, archive: &ArchiveInfo, home: &HomeState) -> Vec<String> {
         let mut by_label = BTreeMap::<_, Vec<&str>>::new();
         for step in &self.clusters {
-            by_label.entry(step.label(image)).or_default().push(&step.options.name);
+            by_label.entry(step.label(archive)).or_default().push(&step.options.name);
         }
         for (name, served) in self.untouched(home) {
             if let Some(clusters) = by_label.get_mut(served.label.as_str()) {
@@ -66,13 +66,13 @@ impl Plan {
         }
 
         let ambiguous = by_label.iter().filter_map(|(label, clusters)| ambiguous_label(label, clusters));
-        ambiguous.map(|(problem, remedy)| format!("{problem}. {remedy}")).collect()
+        ambiguous.map(|(problem, hint)| format!("{problem}. {hint}")).collect()
     }
 }
 
-fn of_cluster(step: &ClusterStep, image: &ImageFacts, home: &HomeFacts) -> Vec<String> {
+fn of_cluster(step: &ClusterStep, archive: &ArchiveInfo, home: &HomeState) -> Vec<String> {
     let name = &step.options.name;
-    let cluster = &image.clusters[step.index];
+    let cluster = &archive.clusters[step.index];
     let mut warnings = Vec::new();
 
     let former = former_nodes(home, name, cluster).len();

@@ -1,4 +1,4 @@
-//! The clock of an AWS API.
+//! The clock that the services behind the AWS APIs use.
 
 use std::sync::Arc;
 
@@ -7,31 +7,36 @@ use strongroom_aws::{Clock, Timestamp};
 use crate::manager::ClusterManager;
 use crate::manager::faults::clock::HsmClock;
 
-/// The system's clock, with the daemon's guard against jumps. Fault plans move that of KMS and Private CA, so
-/// that tests needn't wait for deletions, rotations and the end of certificates.
+/// The system clock, combined with the daemon's guard against clock jumps.
+///
+/// A fault plan can shift the clocks of KMS and Private CA, so that tests don't have to wait for deletions,
+/// rotations and the expiry of certificates.
 pub(super) struct ServiceClock {
     manager: Arc<ClusterManager>,
-    of_cluster: Option<Arc<HsmClock>>,
+    cluster_clock: Option<Arc<HsmClock>>,
 }
 
 impl ServiceClock {
-    /// Returns the clock of a service with this cluster. No plan moves that of a service without one.
+    /// Creates the clock of a service that keeps its keys in `cluster`. Without a cluster, fault plans don't
+    /// affect the clock.
     pub(super) fn new(manager: &Arc<ClusterManager>, cluster: Option<&str>) -> Arc<Self> {
         Arc::new(Self {
             manager: Arc::clone(manager),
-            of_cluster: cluster.map(|name| manager.clocks().get(name)),
+            cluster_clock: cluster.map(|name| manager.clocks().get(name)),
         })
     }
 }
 
 impl Clock for ServiceClock {
     fn now(&self) -> Timestamp {
-        let offset = self.of_cluster.as_ref().map_or(0, |own| self.manager.clocks().offset_of_service(own));
+        let offset =
+            self.cluster_clock.as_ref().map_or(0, |clock| self.manager.clocks().offset_of_service(clock));
         Timestamp::now().plus_seconds(offset)
     }
 
     fn confirmed(&self) -> Timestamp {
-        // In this order, a jump between the two looks makes the result earlier and not later.
+        // Read the time before the lag. If the clock jumps between the two reads, the result is too early,
+        // which only postpones deletions.
         let now = self.now();
         now.plus_seconds(-self.manager.confirmed_time().lag().cast_signed())
     }

@@ -13,14 +13,14 @@ use strongroom_aws_kms::ProxyAddress;
 use strongroom_aws_private_ca::RevocationUrl;
 use toml::{Table, Value};
 
-/// The member of `[aws]` that configures KMS.
-const OF_KMS: &str = "xks_proxies";
-/// The member of `[aws]` that configures Private CA.
-const OF_PRIVATE_CA: &str = "revocation_url";
-/// The members of `[aws]` that configure the trail.
-const OF_TRAIL: [&str; 2] = ["trail_retention_days", "trail_max_mib"];
-/// The members of `[aws]` that configure [`ResourceConfig`]. The others configure [`ApiConfig`].
-const OF_RESOURCES: [&str; 7] = [
+/// The key of `[aws]` that configures KMS.
+const KMS_KEY: &str = "xks_proxies";
+/// The key of `[aws]` that configures Private CA.
+const PRIVATE_CA_KEY: &str = "revocation_url";
+/// The keys of `[aws]` that configure the trail of AWS calls.
+const TRAIL_KEYS: [&str; 2] = ["trail_retention_days", "trail_max_mib"];
+/// The keys of `[aws]` that belong to [`ResourceConfig`]. All remaining keys belong to [`ApiConfig`].
+const RESOURCE_KEYS: [&str; 7] = [
     "transition_delay_seconds",
     "hsms_per_account",
     "clusters_per_account",
@@ -30,7 +30,7 @@ const OF_RESOURCES: [&str; 7] = [
     "quirks",
 ];
 
-/// `[aws]` in the daemon's configuration.
+/// The `[aws]` section. The file has one flat table, whose keys are split here among the parts that use them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AwsConfig {
     pub(crate) api: ApiConfig,
@@ -40,28 +40,29 @@ pub(crate) struct AwsConfig {
     pub(crate) trail: Retention,
 }
 
-/// A proxy of external key stores that KMS may call.
+/// An external key store (XKS) proxy that KMS may call.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct XksProxy {
     /// The host name in the key store's `XksProxyUriEndpoint`.
     host: String,
-    /// The address at which it listens, such as `127.0.0.1:8443`.
+    /// The proxy's address, such as `127.0.0.1:8443`.
     address: SocketAddr,
-    /// The certificates of the authorities that can certify it, in PEM. By default, those that the system
-    /// trusts.
+    /// A PEM file with the CAs that may issue the proxy's certificate. The default is the system's trust
+    /// store.
     pub(crate) ca_file: Option<PathBuf>,
-    /// The time limit for each call.
-    #[serde(default = "xks_timeout")]
+    /// The timeout of each call to the proxy.
+    #[serde(default = "default_timeout_ms")]
     timeout_ms: u64,
 }
 
-/// The time limit of AWS.
-fn xks_timeout() -> u64 {
+/// Returns the timeout that AWS KMS uses for calls to a proxy.
+fn default_timeout_ms() -> u64 {
     250
 }
 
 impl XksProxy {
+    /// Reads the CA file, and returns everything that KMS needs to call the proxy.
     pub(super) fn read(&self) -> Result<ProxyAddress, https::CaFileError> {
         let tls = https::tls(self.ca_file.as_deref(), "aws.xks_proxies.ca_file")?;
         let time_limit = Duration::from_millis(self.timeout_ms);
@@ -70,14 +71,16 @@ impl XksProxy {
 }
 
 impl<'de> Deserialize<'de> for AwsConfig {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let mut all = Table::deserialize(from)?;
-        let xks_proxies = all.remove(OF_KMS).unwrap_or_else(|| Value::Array(Vec::new()));
-        let revocation_url = all.remove(OF_PRIVATE_CA).map(Value::try_into);
-        let (trail, all): (Table, Table) =
-            all.into_iter().partition(|(name, _)| OF_TRAIL.contains(&name.as_str()));
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut table = Table::deserialize(deserializer)?;
+
+        let xks_proxies = table.remove(KMS_KEY).unwrap_or_else(|| Value::Array(Vec::new()));
+        let revocation_url = table.remove(PRIVATE_CA_KEY).map(Value::try_into);
+        let (trail, rest): (Table, Table) =
+            table.into_iter().partition(|(name, _)| TRAIL_KEYS.contains(&name.as_str()));
         let (resources, api): (Table, Table) =
-            all.into_iter().partition(|(name, _)| OF_RESOURCES.contains(&name.as_str()));
+            rest.into_iter().partition(|(name, _)| RESOURCE_KEYS.contains(&name.as_str()));
+
         Ok(Self {
             api: Value::Table(api).try_into().map_err(D::Error::custom)?,
             resources: Value::Table(resources).try_into().map_err(D::Error::custom)?,

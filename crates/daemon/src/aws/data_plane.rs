@@ -1,4 +1,4 @@
-//! The daemon's clusters as the AWS API needs them.
+//! Implements the CloudHSM API's [`DataPlane`] with the daemon's clusters and backups.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -13,45 +13,41 @@ use strongroom_model::{CloudHsmOptions, NodeId};
 
 use crate::manager::ClusterManager;
 
-/// The clusters of a daemon, and the backups in its home directory.
-pub(crate) struct DaemonDataPlane(Arc<ClusterManager>);
+/// Gives the CloudHSM API access to the daemon's clusters, and to the backups in the home directory.
+pub(crate) struct DaemonDataPlane {
+    manager: Arc<ClusterManager>,
+}
 
 impl DaemonDataPlane {
     pub(crate) fn new(manager: &Arc<ClusterManager>) -> Self {
-        Self(Arc::clone(manager))
+        Self { manager: Arc::clone(manager) }
     }
 
     fn backups(&self) -> &Backups {
-        self.0.backups()
+        self.manager.backups()
     }
 
-    /// Returns a node that was just made.
-    fn placed(&self, cluster: &str, node: NodeId) -> Result<PlacedNode, DataPlaneError> {
-        let failed =
-            || DataPlaneError::Failed(format!("node {} of cluster {cluster} has no TCP address", node.0));
-        let address = self.0.address_of(cluster, node).ok_or_else(failed)?;
+    /// Describes a node that was just created on this machine.
+    fn describe_new_node(&self, cluster: &str, node: NodeId) -> Result<PlacedNode, DataPlaneError> {
+        let address = self.manager.address_of(cluster, node).ok_or_else(|| {
+            DataPlaneError::Failed(format!("node {} of cluster {cluster} has no TCP address", node.0))
+        })?;
         Ok(PlacedNode { node, address: *address.ip(), is_well: true, is_here: true })
     }
 }
 
 impl DataPlane for DaemonDataPlane {
     fn nodes(&self, cluster: &str) -> Option<Vec<PlacedNode>> {
-        let status = self.0.status_of(cluster)?;
-        let placed = |node: &NodeStatus| PlacedNode {
-            node: node.node,
-            address: node.address.map_or(Ipv4Addr::UNSPECIFIED, |address| *address.ip()),
-            is_well: node.state == NodeState::Running && node.stale_records == 0,
-            is_here: node.machine.is_none(),
-        };
-        Some(status.nodes.iter().map(placed).collect())
+        let status = self.manager.status_of(cluster)?;
+        Some(status.nodes.iter().map(describe_node).collect())
     }
 
     fn is_unserved(&self, cluster: &str) -> bool {
-        self.0.problem_of(&Part::Cluster(cluster.to_owned())).is_some()
+        self.manager.problem_of(&Part::Cluster(cluster.to_owned())).is_some()
     }
 
-    fn is_needed(&self, image: &str) -> bool {
-        self.backups().needed().contains(image)
+    fn is_needed(&self, archive: &str) -> bool {
+        self.backups().needed().contains(archive)
     }
 
     fn find_address(
@@ -60,8 +56,8 @@ impl DataPlane for DaemonDataPlane {
         requested: Option<Ipv4Addr>,
         promised: &[Ipv4Addr],
     ) -> Result<Ipv4Addr, DataPlaneError> {
-        let wrap = if requested.is_some() { refused } else { failed };
-        self.0.find_address(cluster, requested, promised).map_err(wrap)
+        let found = self.manager.find_address(cluster, requested, promised);
+        if requested.is_some() { found.map_err(rejected) } else { found.map_err(failed) }
     }
 
     fn create(
@@ -70,72 +66,74 @@ impl DataPlane for DaemonDataPlane {
         options: CloudHsmOptions,
         address: Option<Ipv4Addr>,
     ) -> Result<PlacedNode, DataPlaneError> {
-        let node = self.0.create_managed(cluster, options, address).map_err(failed)?;
-        self.placed(cluster, node)
+        let node = self.manager.create_managed(cluster, options, address).map_err(failed)?;
+        self.describe_new_node(cluster, node)
     }
 
     fn restore(
         &self,
         cluster: &str,
         options: CloudHsmOptions,
-        image: &str,
+        archive: &str,
         address: Option<Ipv4Addr>,
     ) -> Result<PlacedNode, DataPlaneError> {
-        let made = self.0.restore_managed(cluster, options, image, address);
-        self.placed(cluster, made.map_err(failed)?)
+        let node = self.manager.restore_managed(cluster, options, archive, address).map_err(failed)?;
+        self.describe_new_node(cluster, node)
     }
 
     fn add_node(&self, cluster: &str, address: Option<Ipv4Addr>) -> Result<PlacedNode, DataPlaneError> {
-        let node = self.0.add_managed(cluster, address).map_err(failed)?;
-        self.placed(cluster, node)
+        let node = self.manager.add_managed(cluster, address).map_err(failed)?;
+        self.describe_new_node(cluster, node)
     }
 
     fn remove_node(&self, cluster: &str, node: NodeId) -> Result<(), DataPlaneError> {
-        // The daemon refuses this if no other node serves.
-        self.0.remove_managed(cluster, node).map_err(refused)
+        // The daemon rejects the removal if no other node of the cluster is working.
+        self.manager.remove_managed(cluster, node).map_err(rejected)
     }
 
     fn close(&self, cluster: &str, keep: bool) -> Result<(), DataPlaneError> {
-        self.0.remove_cluster(cluster, keep).map_err(failed)
+        self.manager.remove_cluster(cluster, keep).map_err(failed)
     }
 
     fn certificates(&self, cluster: &str) -> Result<shapes::Certificates, DataPlaneError> {
-        let known = self.0.served(cluster).and_then(|service| service.certificates());
-        let known = known
-            .ok_or_else(|| DataPlaneError::Failed(format!("cluster {cluster} has no certificates now")))?;
+        let certificates = self.manager.served(cluster).and_then(|service| service.certificates());
+        let Some(certificates) = certificates else {
+            return Err(DataPlaneError::Failed(format!("cluster {cluster} has no certificates now")));
+        };
+
         Ok(shapes::Certificates {
-            cluster_csr: known.csr,
-            hsm_certificate: known.hsm,
-            aws_hardware_certificate: known.aws_hardware,
-            manufacturer_hardware_certificate: known.manufacturer_hardware,
-            cluster_certificate: known.cluster,
+            cluster_csr: certificates.csr,
+            hsm_certificate: certificates.hsm,
+            aws_hardware_certificate: certificates.aws_hardware,
+            manufacturer_hardware_certificate: certificates.manufacturer_hardware,
+            cluster_certificate: certificates.cluster,
         })
     }
 
     fn initialize(&self, cluster: &str, signed: &str, anchor: &str) -> Result<(), DataPlaneError> {
-        self.0.initialize_cluster(cluster, signed, anchor).map(drop).map_err(refused)
+        self.manager.initialize_cluster(cluster, signed, anchor).map(drop).map_err(rejected)
     }
 
     fn is_activated(&self, cluster: &str) -> bool {
-        self.0.status_of(cluster).is_some_and(|status| status.initialized)
+        self.manager.status_of(cluster).is_some_and(|status| status.initialized)
     }
 
     fn change_kind(&self, cluster: &str, options: CloudHsmOptions) -> Result<(), DataPlaneError> {
-        let present = self.0.status_of(cluster).map(|status: ClusterStatus| status.cloudhsm_options);
-        let cloudhsm_options = present.unwrap_or_default().moved_to(options.hsm, options.mode);
-        self.0.set_cloudhsm_options(cluster, cloudhsm_options).map_err(failed)
+        let current = self.manager.status_of(cluster).map(|status: ClusterStatus| status.cloudhsm_options);
+        let cloudhsm_options = current.unwrap_or_default().moved_to(options.hsm, options.mode);
+        self.manager.set_cloudhsm_options(cluster, cloudhsm_options).map_err(failed)
     }
 
     fn back_up(&self, cluster: &str, reason: BackupReason) -> Result<BackupInfo, DataPlaneError> {
-        self.0.back_up(cluster, reason).map_err(failed)
+        self.manager.back_up(cluster, reason).map_err(failed)
     }
 
     fn images(&self) -> Vec<Arc<BackupInfo>> {
         self.backups().list(None)
     }
 
-    fn certificate_in(&self, image: &str) -> Result<Option<String>, DataPlaneError> {
-        self.backups().certificate_in(image).map_err(failed)
+    fn certificate_in(&self, archive: &str) -> Result<Option<String>, DataPlaneError> {
+        self.backups().certificate_in(archive).map_err(failed)
     }
 
     fn copy_image(&self, id: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError> {
@@ -159,7 +157,16 @@ impl DataPlane for DaemonDataPlane {
     }
 }
 
-fn refused(error: impl std::error::Error) -> DataPlaneError {
+fn describe_node(node: &NodeStatus) -> PlacedNode {
+    PlacedNode {
+        node: node.node,
+        address: node.address.map_or(Ipv4Addr::UNSPECIFIED, |address| *address.ip()),
+        is_well: node.state == NodeState::Running && node.stale_records == 0,
+        is_here: node.machine.is_none(),
+    }
+}
+
+fn rejected(error: impl std::error::Error) -> DataPlaneError {
     DataPlaneError::Refused(error.to_string())
 }
 

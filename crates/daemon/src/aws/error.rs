@@ -1,4 +1,4 @@
-//! The errors of the AWS APIs' start.
+//! Errors that keep the AWS APIs from starting.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,17 +14,18 @@ pub enum AwsError {
     /// An API can't start.
     #[error("the AWS API with records in {}: {problem}", path.display())]
     Api {
-        /// The directory of its records.
+        /// The directory of the API's records.
         path: PathBuf,
-        /// The error, and what to do.
+        /// The cause, whose message also says what to do.
         problem: Box<ApiError>,
     },
-    /// Their clusters or records can't move to etcd.
+    /// The clusters or the records of the APIs can't be moved to etcd.
     #[error(transparent)]
     Start(#[from] StartError),
 }
 
 impl AwsError {
+    /// Creates the error for the API whose records are at `path`.
     pub(super) fn at(path: &Path, problem: impl Into<ApiError>) -> Self {
         Self::Api { path: path.to_owned(), problem: Box::new(problem.into()) }
     }

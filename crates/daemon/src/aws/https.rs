@@ -1,8 +1,7 @@
-//! The certificates with which the AWS APIs serve HTTPS. They're issued when a client needs one, and are
-//! kept only in memory. Only the chain above them is in files.
+//! The server certificates with which the AWS APIs serve HTTPS. A certificate is issued when a client needs
+//! it, and is kept only in memory. Only the CA chain above it is stored in files.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::error::Error;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
@@ -16,88 +15,125 @@ use strongroom_daemon_home::{HomeError, ListedFile, files};
 use strongroom_http::{CertificateSource, ServerConfig, Tls};
 use strongroom_model::SECONDS_PER_DAY;
 use strongroom_node::Clock;
-use strongroom_tls::{ClientTrust, Pair, ServerTls};
+use strongroom_tls::{ClientTrust, Pair, ServerTls, TlsError};
 
 use crate::manager::ClusterManager;
+use crate::manager::certificates::authorities::AuthorityError;
 
-/// The names that every certificate has.
-const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
-/// How long a certificate is valid before and after its issue, in seconds, because clocks differ.
-const MARGIN: u64 = 30 * SECONDS_PER_DAY;
-/// The greatest number of certificates in memory. A client can choose among millions of loopback addresses.
+/// The names that every server certificate contains.
+const LOOPBACK_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
+/// How long a certificate is valid before and after it's issued, in seconds, to allow for clock skew.
+const VALIDITY_MARGIN: u64 = 30 * SECONDS_PER_DAY;
+/// The maximum number of cached certificates. The cache needs a limit, because a client can connect to any of
+/// millions of loopback addresses.
 const MAX_CERTIFICATES: usize = 16;
 
-/// The certificates of a server: one for each address at which clients reach it.
+/// Issues and caches a server certificate for each local address that clients connect to.
 struct ApiCertificates {
     manager: Arc<ClusterManager>,
     names: BTreeSet<String>,
     permitted: PermittedNames,
-    issued: Mutex<BTreeMap<IpAddr, Issued>>,
+    issued: Mutex<BTreeMap<IpAddr, IssuedCertificate>>,
 }
 
-struct Issued {
+struct IssuedCertificate {
     authority: Arc<Authority>,
-    /// The time of issue, in seconds since 1970.
+    /// When the certificate was issued, in seconds since 1970.
     time: u64,
     config: Arc<ServerConfig>,
 }
 
-/// Returns the TLS that a configuration asks for. HTTP always stays, because CRLs and OCSP need it.
+/// Why no server certificate can be issued.
+#[derive(Debug, thiserror::Error)]
+enum CertificateError {
+    #[error(transparent)]
+    Authority(#[from] AuthorityError),
+    #[error(transparent)]
+    Signing(#[from] strongroom_model::Error),
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    #[error(transparent)]
+    File(#[from] HomeError),
+}
+
+/// Returns the server's TLS mode for a configuration. TLS is never required, because CRLs and OCSP need plain
+/// HTTP.
 pub(super) fn tls(manager: &Arc<ClusterManager>, config: &ApiConfig) -> Tls {
     if !config.https {
         return Tls::Off;
     }
+
     let mut names: BTreeSet<_> = config.host_names.iter().map(|name| name.to_ascii_lowercase()).collect();
-    names.extend(LOOPBACK.map(str::to_owned));
+    names.extend(LOOPBACK_NAMES.map(str::to_owned));
     names.insert(config.listen.ip().to_string());
-    let permitted = permitted(config);
+    let permitted = permitted_names(config);
     let certificates =
         ApiCertificates { manager: Arc::clone(manager), names, permitted, issued: Mutex::default() };
-    // Clients need the authority's file before they connect. A damaged one must not stop the daemon,
-    // because a restore needs that.
-    if let Err(error) = certificates.current(config.listen.ip()) {
+
+    // Issue a certificate right away, because clients need the CA's file before they connect. A corrupt CA
+    // must not stop the daemon: restoring the CA needs a running daemon.
+    if let Err(error) = certificates.server_config(config.listen.ip()) {
         tracing::warn!("the AWS APIs can't serve HTTPS: {error}");
     }
     Tls::Optional(Arc::new(certificates))
 }
 
 impl ApiCertificates {
-    /// Returns settings with a certificate that the present authority has issued within a day of now.
-    fn current(&self, local: IpAddr) -> Result<Arc<ServerConfig>, Box<dyn Error>> {
+    /// Returns the TLS configuration for connections to the address `local`. A cached certificate is reused
+    /// if the current CA issued it within a day of now.
+    fn server_config(&self, local: IpAddr) -> Result<Arc<ServerConfig>, CertificateError> {
         let authority = self.manager.https_authority()?;
         let now = SystemClock.now();
+
         let mut issued = self.issued.lock();
-        issued.retain(|_, old| {
-            Arc::ptr_eq(&old.authority, &authority) && now.abs_diff(old.time) < SECONDS_PER_DAY
+        issued.retain(|_, cached| {
+            Arc::ptr_eq(&cached.authority, &authority) && now.abs_diff(cached.time) < SECONDS_PER_DAY
         });
+
         if let Some(found) = issued.get(&local) {
             return Ok(Arc::clone(&found.config));
         }
-        let mut names = self.names.clone();
-        names.insert(local.to_string());
-        let validity = now.saturating_sub(MARGIN)..=now + MARGIN;
-        let (certificate, key) = authority.certify_apis(names.into_iter().collect(), validity)?;
-        let mut chain = vec![certificate];
-        chain.extend(self.chain(&authority, now)?.map(|chain| chain.intermediate.der().to_vec()));
-        let config = ServerTls::new(Pair::new(chain, &key)?, &ClientTrust::default(), true)?.config();
+
+        let config = self.issue(&authority, local, now)?;
+
         if issued.len() == MAX_CERTIFICATES {
             issued.clear();
         }
-        issued.insert(local, Issued { authority, time: now, config: Arc::clone(&config) });
+        issued.insert(local, IssuedCertificate { authority, time: now, config: Arc::clone(&config) });
         Ok(config)
     }
 
-    /// Reads the chain, or creates one if there is none for this authority and these names. Writes the file
-    /// that clients trust. Returns `None` if the chain is lost, since a new root would hide that.
-    fn chain(&self, authority: &Authority, now: u64) -> Result<Option<ApiChain>, Box<dyn Error>> {
+    /// Issues a certificate for the configured names and the address `local`.
+    fn issue(
+        &self,
+        authority: &Authority,
+        local: IpAddr,
+        now: u64,
+    ) -> Result<Arc<ServerConfig>, CertificateError> {
+        let mut names = self.names.clone();
+        names.insert(local.to_string());
+        let validity = now.saturating_sub(VALIDITY_MARGIN)..=now + VALIDITY_MARGIN;
+        let (certificate, key) = authority.certify_apis(names.into_iter().collect(), validity)?;
+
+        let mut chain = vec![certificate];
+        if let Some(ca_chain) = self.load_or_create_chain(authority, now)? {
+            chain.push(ca_chain.intermediate.der().to_vec());
+        }
+        Ok(ServerTls::new(Pair::new(chain, &key)?, &ClientTrust::default(), true)?.config())
+    }
+
+    /// Reads the CA chain, or creates one if none matches `authority` and the permitted names. Also writes
+    /// the root certificate that clients trust.
+    ///
+    /// Returns `None` if the inventory lists a chain that is lost, because a new root would hide the loss.
+    fn load_or_create_chain(
+        &self,
+        authority: &Authority,
+        now: u64,
+    ) -> Result<Option<ApiChain>, CertificateError> {
         let home = self.manager.home();
-        let write = |path: &Path, text: String| {
-            let is_there = fs::read_to_string(path).is_ok_and(|present| present == text);
-            let written =
-                if is_there { Ok(()) } else { files::replace(path, text.as_bytes(), files::PUBLIC) };
-            written.map_err(|error| HomeError::io("write", path, error))
-        };
         let inventory = self.manager.inventory();
+
         let chain = match self.manager.api_chain() {
             Some(chain) if chain.is_for(authority, &self.permitted) => chain,
             None if inventory.get().files.contains(&ListedFile::ApiChain) => return Ok(None),
@@ -111,26 +147,37 @@ impl ApiCertificates {
                 ApiChain::new(authority, &self.permitted, now)?
             }
         };
-        write(&home.api_chain(), chain.to_pem())?;
-        write(&home.api_ca(), chain.root.to_pem())?;
+
+        write_if_changed(&home.api_chain(), &chain.to_pem())?;
+        write_if_changed(&home.api_ca(), &chain.root.to_pem())?;
         inventory.change(|inventory| inventory.files.insert(ListedFile::ApiChain));
         Ok(Some(chain))
     }
 }
 
-/// Returns the names that the certificates of a configuration can have.
-fn permitted(config: &ApiConfig) -> PermittedNames {
+fn write_if_changed(path: &Path, text: &str) -> Result<(), HomeError> {
+    if fs::read_to_string(path).is_ok_and(|current| current == text) {
+        return Ok(());
+    }
+    files::replace(path, text.as_bytes(), files::PUBLIC).map_err(|error| HomeError::io("write", path, error))
+}
+
+/// Returns the name constraints of the CA chain: the names that server certificates may contain.
+fn permitted_names(config: &ApiConfig) -> PermittedNames {
     let mut permitted = PermittedNames {
         domains: ["localhost".to_owned()].into(),
         networks: [(Ipv4Addr::new(127, 0, 0, 0).into(), 8), (Ipv6Addr::LOCALHOST.into(), 128)].into(),
     };
+
     for name in &config.host_names {
         match name.parse::<IpAddr>() {
             Ok(address) => permitted.networks.insert((address, if address.is_ipv4() { 32 } else { 128 })),
             Err(_) => permitted.domains.insert(name.to_ascii_lowercase()),
         };
     }
-    // A machine's addresses change, and its clients must not need a new file then.
+
+    // A machine's IP addresses can change, and its clients must not need a new root certificate then. So
+    // addresses are constrained only for a server on the loopback interface.
     if !config.listen.ip().is_loopback() {
         permitted.networks.clear();
     }
@@ -139,7 +186,13 @@ fn permitted(config: &ApiConfig) -> PermittedNames {
 
 impl CertificateSource for ApiCertificates {
     fn config(&self, local: IpAddr) -> Option<Arc<ServerConfig>> {
-        // `status` reports the cause. A warning here would let any client fill the log.
-        self.current(local).inspect_err(|error| tracing::debug!("no certificate for HTTPS: {error}")).ok()
+        match self.server_config(local) {
+            Ok(config) => Some(config),
+            Err(error) => {
+                // `strongroom status` reports the cause. A warning here would let any client fill the log.
+                tracing::debug!("no certificate for HTTPS: {error}");
+                None
+            }
+        }
     }
 }

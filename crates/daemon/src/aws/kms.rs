@@ -1,4 +1,4 @@
-//! The clusters of the daemon, as KMS needs them.
+//! Gives KMS access to its own cluster, and to the customers' clusters behind custom key stores.
 
 use std::sync::Arc;
 
@@ -10,13 +10,12 @@ use strongroom_aws_kms::{Clusters, CustomerCluster};
 use strongroom_model::{Blob, Role};
 
 use crate::aws::service_clusters::{ServiceCluster, client_config};
-use crate::cluster::ClusterService;
 use crate::manager::ClusterManager;
 
-/// The clusters of a daemon, and the records of the customers' clusters.
+/// Implements KMS's [`Clusters`] with the daemon's clusters and the records of the CloudHSM API.
 pub(crate) struct KmsClusters {
     manager: Arc<ClusterManager>,
-    /// `None` while the CloudHSM API isn't served.
+    /// The CloudHSM API's resources, or `None` while that API is unavailable.
     resources: Option<Arc<ResourceManager>>,
 }
 
@@ -36,14 +35,25 @@ impl Clusters for KmsClusters {
         let input = DescribeClustersInput::one(id.parse().ok()?);
         let clusters = self.resources.as_ref()?.describe_clusters(&caller, input).ok()?.items;
         let cluster = clusters.into_iter().find(|cluster| cluster.state != ClusterState::Deleted)?;
+
         let active = cluster.hsms.iter().filter(|hsm| hsm.state == HsmState::Active);
         let zones =
             active.filter_map(|hsm| Some(hsm.availability_zone.as_ref()?.as_str().to_owned())).collect();
+
         let service = self.manager.served(id);
         let certificates = service.as_ref().and_then(|service| service.certificates());
         let nodes = service.as_ref().map(|service| service.status().nodes).unwrap_or_default();
-        let anchor = certificates.as_ref().and_then(|known| known.trust_anchor.clone());
-        let (has_user, is_user_logged_in) = service.as_deref().map(user).unwrap_or_default();
+        let anchor = certificates.as_ref().and_then(|certificates| certificates.trust_anchor.clone());
+        let (has_user, is_user_logged_in) = service
+            .as_ref()
+            .map(|service| service.cluster().user_state(Role::CryptoUser, &ServiceCluster::KMS.user()))
+            .unwrap_or_default();
+
+        // While a cluster has no HSMs or is corrupt, only the API's record has its certificate.
+        let certificate = certificates
+            .and_then(|certificates| certificates.cluster)
+            .or_else(|| cluster.certificates?.cluster_certificate);
+
         Some(CustomerCluster {
             is_active: matches!(
                 cluster.state,
@@ -52,16 +62,9 @@ impl Clusters for KmsClusters {
             zones,
             config: client_config(&self.manager, id, &nodes, anchor.as_deref()),
             anchor,
-            // Without HSMs, or while it's damaged, only the API's record has it.
-            certificate: (certificates.and_then(|known| known.cluster))
-                .or_else(|| cluster.certificates?.cluster_certificate),
+            certificate,
             has_user,
             is_user_logged_in,
         })
     }
-}
-
-/// Returns whether a cluster has KMS's user, and whether somebody is logged in as that.
-fn user(service: &ClusterService) -> (bool, bool) {
-    service.cluster().user_state(Role::CryptoUser, &ServiceCluster::KMS.user())
 }

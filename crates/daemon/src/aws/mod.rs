@@ -1,4 +1,4 @@
-//! The AWS APIs in the daemon: their records, their server, and the threads that work for them.
+//! Hosts the AWS APIs in the daemon: their records, their HTTP server and their background threads.
 
 mod clock;
 mod config;
@@ -14,7 +14,6 @@ mod service_clusters;
 mod services;
 mod xks;
 
-use std::error::Error;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -24,7 +23,7 @@ use strongroom_aws::HostedService;
 use strongroom_daemon_backups::{ApiExport, RecordSource};
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::AwsApi;
-use strongroom_store::Export;
+use strongroom_store::{Export, RecordsError};
 
 pub(crate) use self::config::AwsConfig;
 pub use self::error::AwsError;
@@ -34,36 +33,55 @@ pub(crate) use self::xks::{XksConfig, XksError};
 use self::instance::RunningApis;
 use self::records::{OpenError, read_records, record_kinds};
 use crate::manager::ClusterManager;
-use crate::manager::apis::ApiHost;
+use crate::manager::apis::{ApiHost, RestartError};
 use crate::manager::unavailable::{RecoveryHint, UnavailableError};
 
-/// How long a pause waits until the stores of the APIs are closed.
+/// How long [`ApiHost::pause`] waits for running calls to release the APIs' stores.
 const STORE_CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
+const STORE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The AWS APIs of a daemon. A restore stops them and starts them again.
 pub(crate) struct Aws {
     manager: Arc<ClusterManager>,
-    /// The configuration, with the port that the first start has got.
+    /// The configuration, with the port that the first start has bound, so that a restart keeps the address.
     config: Option<AwsConfig>,
-    /// Whether the daemon is stopping. Locked while stores are opened or closed, and before `running`.
+    /// Whether the daemon is stopping. The lock is held while stores are opened or closed, and is taken
+    /// before `running`.
     has_stopped: Mutex<bool>,
-    /// Locked only briefly, so that `status` never waits.
+    /// Locked only briefly, so that a status request never waits.
     running: Mutex<RunningApis>,
 }
 
+/// Why the records of an API can't be exported.
+#[derive(Debug, thiserror::Error)]
+enum ExportError {
+    #[error("the daemon is stopping")]
+    Stopping,
+    #[error(transparent)]
+    Records(RecordsError),
+    #[error(transparent)]
+    Unavailable(Arc<UnavailableError>),
+    #[error(transparent)]
+    Fatal(AwsError),
+}
+
 impl Aws {
-    /// Starts the APIs. One whose records can't be used fails its calls with the cause.
+    /// Starts the APIs. An API whose records can't be used fails its calls with the cause.
     pub(crate) fn start(
         manager: &Arc<ClusterManager>,
         mut config: Option<AwsConfig>,
     ) -> Result<Arc<Self>, AwsError> {
         let running = RunningApis::start(manager, config.as_ref())?;
         manager.early_stores.close();
-        if let Some((config, address)) = config.as_mut().zip(running.address()) {
+
+        if let Some(config) = &mut config
+            && let Some(address) = running.address()
+        {
             config.api.listen = address;
-            // The threads that read the stores have ended, so nobody would reuse what they had allocated.
+            // The threads that opened the stores have exited, so nothing would reuse the memory they freed.
             strongroom_os::process::release_free_memory();
         }
+
         let running = Mutex::new(running);
         let aws =
             Arc::new(Self { manager: Arc::clone(manager), config, has_stopped: Mutex::default(), running });
@@ -71,51 +89,69 @@ impl Aws {
         Ok(aws)
     }
 
-    /// Stops the APIs for good.
+    /// Stops the APIs permanently: [`ApiHost::resume`] has no effect afterward.
     pub(crate) fn stop(&self) {
         *self.has_stopped.lock() = true;
-        drop(self.take());
+        drop(self.take_running());
     }
 
-    fn take(&self) -> RunningApis {
+    fn take_running(&self) -> RunningApis {
         std::mem::take(&mut *self.running.lock())
     }
 
-    /// Reads the records of an API, whether it runs or not, and notes the problem of one that doesn't.
-    fn export(&self, api: AwsApi) -> Result<Option<Export>, String> {
+    /// Reads the records of an API, whether or not the API is running. Returns `None` if the API has no
+    /// store. If the records are unavailable, also saves the reason for `strongroom status`.
+    fn export(&self, api: AwsApi) -> Result<Option<Export>, ExportError> {
         let has_stopped = self.has_stopped.lock();
         if let Some(service) = self.service(api) {
-            return service.export().map(Some).map_err(|error| error.to_string());
+            return service.export().map(Some).map_err(ExportError::Records);
         }
+
         if *has_stopped {
-            return Err("the daemon is stopping".to_owned());
+            return Err(ExportError::Stopping);
         }
         if !self.manager.has_store(api) {
             return Ok(None);
         }
-        // Choosing the remedy again could download an image, for which a backup must not wait.
+
+        // Reuse a known error. Choosing its hint again could download an archive, and a backup must not wait
+        // for that.
         if let Some(problem) = self.problem(api)
             && matches!(problem.hint(), RecoveryHint::Restore | RecoveryHint::AcceptOlder)
             && !self.manager.may_recover(api)
         {
-            return Err(problem.to_string());
+            return Err(ExportError::Unavailable(problem));
         }
-        read_records(&self.manager, api).map(|snapshot| Some(snapshot.into())).map_err(|error| match error {
-            OpenError::Fatal(error) => error.to_string(),
-            OpenError::Unavailable(problem) => {
-                let message = problem.to_string();
+
+        match read_records(&self.manager, api) {
+            Ok(snapshot) => Ok(Some(snapshot.into())),
+            Err(OpenError::Fatal(error)) => Err(ExportError::Fatal(error)),
+            Err(OpenError::Unavailable(problem)) => {
+                let problem = Arc::new(problem);
                 let problems = &mut self.running.lock().problems;
-                problems.retain(|(of, _)| *of != api);
-                problems.push((api, Arc::new(problem)));
-                message
+                problems.retain(|(key, _)| *key != api);
+                problems.push((api, Arc::clone(&problem)));
+                Err(ExportError::Unavailable(problem))
             }
-        })
+        }
+    }
+
+    /// Marks all APIs as unavailable after a failed restart, so that the daemon retries them.
+    fn mark_all_unavailable(&self, error: &AwsError) {
+        let backups = self.manager.backups();
+        let problems = AwsApi::ALL.map(|api| {
+            let problem =
+                UnavailableError::new(Part::Api(api), error.to_string(), RecoveryHint::Retry, backups);
+            (api, Arc::new(problem))
+        });
+        self.running.lock().problems = problems.into();
     }
 }
 
 impl RecordSource for Aws {
     fn records(&self, api: AwsApi) -> Result<Option<ApiExport>, String> {
-        Ok(self.export(api)?.map(|export| ApiExport { export, kinds: record_kinds(api) }))
+        let export = self.export(api).map_err(|error| error.to_string())?;
+        Ok(export.map(|export| ApiExport { export, kinds: record_kinds(api) }))
     }
 
     fn has_stopped(&self) -> bool {
@@ -125,7 +161,8 @@ impl RecordSource for Aws {
 
 impl ApiHost for Aws {
     fn service(&self, api: AwsApi) -> Option<Arc<dyn HostedService>> {
-        self.running.lock().services.iter().find(|(of, _)| *of == api).map(|(_, service)| Arc::clone(service))
+        let running = self.running.lock();
+        running.services.iter().find(|(key, _)| *key == api).map(|(_, service)| Arc::clone(service))
     }
 
     fn address(&self) -> Option<SocketAddr> {
@@ -133,52 +170,59 @@ impl ApiHost for Aws {
     }
 
     fn problem(&self, api: AwsApi) -> Option<Arc<UnavailableError>> {
-        self.running.lock().problems.iter().find(|(of, _)| *of == api).map(|(_, problem)| Arc::clone(problem))
+        let running = self.running.lock();
+        running.problems.iter().find(|(key, _)| *key == api).map(|(_, problem)| Arc::clone(problem))
     }
 
-    fn pause(&self) -> Result<(), Box<dyn Error + Send + Sync>> {
+    fn pause(&self) -> Result<(), RestartError> {
         let _closing = self.has_stopped.lock();
-        let running = self.take();
+        let running = self.take_running();
         let stores: Vec<_> =
             running.services.iter().map(|(_, service)| Arc::clone(service.store())).collect();
         self.running.lock().problems.clone_from(&running.problems);
         drop(running);
-        // This thread drops the last reference, so the stores are closed when it returns.
+
+        // Wait until this thread has the last reference to each store, so that returning closes the stores.
         let deadline = Instant::now() + STORE_CLOSE_TIMEOUT;
         while stores.iter().any(|store| Arc::strong_count(store) > 1) {
             if Instant::now() > deadline {
-                return Err("a call is still running".into());
+                return Err(RestartError::CallStillRunning);
             }
-            std::thread::sleep(Duration::from_millis(5));
+            std::thread::sleep(STORE_POLL_INTERVAL);
         }
         Ok(())
     }
 
-    fn resume(&self) -> Result<(), Box<dyn Error + Send + Sync>> {
+    fn resume(&self) -> Result<(), RestartError> {
         let has_stopped = self.has_stopped.lock();
         if *has_stopped {
             return Ok(());
         }
-        let started = RunningApis::start(&self.manager, self.config.as_ref()).inspect_err(|error| {
-            let problem = |api| {
-                UnavailableError::new(
-                    Part::Api(api),
-                    error.to_string(),
-                    RecoveryHint::Retry,
-                    self.manager.backups(),
-                )
-            };
-            self.running.lock().problems = AwsApi::ALL.map(|api| (api, Arc::new(problem(api)))).into();
-        })?;
-        *self.running.lock() = started;
-        Ok(())
+
+        match RunningApis::start(&self.manager, self.config.as_ref()) {
+            Ok(started) => {
+                *self.running.lock() = started;
+                Ok(())
+            }
+            Err(error) => {
+                self.mark_all_unavailable(&error);
+                Err(RestartError::Start(Box::new(error)))
+            }
+        }
     }
 
     fn retry(&self) {
-        // A restart interrupts the other APIs, so it waits until the store opens.
-        if AwsApi::ALL.into_iter().any(|api| self.manager.may_recover(api) && self.export(api).is_ok())
-            && let Err(error) = self.pause().and(self.resume())
-        {
+        // A restart interrupts the working APIs too, so restart only once a failed store opens again.
+        let has_recovered =
+            AwsApi::ALL.into_iter().any(|api| self.manager.may_recover(api) && self.export(api).is_ok());
+        if !has_recovered {
+            return;
+        }
+
+        // Resume even if pausing has timed out, because the APIs have stopped in either case.
+        let paused = self.pause();
+        let resumed = self.resume();
+        if let Err(error) = paused.and(resumed) {
             tracing::warn!("the AWS APIs can't be restarted: {error}");
         }
     }

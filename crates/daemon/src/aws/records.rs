@@ -1,4 +1,4 @@
-//! Opens and reads the stores with the records of the AWS APIs.
+//! Opens and reads the stores that hold the records of the AWS APIs.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use strongroom_aws::stored::RecordKinds;
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::AwsApi;
 use strongroom_daemon_machines::AdoptError;
-use strongroom_store::{RecordsError, SledStore, Snapshot, Store};
+use strongroom_store::{RecordsError, SledStore, Snapshot, Store, StoreError};
 
 use super::AwsError;
 use super::error::ApiError;
@@ -16,72 +16,82 @@ use crate::manager::unavailable::{RecoveryHint, UnavailableError};
 
 /// Why an API doesn't start.
 pub(super) enum OpenError {
-    /// Only this API is affected.
+    /// Only this API is affected, and the daemon runs without it.
     Unavailable(UnavailableError),
     /// The configuration or the machine is at fault, so the daemon doesn't start.
     Fatal(AwsError),
 }
 
 impl OpenError {
+    /// Classifies an error. Errors of the store or its records affect only this API; all others are fatal.
     pub(super) fn new(manager: &ClusterManager, api: AwsApi, error: impl Into<ApiError>) -> Self {
-        let part = Part::Api(api);
-        let backups = manager.backups();
         let path = manager.home().records_of(api);
         match error.into() {
             ApiError::Store(error) | ApiError::Records(RecordsError::Store(error)) => {
-                Self::Unavailable(UnavailableError::store(part, &error, backups))
+                Self::Unavailable(UnavailableError::store(Part::Api(api), &error, manager.backups()))
             }
-            ApiError::Records(error) => Self::Unavailable(UnavailableError::new(
-                part,
-                format!("{}: {error}", path.display()),
-                RecoveryHint::InCause,
-                backups,
-            )),
+            ApiError::Records(error) => {
+                Self::unavailable(manager, api, format!("{}: {error}", path.display()), RecoveryHint::InCause)
+            }
             error => Self::Fatal(AwsError::at(&path, error)),
         }
     }
+
+    pub(super) fn unavailable(
+        manager: &ClusterManager,
+        api: AwsApi,
+        cause: String,
+        hint: RecoveryHint,
+    ) -> Self {
+        Self::Unavailable(UnavailableError::new(Part::Api(api), cause, hint, manager.backups()))
+    }
 }
 
-/// Opens the records of an API: in etcd if the clusters are there, else in the home directory.
+/// Opens the records of an API: in etcd if the daemon uses etcd, and otherwise in the home directory.
 pub(super) fn open_records(manager: &ClusterManager, api: AwsApi) -> Result<Arc<dyn Store>, OpenError> {
-    let part = Part::Api(api);
-    let unserved = |cause, hint| {
-        Err(OpenError::Unavailable(UnavailableError::new(part.clone(), cause, hint, manager.backups())))
-    };
-    if let Err(marker) = RestoreMarker::check(manager.home(), Some(&part)) {
-        return unserved(marker.to_string(), RecoveryHint::InCause);
+    if let Err(marker) = RestoreMarker::check(manager.home(), Some(&Part::Api(api))) {
+        return Err(OpenError::unavailable(manager, api, marker.to_string(), RecoveryHint::InCause));
     }
-    let path = manager.home().records_of(api);
+
     if manager.has_lost_records(api) {
-        let mut cause = format!("its store {} is missing", path.display());
+        let mut cause = format!("its store {} is missing", manager.home().records_of(api).display());
         if let Some(cluster) = api.own_cluster() {
             cause += &format!(", so there are no records of the keys in the cluster {cluster}");
         }
-        return unserved(cause, RecoveryHint::RestoreOrGiveUp);
+        return Err(OpenError::unavailable(manager, api, cause, RecoveryHint::RestoreOrGiveUp));
     }
 
-    let failed = |error| OpenError::new(manager, api, error);
     let Some(stores) = manager.stores() else {
-        let store =
-            manager.early_stores.take(api).unwrap_or_else(|| SledStore::open(&path)).map_err(failed)?;
-        manager.local_stores.check_and_watch(part, &store).map_err(failed)?;
-        manager.inventory().change(|inventory| {
-            if inventory.apis.insert(api) {
-                inventory.api_revisions.remove(&api);
-            }
-        });
+        let store = open_local_store(manager, api).map_err(|error| OpenError::new(manager, api, error))?;
         return Ok(Arc::new(store));
     };
 
-    // The records move to etcd, where the acknowledged revision shows a loss.
+    // The records move to etcd. There the last acknowledged revision reveals a loss, so the inventory no
+    // longer needs to list them.
     manager.inventory().change(|inventory| inventory.apis.remove(&api));
     stores.adopt_records(api).map_err(|error| match error {
-        AdoptError::Copy(error) => failed(error),
+        AdoptError::Copy(error) => OpenError::new(manager, api, error),
         AdoptError::Setup(error) => OpenError::Fatal(AwsError::Start(error.into())),
     })
 }
 
-/// Reads the records of an API that doesn't run.
+/// Opens an API's store in the home directory, and adds the store to the inventory.
+fn open_local_store(manager: &ClusterManager, api: AwsApi) -> Result<SledStore, StoreError> {
+    let store = match manager.early_stores.take(api) {
+        Some(opened) => opened?,
+        None => SledStore::open(&manager.home().records_of(api))?,
+    };
+    manager.local_stores.check_and_watch(Part::Api(api), &store)?;
+
+    manager.inventory().change(|inventory| {
+        if inventory.apis.insert(api) {
+            inventory.api_revisions.remove(&api);
+        }
+    });
+    Ok(store)
+}
+
+/// Reads the records of an API that isn't running, and closes the store again.
 pub(super) fn read_records(manager: &ClusterManager, api: AwsApi) -> Result<Snapshot, OpenError> {
     let store = open_records(manager, api)?;
     let snapshot = store.load();

@@ -1,4 +1,4 @@
-//! Passes a seed file to KMS.
+//! Creates the KMS keys that a seed file declares.
 
 use strongroom_aws::Caller;
 use strongroom_aws_kms::{Seed, SeedError};
@@ -6,7 +6,7 @@ use strongroom_daemon_control::{SeedKms, SeededKms};
 
 use super::Aws;
 
-/// Why the keys of a seed file weren't created. The message follows the file's name.
+/// Why the keys of a seed file weren't created. The message is printed after the file's name.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SeedingError {
     #[error(
@@ -24,10 +24,12 @@ pub(crate) enum SeedingError {
 }
 
 impl Aws {
+    /// Creates the keys of a seed file in the requested account and region, which default to the API's own.
     pub(crate) fn seed_kms(&self, request: &SeedKms) -> Result<SeededKms, SeedingError> {
         self.manager.check_allows_plans().map_err(|_| SeedingError::NotForTests)?;
-        let kms = self.running.lock().kms.clone();
-        let (kms, config) = kms.zip(self.config.as_ref()).ok_or(SeedingError::NotServed)?;
+
+        let kms = self.running.lock().kms.clone().ok_or(SeedingError::NotServed)?;
+        let config = self.config.as_ref().ok_or(SeedingError::NotServed)?;
 
         let account = request.account.clone().unwrap_or_else(|| config.api.account.to_string());
         let region = request.region.clone().unwrap_or_else(|| config.api.region.to_string());

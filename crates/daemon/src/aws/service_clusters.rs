@@ -1,4 +1,5 @@
-//! The clusters in which KMS and Private CA have their keys, and how these services reach a cluster's nodes.
+//! The clusters in which KMS and Private CA keep their keys, and the client configuration with which these
+//! services reach a cluster's nodes.
 
 use std::fs;
 use std::sync::Arc;
@@ -18,13 +19,13 @@ use strongroom_tls::TlsError;
 
 use crate::manager::{ClusterManager, ManagerError};
 
-/// The number of nodes of a service's cluster: one can fail.
+/// The number of nodes in a service's cluster. With two, the service survives the failure of one.
 const NODES: u16 = 2;
-/// How long a machine may need to open a cluster that another has created.
-const PATIENCE: Duration = Duration::from_secs(20);
-const PAUSE: Duration = Duration::from_millis(50);
+/// How long to wait until this machine serves a cluster that another machine has created.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The cluster of a service of AWS.
+/// The names of the cluster and the crypto user of KMS or Private CA.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ServiceCluster {
     name: &'static str,
@@ -33,7 +34,7 @@ pub(crate) struct ServiceCluster {
 
 /// Why a service can't reach a cluster.
 #[derive(Debug, thiserror::Error)]
-enum ReachError {
+enum ConnectError {
     #[error("it was removed")]
     Removed,
     #[error(transparent)]
@@ -53,56 +54,68 @@ impl ServiceCluster {
         self.user.parse().expect("the constants are valid names")
     }
 
-    /// Returns the service's connection to the cluster. Its first use creates the cluster with this password.
+    /// Returns the service's connection to its cluster. The connection's first use creates the cluster, with
+    /// `password` for its users.
     pub(crate) fn lazy_hsm(self, manager: &Arc<ClusterManager>, password: Blob) -> LazyHsm {
-        // An earlier version may have locked a user, which would be a trouble until the first use.
+        // An earlier version may have locked a user. Unlock the user now, or `strongroom status` would report
+        // the lock until the connection's first use.
         let users = manager.served(self.name).map(|service| service.cluster().read(Replica::user_overview));
         if users.iter().flatten().any(UserOverview::is_locked) {
             self.set_passwords(manager, &password);
         }
+
         let opener = Arc::clone(manager);
         let connect = move || {
             let config = self.open(&opener, &password).map_err(|error| error.to_string())?;
             Ok(Hsm::new(config, self.user(), password.clone()))
         };
-        let checked = Arc::clone(manager);
+        let hsm = LazyHsm::new(connect, user_epoch(manager, self.name, self.user()));
+
+        let manager = Arc::clone(manager);
         let part = Part::Cluster(self.name.to_owned());
-        LazyHsm::new(connect, user_epoch(manager, self.name, self.user()))
-            .missing_if(move || checked.problem_of(&part).is_some_and(|problem| problem.is_lost()))
+        hsm.missing_if(move || manager.problem_of(&part).is_some_and(|problem| problem.is_lost()))
     }
 
-    /// Returns how to reach the cluster. Creates it with this password, and a node on this machine, if they
-    /// don't exist.
-    fn open(self, manager: &ClusterManager, password: &Blob) -> Result<ClusterConfig, ReachError> {
+    /// Returns the client configuration for the cluster. First creates the cluster, and a node on this
+    /// machine, if either is missing.
+    fn open(self, manager: &ClusterManager, password: &Blob) -> Result<ClusterConfig, ConnectError> {
         if manager.served(self.name).is_none() {
-            let wanted = CreateCluster {
-                name: self.name.to_owned(),
-                nodes: NODES,
-                profile: Profile::Standard,
-                cloudhsm_options: CloudHsmOptions::default(),
-                officer_password: Some(password.clone()),
-                crypto_users: vec![(self.user(), password.clone())],
-                uninitialized: false,
-                password_reset: None,
-                own_ca: false,
-            };
-            match manager.create_cluster(wanted) {
-                Ok(_) | Err(ManagerError::Exists) => {}
-                Err(error) => return Err(error.into()),
-            }
+            self.create(manager, password)?;
         }
-        let mut status = self.wait(manager)?;
+
+        let mut status = self.wait_until_served(manager)?;
         if !status.nodes.iter().any(|node| node.machine.is_none()) {
-            // Each machine has a node, so that its calls don't need the network.
+            // Each machine has a node, so that the service's calls don't need the network.
             manager.add_managed(self.name, None)?;
-            status = self.wait(manager)?;
+            status = self.wait_until_served(manager)?;
         }
+
         self.set_passwords(manager, password);
         Ok(client_config(manager, self.name, &status.nodes, None))
     }
 
-    /// Gives the cluster's users this password, and exempts them from locks. A failure is only logged,
-    /// because the login can work nevertheless, for example on a full disk.
+    /// Creates the cluster. Succeeds too if another thread or machine has just created it.
+    fn create(self, manager: &ClusterManager, password: &Blob) -> Result<(), ManagerError> {
+        let request = CreateCluster {
+            name: self.name.to_owned(),
+            nodes: NODES,
+            profile: Profile::Standard,
+            cloudhsm_options: CloudHsmOptions::default(),
+            officer_password: Some(password.clone()),
+            crypto_users: vec![(self.user(), password.clone())],
+            uninitialized: false,
+            password_reset: None,
+            own_ca: false,
+        };
+
+        match manager.create_cluster(request) {
+            Ok(_) | Err(ManagerError::Exists) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Sets the password of the cluster's users, and exempts them from lockouts. A failure, such as a full
+    /// disk, is only logged, because the login may still work.
     fn set_passwords(self, manager: &ClusterManager, password: &Blob) {
         if let Some(service) = manager.served(self.name)
             && let Err(error) = service.set_service_passwords(self.user(), password)
@@ -111,14 +124,14 @@ impl ServiceCluster {
         }
     }
 
-    /// Waits until the cluster is served here, which another machine has just created.
-    fn wait(self, manager: &ClusterManager) -> Result<ClusterStatus, ReachError> {
-        let deadline = Instant::now() + PATIENCE;
+    /// Waits until this daemon serves the cluster, which takes a moment if another machine has created it.
+    fn wait_until_served(self, manager: &ClusterManager) -> Result<ClusterStatus, ConnectError> {
+        let deadline = Instant::now() + OPEN_TIMEOUT;
         loop {
             match manager.status_of(self.name) {
                 Some(status) => return Ok(status),
-                None if Instant::now() < deadline => std::thread::sleep(PAUSE),
-                None => return Err(ReachError::Removed),
+                None if Instant::now() < deadline => std::thread::sleep(POLL_INTERVAL),
+                None => return Err(ConnectError::Removed),
             }
         }
     }
@@ -130,43 +143,49 @@ pub(crate) fn user_epoch(
     cluster: &str,
     user: UserName,
 ) -> impl Fn() -> Option<u64> + use<> {
-    let (manager, cluster) = (Arc::clone(manager), cluster.to_owned());
+    let manager = Arc::clone(manager);
+    let cluster = cluster.to_owned();
     move || manager.served(&cluster)?.cluster().user_epoch(Role::CryptoUser, &user)
 }
 
-/// Returns how to reach the nodes of a cluster: by sockets those on this machine, and by TLS others, which
-/// `anchor` certifies.
+/// Returns the client configuration for a cluster. Local nodes are reached through their sockets. Nodes on
+/// other machines are reached over TLS, and only if `anchor` has the certificate of the cluster's CA.
 pub(crate) fn client_config(
     manager: &ClusterManager,
     name: &str,
     nodes: &[NodeStatus],
     anchor: Option<&str>,
 ) -> ClusterConfig {
-    let endpoint = |node: &NodeStatus| match (&node.machine, node.address) {
-        (None, _) => Some(Endpoint::Unix(manager.home().socket(name, node.node))),
-        (Some(_), Some(address)) if anchor.is_some() => {
-            Some(Endpoint::Tcp { host: address.ip().to_string(), port: address.port() })
+    let mut endpoints = Vec::new();
+    for node in nodes {
+        if node.machine.is_none() {
+            endpoints.push(Endpoint::Unix(manager.home().socket(name, node.node)));
+        } else if anchor.is_some()
+            && let Some(address) = node.address
+        {
+            endpoints.push(Endpoint::Tcp { host: address.ip().to_string(), port: address.port() });
         }
-        _ => None,
-    };
-    let nodes: Vec<_> = nodes.iter().filter_map(endpoint).collect();
-    let is_remote = nodes.iter().any(|node| matches!(node, Endpoint::Tcp { .. }));
-    let tls = anchor.filter(|_| is_remote).and_then(|anchor| {
-        let tls = tls(manager, name, anchor);
-        tls.inspect_err(|problem| {
-            tracing::warn!("the certificate of cluster {name} can't be used: {problem}")
-        })
-        .ok()
-    });
-    ClusterConfig { tls, ..ClusterConfig::new(name, nodes) }
+    }
+
+    let has_remote_node = endpoints.iter().any(|endpoint| matches!(endpoint, Endpoint::Tcp { .. }));
+    let mut config = ClusterConfig::new(name, endpoints);
+    if has_remote_node && let Some(anchor) = anchor {
+        match load_tls(manager, name, anchor) {
+            Ok(tls) => config.tls = Some(tls),
+            Err(error) => tracing::warn!("the certificate of cluster {name} can't be used: {error}"),
+        }
+    }
+    config
 }
 
-/// Returns the settings for nodes that a customer's certificate certifies. The client reads it from a file.
-fn tls(manager: &ClusterManager, name: &str, anchor: &str) -> Result<Tls, ReachError> {
+/// Returns TLS settings that trust the CA certificate `anchor`. The client reads trust anchors only from
+/// files, so this function first saves the certificate in the home directory.
+fn load_tls(manager: &ClusterManager, name: &str, anchor: &str) -> Result<Tls, ConnectError> {
     let path = manager.home().shared().join(name).with_extension("crt");
     if fs::read(&path).ok().as_deref() != Some(anchor.as_bytes()) {
         files::replace(&path, anchor.as_bytes(), files::PRIVATE)
             .map_err(|error| FileError::Replace { path: path.clone(), error })?;
     }
+
     Ok(Tls::load(TlsFiles { ca: path, own: None, tls12: false })?)
 }

@@ -15,6 +15,7 @@ use super::kms::KmsClusters;
 use super::service_clusters::ServiceCluster;
 use crate::manager::ClusterManager;
 
+/// Opens KMS on its records. `resources` is `None` while the CloudHSM API is unavailable.
 pub(super) fn open_kms(
     store: Arc<dyn Store>,
     manager: &Arc<ClusterManager>,
@@ -22,8 +23,9 @@ pub(super) fn open_kms(
     config: &AwsConfig,
     clock: Arc<dyn Clock>,
 ) -> Result<Kms, ApiError> {
-    // KMS finds it by its path.
+    // KMS looks the trail up by its path. Keeping it open meanwhile preserves the configured retention.
     let _trail = open_trail(manager, config);
+
     let config = KmsConfig {
         regions: config.resources.regions.clone(),
         transition_delay_seconds: config.resources.transition_delay_seconds,
@@ -31,10 +33,12 @@ pub(super) fn open_kms(
         trail: manager.home().trail(),
         is_for_tests: manager.check_allows_plans().is_ok(),
     };
+
     let clusters = Arc::new(KmsClusters::new(manager, resources));
     Ok(Kms::open(store, clusters, clock, manager.kms_key(), config)?)
 }
 
+/// Opens Private CA on its records.
 pub(super) fn open_private_ca(
     store: Arc<dyn Store>,
     manager: &Arc<ClusterManager>,
@@ -47,10 +51,12 @@ pub(super) fn open_private_ca(
         transition_delay_seconds: config.resources.transition_delay_seconds,
         revocation_url: config.revocation_url.clone(),
     };
+
     let hsm = ServiceCluster::PRIVATE_CA.lazy_hsm(manager, manager.private_ca_password());
     Ok(PrivateCa::open(store, hsm, clock, trail, config)?)
 }
 
+/// Opens the trail of AWS calls, which the services share, and sets its retention.
 fn open_trail(manager: &ClusterManager, config: &AwsConfig) -> Arc<Trail> {
     let trail = Trail::at(&manager.home().trail());
     trail.set_retention(config.trail);

@@ -1,4 +1,5 @@
-//! `[xks]` in the daemon's configuration: a proxy with which AWS KMS uses the keys of a cluster.
+//! The external key store (XKS) proxy, through which AWS KMS uses the keys of a cluster, and its section
+//! `[xks]` in the daemon's configuration.
 
 use std::io;
 use std::net::SocketAddr;
@@ -21,12 +22,12 @@ use crate::manager::ClusterManager;
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct XksConfig {
-    /// The address to listen at. AWS calls port 443.
+    /// The address to listen on. AWS KMS calls port 443.
     #[serde(deserialize_with = "strongroom_text::deserialize_socket_address")]
     listen: SocketAddr,
-    /// The server's certificate and those that certify it, in PEM.
+    /// A PEM file with the server's certificate, followed by its chain.
     certificate: PathBuf,
-    /// The certificate's key, in PEM.
+    /// A PEM file with the certificate's private key.
     private_key: PathBuf,
     /// The part of the path before `/kms/xks/v1`.
     #[serde(default)]
@@ -53,7 +54,7 @@ pub struct XksError {
 enum Cause {
     #[error("it needs credentials: add [[xks.credentials]] with access_key and secret_key")]
     NoCredentials,
-    /// The text is that of [`ApiConfig::problem`].
+    /// The address or the credentials are invalid. The message comes from [`ApiConfig::problem`].
     #[error("{0}")]
     Api(String),
     #[error(transparent)]
@@ -63,7 +64,7 @@ enum Cause {
 }
 
 impl XksConfig {
-    /// Returns the files that it names.
+    /// Returns the paths of the certificate and the private key.
     pub(crate) const fn files_mut(&mut self) -> [&mut PathBuf; 2] {
         [&mut self.certificate, &mut self.private_key]
     }
@@ -73,42 +74,49 @@ impl XksConfig {
         (self.cluster.clone(), self.user.clone(), Blob::from(self.password.expose().as_bytes()))
     }
 
-    /// Starts the proxy.
+    /// Starts the proxy, which runs until the returned server is dropped.
     pub(crate) fn start(self, manager: &Arc<ClusterManager>) -> Result<Server, XksError> {
+        let address = self.listen;
+        self.start_server(manager).map_err(|cause| XksError { address, cause })
+    }
+
+    fn start_server(self, manager: &Arc<ClusterManager>) -> Result<Server, Cause> {
         let listen = self.listen;
-        let failed = |cause| XksError { address: listen, cause };
         if self.credentials.is_empty() {
-            return Err(failed(Cause::NoCredentials));
+            return Err(Cause::NoCredentials);
         }
         let api = ApiConfig { listen, credentials: self.credentials, ..ApiConfig::default() };
         if let Some(problem) = api.problem() {
-            return Err(failed(Cause::Api(problem)));
+            return Err(Cause::Api(problem));
         }
 
-        let pair =
-            Pair::read(&self.certificate, &self.private_key).map_err(|error| failed(Cause::Tls(error)))?;
+        let pair = Pair::read(&self.certificate, &self.private_key).map_err(Cause::Tls)?;
         manager.service_certificates().add_xks_proxy(&self.certificate);
-        let anybody = ClientTrust::default();
-        let tls = ServerTls::new(pair, &anybody, true).map_err(|error| failed(Cause::Tls(error)))?.config();
+        let any_client = ClientTrust::default();
+        let tls = Tls::Required(ServerTls::new(pair, &any_client, true).map_err(Cause::Tls)?.config());
 
-        let epoch = user_epoch(manager, &self.cluster, self.user.clone());
-        let (manager, password) = (Arc::clone(manager), Blob::from(self.password.expose().as_bytes()));
-        let connect = move || {
-            let status = manager.status_of(&self.cluster).ok_or("the cluster doesn't exist")?;
-            let sockets = status.nodes.iter().map(|node| Endpoint::Unix(node.socket.clone()));
-            Ok(Hsm::new(
-                ClusterConfig::new(&self.cluster, sockets.collect()),
-                self.user.clone(),
-                password.clone(),
-            ))
-        };
-        let cluster = LazyHsm::new(connect, epoch);
+        let password = Blob::from(self.password.expose().as_bytes());
+        let hsm = lazy_hsm(manager, self.cluster, self.user, password);
+        let handler = Arc::new(XksServer::new(api, &self.path_prefix, hsm));
 
-        let (server, tls) = (XksServer::new(api, &self.path_prefix, cluster), Tls::Required(tls));
-        let started =
-            Server::start_with_tls("the XKS proxy", listen, Limits::default(), tls, Arc::new(server))
-                .map_err(|error| failed(Cause::Listen(error)))?;
-        tracing::info!("serving the XKS proxy API at https://{}", started.local_addr());
-        Ok(started)
+        let server = Server::start_with_tls("the XKS proxy", listen, Limits::default(), tls, handler)
+            .map_err(Cause::Listen)?;
+        tracing::info!("serving the XKS proxy API at https://{}", server.local_addr());
+        Ok(server)
     }
+}
+
+/// Returns a connection to a cluster that is opened on first use, because the cluster may not exist yet.
+fn lazy_hsm(manager: &Arc<ClusterManager>, cluster: String, user: UserName, password: Blob) -> LazyHsm {
+    let epoch = user_epoch(manager, &cluster, user.clone());
+    let manager = Arc::clone(manager);
+
+    LazyHsm::new(
+        move || {
+            let status = manager.status_of(&cluster).ok_or("the cluster doesn't exist")?;
+            let sockets = status.nodes.iter().map(|node| Endpoint::Unix(node.socket.clone())).collect();
+            Ok(Hsm::new(ClusterConfig::new(&cluster, sockets), user.clone(), password.clone()))
+        },
+        epoch,
+    )
 }

@@ -1,5 +1,5 @@
-//! What the manager and the AWS APIs need from each other. The APIs are built on the manager, so it knows
-//! them only by a trait.
+//! The interface between the manager and the AWS APIs. The APIs are in a higher layer than the manager, so
+//! the manager reaches them only through the trait [`ApiHost`].
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -19,56 +19,69 @@ use crate::manager::faults::clock::HsmClocks;
 use crate::manager::unavailable::UnavailableError;
 
 /// How long a command waits for a service's background work, which a hanging node can block.
-const DUE_WORK_TIMEOUT: Duration = Duration::from_secs(20);
+const SCHEDULED_WORK_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The AWS APIs of a daemon.
 pub(crate) trait ApiHost: RecordSource {
-    /// Returns the service of an API, if it runs.
+    /// Returns the service of an API, if the service is running.
     fn service(&self, api: AwsApi) -> Option<Arc<dyn HostedService>>;
 
     /// Returns the address of the APIs, if they are served.
     fn address(&self) -> Option<SocketAddr>;
 
-    /// Returns why an API's records can't be used.
+    /// Returns why an API is unavailable, if it is.
     fn problem(&self, api: AwsApi) -> Option<Arc<UnavailableError>>;
 
     /// Stops all APIs, and waits until their stores are closed.
-    fn pause(&self) -> Result<(), Box<dyn Error + Send + Sync>>;
+    fn pause(&self) -> Result<(), RestartError>;
 
     /// Starts the APIs again, at the same address.
-    fn resume(&self) -> Result<(), Box<dyn Error + Send + Sync>>;
+    fn resume(&self) -> Result<(), RestartError>;
 
-    /// Serves APIs whose problem has passed.
+    /// Restarts the APIs if the records of an unavailable API can be opened again.
     fn retry(&self);
 }
 
+/// Why the AWS APIs can't be paused or resumed.
+#[derive(Debug, thiserror::Error)]
+pub enum RestartError {
+    #[error("a call is still running")]
+    CallStillRunning,
+    /// The APIs don't start. The error is boxed, because its type belongs to a higher layer.
+    #[error(transparent)]
+    Start(Box<dyn Error + Send + Sync>),
+}
+
 impl ClusterManager {
+    /// Connects the AWS APIs to the manager, and includes their records in backups.
     pub(crate) fn register_apis(&self, apis: Weak<dyn ApiHost>) {
         self.backups.include(apis.clone());
         let _ = self.apis.set(apis);
     }
 
-    /// Returns the AWS services that run.
+    /// Returns the AWS services that are running.
     pub(crate) fn hosted_services(&self) -> Vec<Arc<dyn HostedService>> {
         AwsApi::ALL.into_iter().filter_map(|api| self.apis()?.service(api)).collect()
     }
 
-    /// Waits until KMS and Private CA have done the background work that is due, or it has failed.
+    /// Waits until KMS and Private CA have finished, or failed, the background work that is scheduled up to
+    /// now.
     pub(crate) fn finish_scheduled_work(&self) {
         let apis = AwsApi::ALL.into_iter().filter(|api| api.own_cluster().is_some());
         for service in apis.filter_map(|api| self.apis()?.service(api)) {
-            if !service.worker().flush(DUE_WORK_TIMEOUT) {
+            if !service.worker().flush(SCHEDULED_WORK_TIMEOUT) {
                 tracing::warn!("{} hasn't finished the background work that is due", service.api().name);
             }
         }
     }
 
-    /// Creates the cluster of KMS or Private CA if it has this name and no key has needed it yet, so that a
-    /// test can stop its nodes before the first call.
+    /// Creates the cluster of KMS or Private CA early, if `name` is that cluster and no key has needed it
+    /// yet. A test can then stop the cluster's nodes before the first call.
     pub(crate) fn create_service_cluster(&self, name: &str) {
         if self.served(name).is_some() {
             return;
         }
+
         for service in self.hosted_services() {
             if service.unused_cluster() == Some(name)
                 && let Err(error) = service.create_cluster()
@@ -91,23 +104,29 @@ impl ClusterManager {
         self.keys().first_root().derive("kms")
     }
 
-    /// Returns the password of Private CA in its cluster. It's the same on all machines, and after a restore
-    /// of that cluster.
+    /// Returns the password of Private CA's user in its cluster. The password is derived from the first root
+    /// key, so it's the same on all machines and after a restore.
     pub(crate) fn private_ca_password(&self) -> Blob {
-        Blob::from(hex(&self.keys().first_root().derive("private-ca").to_bytes()[..16]).into_bytes())
+        let secret = self.keys().first_root().derive("private-ca");
+        Blob::from(hex(&secret.to_bytes()[..16]).into_bytes())
     }
 
+    /// Returns the AWS APIs, or `None` if they haven't started or have been dropped.
     pub(crate) fn apis(&self) -> Option<Arc<dyn ApiHost>> {
         self.apis.get()?.upgrade()
     }
 
-    /// Returns the clusters that the CloudHSM API knows, and whether each has HSMs. Returns `None` while its
-    /// records can't be read.
+    /// Returns the clusters that the CloudHSM API knows, and whether each has HSMs. Returns `None` while the
+    /// API's records can't be read.
     pub(crate) fn api_clusters(&self) -> Option<BTreeMap<String, bool>> {
         if let Some(service) = self.apis()?.service(AwsApi::CloudHsm) {
             return Some(service.managed_clusters().into_iter().collect());
         }
-        (!self.has_store(AwsApi::CloudHsm) && !self.is_in_maintenance()).then(BTreeMap::new)
+
+        if self.has_store(AwsApi::CloudHsm) || self.is_in_maintenance() {
+            return None;
+        }
+        Some(BTreeMap::new())
     }
 
     /// Returns whether an API has a store, or has had one.
@@ -119,28 +138,31 @@ impl ClusterManager {
             || path.with_extension("witness").exists()
     }
 
-    /// Returns which of KMS and Private CA have keys, if the daemon was started without the AWS APIs.
+    /// Returns the APIs (KMS and Private CA) that have keys although the daemon was started without the AWS
+    /// APIs.
     pub(crate) fn inactive_apis(&self) -> Vec<AwsApi> {
         if self.apis().is_none_or(|apis| apis.address().is_some()) {
             return Vec::new();
         }
+        AwsApi::ALL.into_iter().filter(|api| self.api_has_keys(*api)).collect()
+    }
 
-        // Reading all records is slow, and only needed for keys whose material is elsewhere.
-        let has_keys = |api: &AwsApi| {
-            let Some(name) = api.own_cluster() else { return false };
-            self.served(name).is_some_and(|service| service.cluster().info().objects > 0)
-                || (self.home.records_of(*api).exists()
-                    && !self.is_in_maintenance()
-                    && self.has_api_data(*api))
-        };
-        AwsApi::ALL.into_iter().filter(has_keys).collect()
+    fn api_has_keys(&self, api: AwsApi) -> bool {
+        let Some(cluster) = api.own_cluster() else { return false };
+        if self.served(cluster).is_some_and(|service| service.cluster().info().objects > 0) {
+            return true;
+        }
+
+        // Reading all records is slow, and only needed for keys whose material isn't in the API's cluster.
+        self.home.records_of(api).exists() && !self.is_in_maintenance() && self.has_api_data(api)
     }
 
     /// Returns whether an API has records that users have created, or records that can't be read.
     pub(crate) fn has_api_data(&self, api: AwsApi) -> bool {
-        match self.apis() {
-            Some(apis) => apis.records(api).map_or(true, |found| found.is_some_and(|found| found.has_data())),
-            None => self.home.records_of(api).exists(),
+        let Some(apis) = self.apis() else { return self.home.records_of(api).exists() };
+        match apis.records(api) {
+            Ok(records) => records.is_some_and(|records| records.has_data()),
+            Err(_) => true,
         }
     }
 }

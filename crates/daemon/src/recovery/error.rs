@@ -6,39 +6,41 @@ use strongroom_daemon_control::{Part, RequestError};
 
 use super::plan::RestorePlanError;
 use super::rotation::RotationError;
+use crate::manager::apis::RestartError;
 use crate::manager::restore_marker::RestoreMarker;
 use crate::manager::{ManagerError, StartError};
 
-/// Why the daemon didn't carry out a request. Each message says what failed, why, and what to do.
+/// Why a backup, a restore, a repair or a rotation has failed. Each message says what failed, why, and what
+/// to do.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecoveryError {
-    /// No plan fits the request. Nothing was changed.
+    /// The restore was rejected while it was being planned. Nothing was changed.
     #[error(transparent)]
     Rejected(#[from] RestorePlanError),
     /// An earlier restore is unfinished.
     #[error(transparent)]
     Interrupted(#[from] RestoreMarker),
-    /// A restore has changed some parts.
+    /// A restore has failed after changing some parts.
     #[error("the restore has stopped halfway: {0}. Then run the same command again, which continues it")]
     Halfway(Box<Self>),
-    /// The files of the cluster with this name stay in its place.
+    /// The files of the given cluster can't be moved into the quarantine.
     #[error("the files of the former cluster {0} can't be moved away: {1}")]
     NotQuarantined(String, io::Error),
-    /// The records of the cluster with this name stay in etcd.
+    /// The records of the given cluster can't be removed from etcd.
     #[error("cluster {0} in etcd wasn't replaced: {1}")]
     NotDiscarded(String, Box<StartError>),
-    /// `store accept` names a part that has no problem.
+    /// `strongroom store accept` names a part that is being served normally.
     #[error(
         "the daemon hasn't refused the store of {0}, so there is nothing to accept: see `strongroom status`"
     )]
     NothingToAccept(Part),
-    /// `store accept --files` finds no problem.
+    /// `strongroom store accept --files` finds no lost file.
     #[error("no CA or file is lost, so there is nothing to accept: see `strongroom status`")]
     NoLostFiles,
-    /// The AWS APIs can't be stopped for a change of their records, or don't start after it.
+    /// The AWS APIs can't be stopped for a change of their records, or don't start again afterward.
     #[error("the AWS APIs can't be restarted: {0}; run `strongroom down`, then this command again")]
-    Apis(Box<dyn std::error::Error + Send + Sync>),
+    Apis(RestartError),
     /// The root keys can't be replaced.
     #[error(transparent)]
     Rotation(#[from] RotationError),

@@ -1,7 +1,7 @@
-//! Applies fault plans to AWS calls, records them, and lists them for the console.
+//! Applies fault plans to AWS calls, records the calls, and adds them to the console's timeline.
 //!
-//! AWS calls belong to no cluster. They meet the plan that names their API, and are otherwise counted with
-//! the calls of the cluster that commands use by default.
+//! An AWS call belongs to no cluster. It's handled by the cluster whose fault plan names the call's API. If
+//! no plan does, the call is counted with the calls of the default cluster.
 
 mod retries;
 
@@ -25,42 +25,43 @@ use self::retries::Retries;
 use crate::cluster::ClusterService;
 use crate::manager::ClusterManager;
 
-/// How long the name of the default cluster is cached, which comes from a file.
-const CACHE_TIME: Duration = Duration::from_secs(1);
+/// How long the default cluster's name is cached. Looking the name up reads `client.toml`.
+const DEFAULT_CLUSTER_TTL: Duration = Duration::from_secs(1);
 
 /// The interceptor of all three APIs.
 pub(super) struct AwsInterceptor {
     manager: Arc<ClusterManager>,
     retries: Retries,
+    /// The default cluster's name, and when it was looked up.
     default_cluster: Mutex<Option<(String, Instant)>>,
 }
 
-/// An attempt at a call, from its arrival to its response.
+/// One attempt at a call, from its arrival to its response. Each retry by an SDK is another attempt.
 struct Attempt {
     interceptor: Arc<AwsInterceptor>,
-    begun: Instant,
+    started: Instant,
     /// `None` while there is neither a plan nor a recording.
     decision: Option<Decision>,
 }
 
-/// What happens to an attempt, and what its line in a recording needs.
+/// What the fault plan does to an attempt, along with the details that a recording needs.
 struct Decision {
     cluster: Arc<ClusterService>,
     plan: Option<Arc<RunningPlan>>,
     outcome: Outcome,
-    /// The attempt's number.
+    /// The attempt's number, counted from 1.
     attempt: u32,
-    /// Its arrival, since 1970.
+    /// When the attempt arrived, since 1970.
     time: Duration,
     key_names: Vec<String>,
-    /// The recording.
+    /// The file to which AWS calls are recorded, if there is one.
     file: Option<PathBuf>,
 }
 
 impl Interceptor for AwsInterceptor {
     fn intercept(self: Arc<Self>, call: &ApiCall<'_>) -> Box<dyn Interception> {
         self.manager.shared_state().is_used.store(true, Ordering::Relaxed);
-        Box::new(Attempt { begun: Instant::now(), decision: self.watch(call), interceptor: self })
+        Box::new(Attempt { started: Instant::now(), decision: self.evaluate(call), interceptor: self })
     }
 }
 
@@ -74,6 +75,7 @@ impl Interception for Attempt {
         if duration.is_zero() {
             return None;
         }
+
         Some(Delay { duration, canceled: Box::pin(plan.clone()?.ended()) })
     }
 
@@ -82,15 +84,17 @@ impl Interception for Attempt {
         call: &ApiCall<'_>,
         perform: &mut dyn FnMut(Delivery) -> CallResult,
     ) -> CallResult {
-        let Self { interceptor, begun, decision } = *self;
+        let Self { interceptor, started, decision } = *self;
+
         let result = match &decision {
-            Some(Decision { plan: Some(plan), outcome, .. }) => carry_out(plan, outcome, call, perform),
+            Some(Decision { plan: Some(plan), outcome, .. }) => apply_outcome(plan, outcome, call, perform),
             _ => perform(Delivery::Sent),
         };
 
-        interceptor.list(call, &result, decision.as_ref().and_then(|decision| decision.outcome.line), begun);
+        let fault_line = decision.as_ref().and_then(|decision| decision.outcome.line);
+        interceptor.add_to_timeline(call, &result, fault_line, started);
         if let Some(decision) = decision {
-            interceptor.record(call, &result, decision, begun);
+            interceptor.record(call, &result, decision, started);
         }
         result
     }
@@ -105,8 +109,9 @@ impl AwsInterceptor {
         })
     }
 
-    /// Counts an attempt and asks the plan about it, if there is a plan or a recording.
-    fn watch(&self, call: &ApiCall<'_>) -> Option<Decision> {
+    /// Counts an attempt, and evaluates the fault plan for it. Returns `None` if there is neither a plan nor
+    /// a recording.
+    fn evaluate(&self, call: &ApiCall<'_>) -> Option<Decision> {
         let recorder = &self.manager.shared_state().recorder;
         let file = self.manager.aws_recording.read().clone();
         if !recorder.is_watching() && file.is_none() {
@@ -117,7 +122,7 @@ impl AwsInterceptor {
         let time = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let plan = cluster.interceptor().plan.read().clone();
 
-        // Finding them reads all aliases.
+        // Looking up a key's names reads all aliases, so skip it unless a recording or a fault needs them.
         let mut faults = plan.iter().flat_map(|plan| &plan.judge.plan().faults);
         let needs_names = file.is_some() || recorder.is_on() || faults.any(|fault| fault.when.key.is_some());
         let key_names = if needs_names { call.resource_names() } else { Vec::new() };
@@ -126,8 +131,8 @@ impl AwsInterceptor {
         Some(Decision { cluster, plan, outcome, attempt, time, key_names, file })
     }
 
-    /// Adds an attempt to the recordings, which may have begun during the call.
-    fn record(&self, call: &ApiCall<'_>, result: &CallResult, decision: Decision, begun: Instant) {
+    /// Adds an attempt to the recordings, including one that has started while the call was running.
+    fn record(&self, call: &ApiCall<'_>, result: &CallResult, decision: Decision, started: Instant) {
         let Decision { cluster, plan, outcome, attempt, time, mut key_names, file } = decision;
         let recorder = &self.manager.shared_state().recorder;
         if file.is_none() && !recorder.is_on() {
@@ -137,46 +142,48 @@ impl AwsInterceptor {
         key_names.retain(|name| !name.starts_with("arn:") && call.resource.as_ref() != Some(name));
         let mut line = json!({
             "time": recorded_time(time.as_micros() as u64),
-            // The daemon doesn't know them, and programs that read recordings rely on these members.
+            // The daemon doesn't know the caller's process and thread, but readers of recordings require
+            // both.
             "process": 0, "thread": 0,
             "arguments": arguments(call, result),
             "function": function(call),
             "result": result_name(result),
-            "duration_us": begun.elapsed().as_micros() as u64,
+            "duration_us": started.elapsed().as_micros() as u64,
             "nth": outcome.numbers.nth,
             "attempt": attempt,
             "invocation": call.invocation_id(),
             "key": call.resource,
             "other_key_names": Some(key_names).filter(|names| !names.is_empty()),
-            "created": result.as_ref().ok().and_then(|response| created(call, response)),
+            "created": result.as_ref().ok().and_then(|response| created_resource(call, response)),
             "plan": plan.as_ref().map(|plan| &plan.source),
             "fault": outcome.line,
         });
         line.as_object_mut().expect("it was written as an object").retain(|_, value| !value.is_null());
         let line = line.to_string();
-        if let Some(Err(error)) = file.map(|file| trace_file::append(&file, line.clone())) {
+
+        if let Some(file) = file
+            && let Err(error) = trace_file::append(&file, line.clone())
+        {
             tracing::warn!("an AWS call can't be recorded: {error}");
         }
         recorder.add_line(cluster.cluster().name(), line);
     }
 
-    /// Returns the cluster whose plan, recording and timeline have a call; `None` for a call of STS.
+    /// Returns the cluster whose plan, recording and timeline handle a call, or `None` for a call to STS.
     fn cluster_for(&self, call: &ApiCall<'_>) -> Option<Arc<ClusterService>> {
         let prefix = AwsService::of(&function(call))?.prefix;
-        let planned = self.manager.services().into_iter().find(|cluster| {
-            let plan = cluster.interceptor().plan.read();
-            let faults = plan.iter().flat_map(|plan| &plan.judge.plan().faults);
-            faults.flat_map(|fault| &fault.when.functions).any(|function| function.starts_with(prefix))
-        });
-        planned.or_else(|| {
-            let mut cached = self.default_cluster.lock();
-            cached.take_if(|(_, read)| read.elapsed() > CACHE_TIME);
-            let (name, _) = cached.get_or_insert_with(|| (self.manager.default_cluster(), Instant::now()));
-            self.manager.served(name)
-        })
+        let planned = self.manager.services().into_iter().find(|cluster| plan_names_api(cluster, prefix));
+        if planned.is_some() {
+            return planned;
+        }
+
+        let mut cached = self.default_cluster.lock();
+        cached.take_if(|(_, looked_up)| looked_up.elapsed() > DEFAULT_CLUSTER_TTL);
+        let (name, _) = cached.get_or_insert_with(|| (self.manager.default_cluster(), Instant::now()));
+        self.manager.served(name)
     }
 
-    /// Returns what happens to an attempt, and its number.
+    /// Returns what the plan does to an attempt, and the attempt's number.
     fn decide(
         &self,
         cluster: &ClusterService,
@@ -188,15 +195,17 @@ impl AwsInterceptor {
         let function = function(call);
         let is_ecdsa = call.signing_algorithm.as_ref().is_some_and(|name| name.starts_with("ECDSA"));
         let intercepted = InterceptedCall {
-            mechanism: is_ecdsa.then_some(MechanismType(ck::CKM_ECDSA)),
+            mechanism: if is_ecdsa { Some(MechanismType(ck::CKM_ECDSA)) } else { None },
             ..InterceptedCall::of_aws(&function, call.resource.as_deref(), key_names)
         };
+
         self.retries.decide(call, plan, |retry| {
             let outcome = interceptor.with_judge(plan.map(Arc::as_ref), |judge, now| match retry {
                 Some((previous, attempt)) => judge.decide_retry(&intercepted, previous, attempt, now),
                 None => judge.decide(&intercepted, now),
             });
-            // The plan notes its events itself.
+
+            // Count a fault once for all attempts of a call. The plan counts its events itself.
             if let Some(fault) = plan.and_then(|plan| plan.fired(&outcome))
                 && fault.event().is_none()
                 && retry.is_none_or(|(previous, _)| previous.fault != outcome.fault)
@@ -207,30 +216,45 @@ impl AwsInterceptor {
         })
     }
 
-    /// Adds an attempt to the timeline: each one while the daemon measures, and otherwise those that fail.
-    fn list(&self, call: &ApiCall<'_>, result: &CallResult, fault: Option<usize>, begun: Instant) {
-        if (result.is_err() || self.manager.shared_state().is_measured())
-            && let Some(cluster) = self.cluster_for(call)
-        {
-            let listed = ListedCall {
-                aws_result: Some(result_name(result)),
-                fault,
-                key: call.resource.as_deref().map(short),
-                message: result.as_ref().err().map(|exception| short(&exception.message)),
-                ..ListedCall::of(function(call), None)
-            };
-
-            let timeline = &cluster.interceptor().timeline;
-            if result.is_err() {
-                timeline.add_failed(listed.clone(), Moment::now());
-            }
-            timeline.add(listed, Moment::now(), Some(begun.elapsed()));
+    /// Adds an attempt to the timeline. Successful attempts are added only while the console or the metrics
+    /// server runs.
+    fn add_to_timeline(
+        &self,
+        call: &ApiCall<'_>,
+        result: &CallResult,
+        fault: Option<usize>,
+        started: Instant,
+    ) {
+        if result.is_ok() && !self.manager.shared_state().is_measured() {
+            return;
         }
+        let Some(cluster) = self.cluster_for(call) else { return };
+
+        let listed = ListedCall {
+            aws_result: Some(result_name(result)),
+            fault,
+            key: call.resource.as_deref().map(short),
+            message: result.as_ref().err().map(|exception| short(&exception.message)),
+            ..ListedCall::of(function(call), None)
+        };
+
+        let timeline = &cluster.interceptor().timeline;
+        if result.is_err() {
+            timeline.add_failed(listed.clone(), Moment::now());
+        }
+        timeline.add(listed, Moment::now(), Some(started.elapsed()));
     }
 }
 
-/// Does what a plan has decided about an attempt, whose delay has passed.
-fn carry_out(
+/// Returns whether a cluster's fault plan has a fault for a function that starts with `prefix`.
+fn plan_names_api(cluster: &ClusterService, prefix: &str) -> bool {
+    let plan = cluster.interceptor().plan.read();
+    let faults = plan.iter().flat_map(|plan| &plan.judge.plan().faults);
+    faults.flat_map(|fault| &fault.when.functions).any(|function| function.starts_with(prefix))
+}
+
+/// Performs or fails an attempt, as the plan has decided. The fault's delay has already passed.
+fn apply_outcome(
     plan: &RunningPlan,
     outcome: &Outcome,
     call: &ApiCall<'_>,
@@ -239,6 +263,7 @@ fn carry_out(
     let Some(fault) = plan.fired(outcome) else {
         return perform(Delivery::Sent);
     };
+
     let fail = |status, exception| {
         let failed = FailedCall {
             exception,
@@ -265,13 +290,15 @@ fn carry_out(
     perform(Delivery::Sent)
 }
 
-/// Returns the resource of a call as AWS's messages name it: a key by its ARN, also if the call has an alias.
+/// Returns a call's resource as AWS's error messages name it. A key is named by its ARN, even if the call
+/// uses an alias.
 fn resource_arn(call: &ApiCall<'_>) -> String {
     let arn =
         call.resource_names().into_iter().find(|name| name.starts_with("arn:") && !name.contains(":alias/"));
     arn.or_else(|| call.resource.clone()).unwrap_or_else(|| "*".to_owned())
 }
 
+/// Returns the name that fault plans use for a call's operation, such as `kms:Sign`.
 fn function(call: &ApiCall<'_>) -> String {
     format!("{}:{}", call.api.scope, call.operation.name)
 }
@@ -280,7 +307,7 @@ fn result_name(result: &CallResult) -> &'static str {
     result.as_ref().map_or_else(|exception| exception.name, |_| AWS_OK)
 }
 
-/// Returns what a recording says about a call's input and output.
+/// Returns the parts of a call's input and output that a recording keeps.
 fn arguments(call: &ApiCall<'_>, result: &CallResult) -> Value {
     let mut arguments = json!({});
     if let Some(algorithm) = &call.signing_algorithm {
@@ -296,8 +323,8 @@ fn arguments(call: &ApiCall<'_>, result: &CallResult) -> Value {
     arguments
 }
 
-/// Returns the ID of the KMS key that a call has created, or the name of the alias.
-fn created(call: &ApiCall<'_>, response: &[u8]) -> Option<Value> {
+/// Returns the ID of the KMS key, or the name of the alias, that a call has created.
+fn created_resource(call: &ApiCall<'_>, response: &[u8]) -> Option<Value> {
     let (document, member) = match call.operation.name {
         "CreateKey" => (response, "/KeyMetadata/KeyId"),
         "CreateAlias" => (call.request.body, "/AliasName"),

@@ -1,5 +1,5 @@
-//! Recognizes the retries of an SDK. By default all attempts of a call meet the same fault: one that hit a
-//! single attempt would only test the SDK.
+//! Recognizes an SDK's retries of a call. By default, a fault hits all attempts of a call, because a fault
+//! that hit a single attempt would test only the SDK's retry logic.
 
 use std::collections::VecDeque;
 use std::hash::{BuildHasher, RandomState};
@@ -11,27 +11,28 @@ use strongroom_daemon_listener::RunningPlan;
 use strongroom_faults::{AwsException, Outcome, Verdict};
 use strongroom_model::AWS_THROTTLING;
 
-/// The most calls that are remembered.
+/// The maximum number of recent calls whose outcomes are kept.
 const MAX_CALLS: usize = 1024;
-/// The SDKs that don't number their attempts: a part of the user agent, and the exceptions with status 400
-/// that it retries beside throttling.
+/// The SDKs that don't number their attempts. Each entry has a part of the SDK's user agent, and the
+/// exceptions with status 400 that the SDK retries in addition to throttling.
 const UNNUMBERED_SDKS: [(&str, &[&str]); 3] = [
     ("aws-sdk-go/1.", &["ExpiredTokenException"]),
     ("aws-sdk-nodejs/2.", &["ExpiredTokenException"]),
     ("aws-sdk-ruby", &["LimitExceededException"]),
 ];
-/// How many attempts these SDKs make by default.
+/// How many attempts the SDKs in [`UNNUMBERED_SDKS`] make by default.
 const DEFAULT_ATTEMPTS: u32 = 4;
 
-/// The decisions about recent calls.
+/// The outcomes of recent calls, with which later attempts are compared.
 #[derive(Default)]
 pub(super) struct Retries {
     hasher: RandomState,
-    /// The latest first.
-    calls: Mutex<VecDeque<Decided>>,
+    /// The most recent call comes first.
+    calls: Mutex<VecDeque<RecentCall>>,
 }
 
-struct Decided {
+struct RecentCall {
+    /// A hash of the call's invocation ID, operation and body.
     fingerprint: u64,
     plan: Weak<RunningPlan>,
     outcome: Outcome,
@@ -39,8 +40,8 @@ struct Decided {
 }
 
 impl Retries {
-    /// Returns the decision about a call, and which attempt this is, from 1. For a retry, `decide` gets the
-    /// previous decision and that number.
+    /// Returns the outcome that `decide` chooses for an attempt, and the attempt's number, counted from 1.
+    /// For a retry, `decide` receives the previous attempt's outcome and the new attempt's number.
     pub(super) fn decide(
         &self,
         call: &ApiCall<'_>,
@@ -50,33 +51,33 @@ impl Retries {
         let fingerprint =
             self.hasher.hash_one((call.invocation_id(), call.operation.name, call.request.body));
         let plan = plan.map_or_else(Weak::new, Arc::downgrade);
+
         let mut calls = self.calls.lock();
-        let earlier = calls.iter_mut().find(|earlier| earlier.fingerprint == fingerprint);
-        if let Some(earlier) =
-            earlier.filter(|earlier| earlier.plan.ptr_eq(&plan) && earlier.is_retried_by(call))
+        if let Some(earlier) = calls.iter_mut().find(|earlier| earlier.fingerprint == fingerprint)
+            && earlier.plan.ptr_eq(&plan)
+            && earlier.is_retried_by(call)
         {
             earlier.attempts = earlier.attempts.saturating_add(1);
             earlier.outcome = decide(Some((&earlier.outcome, earlier.attempts)));
             return (earlier.outcome.clone(), earlier.attempts);
         }
+
         let outcome = decide(None);
-        // A rate decides about each attempt.
+        // A rate limit applies to each attempt separately, so a throttled call isn't kept.
         if outcome.verdict != Verdict::Busy {
             calls.truncate(MAX_CALLS - 1);
-            calls.push_front(Decided { fingerprint, plan, outcome: outcome.clone(), attempts: 1 });
+            calls.push_front(RecentCall { fingerprint, plan, outcome: outcome.clone(), attempts: 1 });
         }
         (outcome, 1)
     }
 }
 
-impl Decided {
+impl RecentCall {
+    /// Returns whether `call`, which has the same fingerprint, is a retry rather than a new call.
     fn is_retried_by(&self, call: &ApiCall<'_>) -> bool {
-        let headers = call.request.headers;
-        let agent = headers.get("user-agent").and_then(|agent| agent.to_str().ok()).unwrap_or_default();
-        let sdk = UNNUMBERED_SDKS.iter().find(|(name, _)| agent.contains(name));
-        let Some((_, retried)) = sdk.filter(|_| !headers.contains_key("amz-sdk-request")) else {
-            return call.is_retry();
-        };
+        let Some(retried) = exceptions_retried_without_number(call) else { return call.is_retry() };
+
+        // The attempt has no number, so assume a retry if the SDK would retry the previous outcome.
         let has_attempts_left = call.invocation_id().is_some() || self.attempts < DEFAULT_ATTEMPTS;
         match self.outcome.verdict {
             Verdict::Throw(AwsException { name, status }) => {
@@ -86,4 +87,15 @@ impl Decided {
             _ => false,
         }
     }
+}
+
+/// If a call comes from an SDK that doesn't number its attempts, returns that SDK's retried exceptions.
+fn exceptions_retried_without_number(call: &ApiCall<'_>) -> Option<&'static [&'static str]> {
+    let headers = call.request.headers;
+    if headers.contains_key("amz-sdk-request") {
+        return None;
+    }
+
+    let agent = headers.get("user-agent").and_then(|agent| agent.to_str().ok()).unwrap_or_default();
+    UNNUMBERED_SDKS.iter().find(|(name, _)| agent.contains(name)).map(|(_, retried)| *retried)
 }

@@ -1,4 +1,4 @@
-//! Errors of a token's daemon. Only those about real damage advise deleting anything.
+//! Errors of a token's daemon. Only the errors that mean real corruption advise the user to delete anything.
 
 use std::io;
 
@@ -10,24 +10,24 @@ use strongroom_store::StoreError;
 
 use crate::manager::{ManagerError, StartError};
 
-/// Why a token can't be served. The message follows the token's path.
+/// Why a token can't be served. The message is printed after the token's path.
 #[derive(Debug, thiserror::Error)]
 pub enum TokenServiceError {
-    /// Its store or its key is damaged or missing.
+    /// The token's store or key is corrupt or missing.
     #[error("{0}; restore the token from a copy, or delete it")]
     Damaged(String),
-    /// The same for what Strongroom has added to a token that SoftHSM wrote.
+    /// The files that Strongroom has added to a token that SoftHSM wrote are corrupt or missing.
     #[error(
         "{0}; restore the files strongroom.* from a copy, or move them away to get the token as SoftHSM left it"
     )]
     DamagedAddition(String),
-    /// Its files may be intact.
+    /// The token can't be used at the moment, but its files may be intact.
     #[error("{0}")]
     Unusable(String),
     /// A new token's files can't be written.
     #[error("its files can't be written: {0}")]
     Unwritable(#[from] io::Error),
-    /// Its key or one of SoftHSM's files can't be read.
+    /// The token's key, or one of SoftHSM's files, can't be read.
     #[error(transparent)]
     Key(#[from] TokenError),
     /// The home directory can't be used.
@@ -42,9 +42,12 @@ pub enum TokenServiceError {
 }
 
 impl TokenServiceError {
-    /// Says that the damage isn't in SoftHSM's files.
+    /// Attributes corruption to the files that Strongroom has added, rather than to SoftHSM's own files.
     pub(super) fn in_addition(self) -> Self {
-        if let Self::Damaged(cause) = self { Self::DamagedAddition(cause) } else { self }
+        match self {
+            Self::Damaged(cause) => Self::DamagedAddition(cause),
+            other => other,
+        }
     }
 }
 
@@ -54,7 +57,7 @@ impl From<Error> for TokenServiceError {
     }
 }
 
-// The usual messages advise a restore, but a token has no backups.
+// A store's own messages advise restoring a backup. A token has no backups, so only the causes are kept.
 impl From<StoreError> for TokenServiceError {
     fn from(error: StoreError) -> Self {
         match error {

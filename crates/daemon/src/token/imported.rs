@@ -1,5 +1,6 @@
-//! Serves a token that SoftHSM wrote from a cluster in memory. The public objects are loaded at the start,
-//! and the private ones with the user's PIN. Each commit goes to the token's [`Overlay`].
+//! Serves a token that SoftHSM wrote, from a cluster in memory. Public objects are loaded at the start, and
+//! private objects once the user's PIN is known. Each commit is saved in the token's [`Overlay`], so that
+//! SoftHSM's own files are never changed.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::PathBuf;
@@ -21,10 +22,10 @@ use strongroom_store::Store;
 use super::migration::UnprotectedCopy;
 use super::{TokenServiceError, uninitialized, user_name};
 
-/// The lowest handle of an object that a node creates. Those of other objects follow from their IDs, so each
-/// daemon has the same ones.
+/// The lowest handle for objects that a node creates. The handles of SoftHSM's objects are lower, and are
+/// derived from the objects' IDs, so that they are the same in each daemon.
 const FIRST_NEW_HANDLE: u64 = 1 << 30;
-/// Stands for the name of an object in the overlay that another key has encrypted.
+/// The name that warnings use for an object in the overlay that another key has encrypted.
 const UNREADABLE_CHANGE: &str =
     "one in strongroom.changes: restore the earlier token.object, or move that file away";
 const UNPROTECTED_COPY: &str =
@@ -35,26 +36,28 @@ const DIVERGED: &str = "SoftHSM's files have changed or were restored, and the e
 /// A token that SoftHSM wrote.
 pub(crate) struct ImportedToken {
     directory: TokenDirectory,
-    /// Commits lock this, so its holder must not commit.
+    /// Each commit takes this lock, so a thread that holds the lock must not commit.
     state: Mutex<State>,
-    /// Makes other logins wait until the first has loaded all objects.
+    /// Makes further logins wait until the first login has loaded all objects.
     unlocking: Mutex<()>,
 }
 
 struct State {
     overlay: Overlay,
     copy: Option<UnprotectedCopy>,
+    /// The stamps of SoftHSM's files when they were read, for detecting changes.
     stamps: Vec<(PathBuf, Option<Stamp>)>,
-    /// What each role's PIN has decrypted.
+    /// The keys that each role's PIN has decrypted.
     keys: BTreeMap<Role, Keys>,
     ids: HashMap<Handle, ObjectId>,
-    /// The objects whose next commit only loads them.
+    /// The objects whose next commit only loads them into the cluster, and must not be saved in the overlay.
     loading: HashSet<Handle>,
     /// The names of the objects that can't be loaded.
     skipped: Vec<String>,
 }
 
 impl ImportedToken {
+    /// Reads SoftHSM's files and the overlay. Nothing is decrypted yet.
     pub(super) fn read(directory: &TokenDirectory) -> Result<Arc<Self>, TokenServiceError> {
         let stamps = stamps(directory);
         let token =
@@ -79,7 +82,8 @@ impl ImportedToken {
         }))
     }
 
-    /// Creates the cluster with the public objects. Nobody knows its users' passwords.
+    /// Creates the cluster, and loads the public objects. The users have random passwords until
+    /// [`Self::unlock`] replaces them with the PINs.
     pub(super) fn create_cluster(
         self: &Arc<Self>,
         store: Arc<dyn Store>,
@@ -92,17 +96,22 @@ impl ImportedToken {
             state.overlay.ids().filter(|id| !id.is_hash()).max().map_or(FIRST_NEW_HANDLE, |id| id.0);
         drop(state);
 
-        let password = || Blob::from(hex(&random::bytes::<16>()).into_bytes());
+        let mut crypto_users = Vec::new();
+        if has_user {
+            crypto_users.push((user_name(Role::CryptoUser), random_password()));
+        }
         let label = self.directory.header()?.map(|header| header.name().replace(char::is_control, "?"));
         let options = CreateOptions {
             label: label.filter(|label| !label.is_empty()),
-            officer_password: Some(password()),
-            crypto_users: has_user.then(|| (user_name(Role::CryptoUser), password())).into_iter().collect(),
+            officer_password: Some(random_password()),
+            crypto_users,
             uninitialized: false,
             ..uninitialized()
         };
         let cluster = Cluster::create(store, &options, &SealingKey::generate(), clock, HashCost::Fast)?;
-        // A client may still have the handle of an object that an earlier daemon has deleted.
+
+        // Skip a random number of handles, because a client may still have the handle of an object that an
+        // earlier daemon has deleted.
         cluster.set_next_handle(last_handle + 1 + u64::from(u16::from_le_bytes(random::bytes())))?;
 
         let token = Arc::clone(self);
@@ -112,17 +121,20 @@ impl ImportedToken {
         Ok(cluster)
     }
 
-    /// Gives a role its PIN as password if it's the right one, and the user the private objects.
+    /// If `pin` is the role's PIN, makes it the password of the role's user in the cluster. The user's PIN
+    /// also loads the private objects. A wrong PIN changes nothing, so the login that follows fails.
     pub(crate) fn unlock(&self, cluster: &Cluster, role: Role, pin: &[u8]) -> Result<()> {
         let _unlocking = self.unlocking.lock();
         let mut state = self.state.lock();
         if state.keys.contains_key(&role) {
             return Ok(());
         }
+
         let Some(keys) = state.open(&self.directory, role, pin) else { return Ok(()) };
         state.overlay.remove_retired_pins();
 
-        // Tickets are valid for each daemon that has got the PIN, and can't be forged without it.
+        // Derive the masking key from what the PIN decrypts. Tickets are then valid in each daemon that has
+        // received the PIN, and can't be forged without the PIN.
         if state.keys.is_empty() {
             cluster.masking_keys().adopt(&keys.derive("masking").to_bytes(), &Default::default())?;
         }
@@ -132,19 +144,20 @@ impl ImportedToken {
         if role == Role::CryptoUser {
             self.load(cluster, Some(&keys))?;
         }
+
         let Some(epoch) = self.state.lock().overlay.epoch(role) else { return Ok(()) };
         let user = User { epoch, id: None, ..User::with_password(pin, HashCost::Fast)? };
         cluster.put(RecordKey::User(role, user_name(role)), Record::User(Arc::new(user)))
     }
 
-    /// Returns whether the token's files have the content that the cluster was loaded from.
+    /// Returns whether the token's files still have the content that the cluster was loaded from.
     pub(super) fn is_current(&self) -> bool {
         let stamps = stamps(&self.directory);
         let mut state = self.state.lock();
         if stamps != state.stamps {
             match Token::read(self.directory.path()) {
                 Ok(Some(token)) if state.overlay.is_based_on(&token) => state.stamps = stamps,
-                // The next check sees what SoftHSM is writing.
+                // SoftHSM is writing to the files, so leave the decision to the next check.
                 Err(TokenError::InUse(_)) => {}
                 _ => return false,
             }
@@ -153,7 +166,7 @@ impl ImportedToken {
         state.overlay.is_current() && state.copy.is_some() == self.directory.has_unprotected_copy()
     }
 
-    /// Returns what each program must tell its user.
+    /// Returns the warning that each program using the token must print, if there is one.
     pub(crate) fn warning(&self) -> Option<String> {
         let state = self.state.lock();
         let mut warnings = Vec::new();
@@ -176,14 +189,16 @@ impl ImportedToken {
         if warnings.is_empty() { None } else { Some(warnings.join("; ")) }
     }
 
+    /// Loads the public objects into the cluster or, with the user's `keys`, the private objects.
     fn load(&self, cluster: &Cluster, keys: Option<&Keys>) -> Result<()> {
         let masking = cluster.masking_keys();
         let owner = keys.map(|_| user_name(Role::CryptoUser));
         let objects = self.state.lock().overlay.objects(keys);
 
         for (id, attributes) in objects {
-            let object =
-                attributes.map(|all| StoredObject::new(&masking, owner.clone(), completed(all), None));
+            let object = attributes
+                .map(|attributes| StoredObject::new(&masking, owner.clone(), normalize(attributes), None));
+
             let mut state = self.state.lock();
             let Some(Ok(object)) = object else {
                 let name = state.overlay.name(id).unwrap_or(UNREADABLE_CHANGE).to_owned();
@@ -191,7 +206,7 @@ impl ImportedToken {
                 continue;
             };
 
-            let handle = state.begin_loading(id);
+            let handle = state.start_loading(id);
             drop(state);
             cluster.put(RecordKey::Object(handle), Record::Object(Arc::new(object)))?;
         }
@@ -200,10 +215,14 @@ impl ImportedToken {
 }
 
 impl State {
-    /// Returns what a PIN decrypts. The first right one also replaces an unprotected copy.
+    /// Returns the keys that a PIN decrypts, or `None` if the PIN is wrong. The first correct PIN also
+    /// migrates an unprotected copy into the overlay.
     fn open(&mut self, directory: &TokenDirectory, role: Role, pin: &[u8]) -> Option<Keys> {
         let keys = self.overlay.unlock(role, pin);
-        let Some(copy) = self.copy.as_ref().filter(|_| self.keys.is_empty()) else { return keys };
+        let Some(copy) = &self.copy else { return keys };
+        if !self.keys.is_empty() {
+            return keys;
+        }
 
         let keys = copy.merge(&mut self.overlay, role, pin, keys)?;
         if self.overlay.commit(Vec::new()).is_ok() && UnprotectedCopy::delete(directory).is_ok() {
@@ -212,17 +231,22 @@ impl State {
         Some(keys)
     }
 
-    fn begin_loading(&mut self, id: ObjectId) -> Handle {
+    /// Assigns a handle to an object that is about to be loaded. If the handles of two IDs collide, the later
+    /// object gets the next free handle.
+    fn start_loading(&mut self, id: ObjectId) -> Handle {
         let mut handle = Handle(if id.is_hash() { 1 + id.0 % (FIRST_NEW_HANDLE / 2) } else { id.0 });
         while *self.ids.entry(handle).or_insert(id) != id {
             handle.0 += 1;
         }
+
         self.loading.insert(handle);
         handle
     }
 
+    /// Saves the writes of a commit in the overlay.
     fn commit(&mut self, writes: &[Written], masking: &MaskingKeys) -> Result<()> {
-        // Only `C_InitToken` deletes the user. The cluster may lack the private objects then.
+        // Only `C_InitToken` deletes the user. The private objects may not be loaded at that point, so delete
+        // all objects in the overlay, and not just those in `writes`.
         let user = RecordKey::User(Role::CryptoUser, user_name(Role::CryptoUser));
         let is_reset = writes.iter().any(|write| write.key == user && write.record.is_none());
         let mut edits = if is_reset { self.overlay.ids().map(Edit::Delete).collect() } else { Vec::new() };
@@ -236,26 +260,26 @@ impl State {
         Ok(())
     }
 
-    /// Returns what the overlay must store of a write.
+    /// Converts a write into the edit that the overlay must store, if any.
     fn edit(
         &mut self,
         key: &RecordKey,
         record: Option<&Record>,
         masking: &MaskingKeys,
     ) -> Result<Option<Edit>> {
-        let id = |handle: &Handle| self.ids.get(handle).copied().unwrap_or(ObjectId(handle.0));
         Ok(match (key, record) {
             (RecordKey::Object(handle), Some(Record::Object(object))) => {
                 if self.loading.remove(handle) {
                     return Ok(None);
                 }
+                let attributes = object.unseal(masking)?;
                 Some(Edit::Put(
-                    id(handle),
-                    object.unseal(masking)?,
+                    self.object_id(*handle),
+                    attributes,
                     self.keys.get(&Role::CryptoUser).cloned(),
                 ))
             }
-            (RecordKey::Object(handle), _) => Some(Edit::Delete(id(handle))),
+            (RecordKey::Object(handle), _) => Some(Edit::Delete(self.object_id(*handle))),
             (RecordKey::User(role, name), _) if *name != user_name(*role) => {
                 let message = "a token that SoftHSM wrote has only the users admin and app";
                 return Err(Error::new(ReturnCode::FUNCTION_NOT_SUPPORTED, message));
@@ -271,10 +295,18 @@ impl State {
         })
     }
 
-    /// Encrypts a role's keys for its new PIN. The SO's serve for the user, unless objects would be lost.
+    /// Returns the ID of a loaded object. An object that a node has created uses its handle as its ID.
+    fn object_id(&self, handle: Handle) -> ObjectId {
+        self.ids.get(&handle).copied().unwrap_or(ObjectId(handle.0))
+    }
+
+    /// Encrypts a role's keys under its new PIN. If the user's keys aren't known, the SO's keys are used
+    /// instead, unless that would make some objects unreadable.
     fn seal_keys(&self, role: Role, user: &User) -> Result<Pin> {
-        let of_officer = || self.keys.get(&Role::Admin).filter(|keys| self.overlay.is_readable_with(keys));
-        let keys = self.keys.get(&role).or_else(of_officer);
+        let keys = self
+            .keys
+            .get(&role)
+            .or_else(|| self.keys.get(&Role::Admin).filter(|keys| self.overlay.is_readable_with(keys)));
 
         keys.and_then(|keys| self.overlay.seal_pin(role, keys, &user.password, user.epoch)).ok_or_else(|| {
             let message = "only the present user PIN decrypts strongroom.changes: change it with C_SetPIN";
@@ -283,8 +315,13 @@ impl State {
     }
 }
 
-/// Adds what older versions of SoftHSM don't store, and drops attributes that no client can ask for here.
-fn completed(mut attributes: Attributes) -> Attributes {
+fn random_password() -> Blob {
+    Blob::from(hex(&random::bytes::<16>()).into_bytes())
+}
+
+/// Adds the flags that older versions of SoftHSM don't store, and drops attributes that no client can query
+/// here.
+fn normalize(mut attributes: Attributes) -> Attributes {
     attributes.extract(|attribute| attribute.shape().is_none());
     for flag in [A::PRIVATE, A::MODIFIABLE, A::COPYABLE, A::DESTROYABLE] {
         if !attributes.contains(flag) {

@@ -1,5 +1,8 @@
-//! Replaces what commit a2c6157c added to a token that SoftHSM wrote: a whole cluster, with its root key in
-//! clear. The differences between the two become the token's [`Overlay`].
+//! Migrates the unprotected copy of a token that SoftHSM wrote.
+//!
+//! Strongroom at commit a2c6157c served such a token by copying it into a whole cluster, whose root key was
+//! stored in the clear. The migration turns the differences between that copy and SoftHSM's files into the
+//! token's [`Overlay`], and then deletes the copy.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -7,6 +10,7 @@ use std::{fs, io};
 
 use strongroom_crypto::bare_point;
 use strongroom_crypto::password::{self, HashCost};
+use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{AttributeType as A, Attributes, Role, Value, hex, without_leading_zeros};
 use strongroom_node::state::{Record, RecordKey, User};
 use strongroom_softhsm::{Edit, Keys, ObjectId, Overlay};
@@ -14,13 +18,15 @@ use strongroom_softhsm_files::{TokenDirectory, files};
 
 use super::{TokenServiceError, open_in_memory, user_name};
 
-/// The purpose of the user's password while the private objects were missing.
+/// The context from which the user's placeholder password was derived while the private objects weren't
+/// copied yet.
 const ENCRYPTED: &str = "softhsm import: encrypted";
-/// The purpose of the password of a role whose PIN nobody had given.
+/// The context from which a role's placeholder password was derived while that role's PIN was unknown.
 const UNCLAIMED: &str = "softhsm import: unclaimed";
-/// The longest list of copied objects, in bytes.
+/// The maximum size of the file that lists the copied objects, in bytes.
 const MAX_MARKER: usize = 64 * 1024 * 1024;
-/// The attributes that the copy has computed anew. No client can change them.
+/// The attributes that were recomputed for the copy. No client can change them, so they are ignored in
+/// comparisons.
 const COMPUTED: [A; 11] = [
     A::LOCAL,
     A::KEY_GEN_MECHANISM,
@@ -35,18 +41,18 @@ const COMPUTED: [A; 11] = [
     A::PRIME_BITS,
 ];
 
-/// What such a cluster has beyond its public objects.
+/// The parts of an unprotected copy that can be migrated only once a PIN is known.
 pub(super) struct UnprotectedCopy {
-    /// The names of the objects that SoftHSM had then.
+    /// The names of the objects that SoftHSM had when the copy was created.
     copied: HashSet<String>,
-    /// `None` if they weren't copied.
+    /// The copy's private objects, or `None` if they were never copied.
     private: Option<Vec<Attributes>>,
-    /// The roles that have a PIN as their password.
+    /// The roles whose password in the copy is a real PIN rather than a placeholder.
     users: BTreeMap<Role, Arc<User>>,
 }
 
 impl UnprotectedCopy {
-    /// Reads a token's copy, if it has one, and gives the overlay the changes to public objects.
+    /// Reads a token's copy, if it has one, and applies the copy's changes to public objects to the overlay.
     pub(super) fn read(
         directory: &TokenDirectory,
         overlay: &mut Overlay,
@@ -68,20 +74,22 @@ impl UnprotectedCopy {
                 _ => {}
             }
         }
+
         if !users.contains_key(&Role::CryptoUser) && overlay.epoch(Role::CryptoUser).is_some() {
             overlay.assume(vec![Edit::SetPin(Role::CryptoUser, None)]);
         }
 
-        let has_placeholder =
-            |user: &User, purpose| is_password(hex(&root.derive(purpose).to_bytes()).as_bytes(), user);
-        let is_complete = !users.values().any(|user| has_placeholder(user, ENCRYPTED));
-        users.retain(|_, user| !has_placeholder(user, ENCRYPTED) && !has_placeholder(user, UNCLAIMED));
+        let is_complete = !users.values().any(|user| has_placeholder(user, &root, ENCRYPTED));
+        users.retain(|_, user| {
+            !has_placeholder(user, &root, ENCRYPTED) && !has_placeholder(user, &root, UNCLAIMED)
+        });
 
         let (private, public): (Vec<_>, Vec<_>) =
             objects.into_iter().partition(|object| object.bool(A::PRIVATE) == Some(true));
         let marker = files::read(&directory.import_marker(), MAX_MARKER)?;
         let copied = String::from_utf8_lossy(&marker).lines().map(str::to_owned).collect();
-        let copy = Self { copied, private: is_complete.then_some(private), users };
+
+        let copy = Self { copied, private: if is_complete { Some(private) } else { None }, users };
         overlay.assume(copy.differences(overlay, &public, None));
         Ok(Some(copy))
     }
@@ -90,8 +98,11 @@ impl UnprotectedCopy {
         self.users.contains_key(&Role::CryptoUser)
     }
 
-    /// Gives the overlay the PINs and the changes to private objects. `keys` are what the PIN has decrypted
-    /// there. Returns `None` if it's wrong for the copy, too.
+    /// Applies the copy's PINs and its changes to private objects to the overlay, and returns the role's
+    /// keys.
+    ///
+    /// `keys` are the keys that `pin` has decrypted in the overlay, if any. Returns `None` if the PIN is
+    /// wrong for both the overlay and the copy.
     pub(super) fn merge(
         &self,
         overlay: &mut Overlay,
@@ -119,34 +130,39 @@ impl UnprotectedCopy {
         }
         overlay.assume(edits);
 
-        // The overlay has a newer PIN if a script has restored the copy after an earlier migration.
+        // Check the PIN again: the overlay has a newer PIN if a script has restored the copy after an earlier
+        // migration.
         overlay.unlock(role, pin)
     }
 
-    /// Deletes a token's copy. Without the key, the rest is harmless.
+    /// Deletes a token's copy. The key goes first, because the other files are harmless without it.
     pub(super) fn delete(directory: &TokenDirectory) -> io::Result<()> {
         [directory.key(), directory.store(), directory.import_marker()].iter().try_for_each(fs::remove_file)
     }
 
-    /// Returns the changes that turn SoftHSM's public or private objects into those of the copy.
+    /// Returns the edits that turn SoftHSM's objects into `copies`: the public objects, or with `keys` the
+    /// private ones.
     fn differences(&self, overlay: &Overlay, copies: &[Attributes], keys: Option<&Keys>) -> Vec<Edit> {
-        let names = |object: &Attributes| [A::LABEL, A::ID].map(|name| object.get(name).cloned());
         let mut unmatched = HashMap::<_, Vec<&Attributes>>::new();
         for copy in copies {
-            unmatched.entry(names(copy)).or_default().push(copy);
+            unmatched.entry(label_and_id(copy)).or_default().push(copy);
         }
 
+        // An original without an unchanged copy was deleted or modified, unless SoftHSM has added it since
+        // the copy.
         let mut edits = Vec::new();
         for (id, original) in overlay.softhsm_objects(keys) {
             let copy = original.and_then(|original| {
-                let candidates = unmatched.get_mut(&names(&original))?;
-                Some(candidates.swap_remove(candidates.iter().position(|copy| is_copy(copy, &original))?))
+                let candidates = unmatched.get_mut(&label_and_id(&original))?;
+                let position = candidates.iter().position(|copy| is_copy(copy, &original))?;
+                Some(candidates.swap_remove(position))
             });
             if copy.is_none() && overlay.name(id).is_some_and(|name| self.copied.contains(name)) {
                 edits.push(Edit::Delete(id));
             }
         }
 
+        // The remaining copies are new or modified objects.
         for copy in unmatched.into_values().flatten() {
             let id = ObjectId::of(&[copy.bytes(A::UNIQUE_ID).unwrap_or_default()]);
             edits.push(Edit::Put(id, copy.clone(), keys.cloned()));
@@ -155,11 +171,21 @@ impl UnprotectedCopy {
     }
 }
 
+fn label_and_id(object: &Attributes) -> [Option<Value>; 2] {
+    [A::LABEL, A::ID].map(|attribute| object.get(attribute).cloned())
+}
+
+/// Returns whether a user's password is the placeholder that was derived from `root` for `context`.
+fn has_placeholder(user: &User, root: &SealingKey, context: &str) -> bool {
+    is_password(hex(&root.derive(context).to_bytes()).as_bytes(), user)
+}
+
 fn is_password(given: &[u8], user: &User) -> bool {
     password::verify(given, &user.password, HashCost::Fast)
 }
 
-/// Returns whether an object is the unchanged copy of one of SoftHSM's. A false negative only costs space.
+/// Returns whether `copy` is an unchanged copy of SoftHSM's object `original`. A false negative only wastes
+/// space.
 fn is_copy(copy: &Attributes, original: &Attributes) -> bool {
     let is_ec_key = copy.contains(A::EC_PARAMS);
     copy.iter().all(|(attribute, value)| match (value, original.get(attribute)) {

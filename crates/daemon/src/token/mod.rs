@@ -1,4 +1,5 @@
-//! Where the users and objects of a token in SoftHSM's place are stored.
+//! Stores the users and objects of a token in SoftHSM mode. A token that Strongroom has created has a store
+//! of its own. A token that SoftHSM wrote is served from SoftHSM's files, with an overlay for changes.
 
 mod error;
 mod imported;
@@ -23,14 +24,14 @@ use self::imported::ImportedToken;
 use self::store::TokenStore;
 use crate::manager::inspection::object_summary;
 
-/// The files of a token, by who has created it.
+/// The storage of a token, depending on which program has created the token.
 pub(crate) enum Storage {
     Strongroom { store: Arc<TokenStore>, root: Box<SealingKey>, is_new: bool },
     SoftHsm(Arc<ImportedToken>),
 }
 
 impl Storage {
-    /// Reads a token. An empty directory gets a root key and an empty store.
+    /// Opens a token. A writable directory without a token gets a new root key and an empty store.
     pub(crate) fn open(directory: &TokenDirectory, is_writable: bool) -> Result<Self, TokenServiceError> {
         if directory.is_of_softhsm() {
             return ImportedToken::read(directory).map(Self::SoftHsm);
@@ -45,7 +46,7 @@ impl Storage {
         })
     }
 
-    /// Returns a store for [`Self::open_cluster`].
+    /// Returns the store to pass to [`Self::open_cluster`].
     pub(crate) fn store(&self) -> Arc<dyn Store> {
         match self {
             Self::Strongroom { store, .. } => store.clone(),
@@ -53,6 +54,7 @@ impl Storage {
         }
     }
 
+    /// Opens the token's cluster in `store`, or creates it for a new or an imported token.
     pub(crate) fn open_cluster(
         &self,
         store: Arc<dyn Store>,
@@ -67,7 +69,7 @@ impl Storage {
         })
     }
 
-    /// Returns whether the files still have what was read or written.
+    /// Returns whether the token's files still have the content that this process has read or written.
     pub(crate) fn is_current(&self, directory: &TokenDirectory) -> bool {
         match self {
             Self::Strongroom { store, .. } => store.file.is_current() && !directory.is_of_softhsm(),
@@ -75,37 +77,43 @@ impl Storage {
         }
     }
 
+    /// Returns the token if SoftHSM wrote it.
     pub(crate) fn imported(&self) -> Option<&ImportedToken> {
-        if let Self::SoftHsm(token) = self { Some(token) } else { None }
+        match self {
+            Self::SoftHsm(token) => Some(token),
+            Self::Strongroom { .. } => None,
+        }
     }
 }
 
-/// Returns the objects of a token, without a daemon and without changing its files. Of a token that
-/// SoftHSM wrote, those are the public ones.
+/// Lists the objects of a token, without a daemon and without changing the token's files. For a token that
+/// SoftHSM wrote, only the public objects are listed.
 ///
 /// # Errors
 ///
-/// The token is damaged or missing.
+/// [`TokenServiceError`] if the token is corrupt or missing.
 pub fn token_objects(directory: &TokenDirectory) -> Result<Vec<ObjectSummary>, TokenServiceError> {
     let storage = Storage::open(directory, false)?;
     let cluster = storage.open_cluster(storage.store(), Arc::new(SystemClock))?;
+
     Ok(cluster.read(|state| {
         state.objects_after(None).map(|(handle, object)| object_summary(handle, object)).collect()
     }))
 }
 
+/// Opens a copy of a token's store in memory, so that the file isn't changed. Also returns the root key.
 fn open_in_memory(directory: &TokenDirectory) -> Result<(Cluster, SealingKey), TokenServiceError> {
     let (file, root) = open_files(directory)?;
     let copy = Arc::new(MemoryStore::holding(file.load()?));
     Ok((Cluster::open(copy, &root, Arc::new(SystemClock), HashCost::Fast)?, root))
 }
 
-/// Returns whether a token's store has more than a killed daemon leaves before its first commit.
+/// Returns whether a token's store has any commit. A daemon that was killed early leaves an empty store.
 fn has_cluster(directory: &TokenDirectory) -> bool {
     files::status(&directory.store()).is_ok_and(|store| store.len > FileStore::EMPTY.len() as u64)
 }
 
-/// Returns the name of the SO or the user.
+/// Returns the name of the cluster's user that stands for the token's security officer (SO) or normal user.
 fn user_name(role: Role) -> UserName {
     if role == Role::Admin { UserName::first_officer() } else { UserName::first_user() }
 }
@@ -121,6 +129,7 @@ fn open_files(directory: &TokenDirectory) -> Result<(FileStore, SealingKey), Tok
     Ok((FileStore::open(&directory.store())?, root))
 }
 
+/// Returns the options for the cluster of a token that isn't initialized yet.
 fn uninitialized() -> CreateOptions {
     CreateOptions {
         name: CLUSTER.to_owned(),

@@ -3,8 +3,8 @@
 use strongroom_cluster::is_bookkeeping;
 use strongroom_store::{FileStore, Revision, Snapshot, Store, StoreError, Write};
 
-/// Keeps in memory what a cluster commits although nobody changes the token, so that reading
-/// changes no file.
+/// A file store that keeps the cluster's bookkeeping commits in memory, so that merely reading a token never
+/// changes its files.
 pub(crate) struct TokenStore {
     pub(crate) file: FileStore,
     pub(crate) is_writable: bool,

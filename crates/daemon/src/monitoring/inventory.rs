@@ -1,5 +1,5 @@
-//! Describes the keys and the users of a cluster for the console. They come from the committed state, so no
-//! node has to run.
+//! Describes the keys and the users of a cluster as JSON, for the console. The data comes from the cluster's
+//! committed state, so no node has to be running.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,40 +10,44 @@ use strongroom_model::{
     AttributeType, Handle, KeyType, MechanismType, ObjectClass, Role, UserName, Value, hex,
 };
 use strongroom_monitor::{Search, SourceError, short};
-use strongroom_node::StoredObject;
+use strongroom_node::{StoredObject, UserOverview};
 
-/// The most bytes of a label that a search reads, and that a key's page shows.
+/// The maximum number of bytes of a label that a search reads, and that a key's page shows.
 const MAX_LABEL: usize = 40_000;
+/// The maximum number of mechanisms that are shown for one attribute.
+const MAX_MECHANISMS: usize = 100;
+/// How many objects a search reads at a time. Commits wait while the state is being read.
+const BATCH_SIZE: usize = 1000;
 
+/// How many objects a user owns, and how many are shared with the user.
+#[derive(Clone, Copy, Default)]
+struct ObjectCounts {
+    owned: u64,
+    shared: u64,
+}
+
+/// Lists up to `limit` token objects after the handle `after` that match a search. With `user`, lists only
+/// the objects that this user owns or that are shared with this user.
 pub(super) fn objects(
     cluster: &Cluster,
     search: &Search,
     user: Option<&str>,
-    after: Option<Handle>,
+    mut after: Option<Handle>,
     limit: usize,
 ) -> Json {
-    let is_of = |object: &StoredObject| {
-        let mut users = object.owner.iter().chain(&object.terms.share_with);
-        user.is_none_or(|user| users.any(|name| name.as_str() == user))
-    };
+    // Look for one object beyond the limit, to learn whether there are more.
     let mut found = Vec::new();
-    let mut after = after;
-    // In parts, since commits wait while the state is being read.
     while found.len() <= limit {
-        let part: Vec<_> = cluster.read(|state| {
-            state
-                .objects_after(after)
-                .take(1000)
-                .map(|(handle, object)| (handle, Arc::clone(object)))
-                .collect()
-        });
-        let Some((last, _)) = part.last() else { break };
+        let batch = read_batch(cluster, after);
+        let Some((last, _)) = batch.last() else { break };
         after = Some(*last);
-        let is_wanted = |(handle, object): &(Handle, Arc<StoredObject>)| {
-            is_of(object) && search.finds(Some(*handle), &object.label(MAX_LABEL))
-        };
-        found.extend(part.into_iter().filter(is_wanted));
+
+        found.extend(batch.into_iter().filter(|(handle, object)| {
+            user.is_none_or(|user| is_accessible_to(object, user))
+                && search.finds(Some(*handle), &object.label(MAX_LABEL))
+        }));
     }
+
     let listed = found.iter().take(limit).map(|(handle, object)| {
         json!({
             "handle": handle.reference(),
@@ -57,12 +61,24 @@ pub(super) fn objects(
     json!({ "objects": listed.collect::<Vec<_>>(), "more": found.len() > limit })
 }
 
+fn read_batch(cluster: &Cluster, after: Option<Handle>) -> Vec<(Handle, Arc<StoredObject>)> {
+    cluster.read(|state| {
+        let objects = state.objects_after(after).take(BATCH_SIZE);
+        objects.map(|(handle, object)| (handle, Arc::clone(object))).collect()
+    })
+}
+
+fn is_accessible_to(object: &StoredObject, user: &str) -> bool {
+    object.owner.iter().chain(&object.terms.share_with).any(|name| name.as_str() == user)
+}
+
 fn id(object: &StoredObject) -> Option<Json> {
     let (attribute, value) =
         object.shown_attributes().find(|(attribute, _)| *attribute == AttributeType::ID)?;
     attribute_value(attribute, value)
 }
 
+/// Describes one token object, with all attributes that may be shown.
 pub(super) fn object(cluster: &Cluster, handle: Handle) -> Result<Json, SourceError> {
     let object = cluster.read(|state| state.token_object(handle).cloned()).ok_or_else(|| {
         SourceError::Missing(format!(
@@ -71,6 +87,7 @@ pub(super) fn object(cluster: &Cluster, handle: Handle) -> Result<Json, SourceEr
             handle.reference()
         ))
     })?;
+
     let attributes = object.shown_attributes().filter_map(|(attribute, value)| {
         Some(json!([attribute.to_string(), attribute_value(attribute, value)?]))
     });
@@ -85,42 +102,58 @@ pub(super) fn object(cluster: &Cluster, handle: Handle) -> Result<Json, SourceEr
     }))
 }
 
+/// Lists the users of a cluster, with their login state and the numbers of their objects.
 pub(super) fn users(cluster: &Cluster) -> Json {
-    let mut counts: HashMap<UserName, [u64; 2]> = HashMap::new();
-    let users = cluster.read(|state| {
+    let (users, counts) = cluster.read(|state| {
+        let mut counts: HashMap<UserName, ObjectCounts> = HashMap::new();
         let users = state.user_overview();
-        counts.extend(users.iter().map(|user| (user.name.clone(), [0; 2])));
+        counts.extend(users.iter().map(|user| (user.name.clone(), ObjectCounts::default())));
+
         for (_, object) in state.objects_after(None) {
-            let owner = object.owner.iter().map(|owner| (owner, 0));
-            for (name, place) in owner.chain(object.terms.share_with.iter().map(|name| (name, 1))) {
-                counts.get_mut(name).into_iter().for_each(|count| count[place] += 1);
+            if let Some(count) = object.owner.as_ref().and_then(|owner| counts.get_mut(owner)) {
+                count.owned += 1;
+            }
+            for name in &object.terms.share_with {
+                if let Some(count) = counts.get_mut(name) {
+                    count.shared += 1;
+                }
             }
         }
-        users
+        (users, counts)
     });
+
     let users = users.iter().map(|user| {
-        // An officer may have the name of a crypto user.
-        let [owned, shared] = if user.role == Role::CryptoUser { counts[&user.name] } else { [0; 2] };
-        let advice = user
-            .is_locked()
-            .then(|| cluster.read(|state| state.unlock_advice(cluster.name(), user.role, &user.name)));
-        json!({
-            "name": user.name.as_str(),
-            "role": user.role.name(),
-            "is_locked": user.is_locked(),
-            "unlock_advice": advice,
-            "failed_logins": user.failed_logins,
-            "login_limit": user.login_limit,
-            "has_second_factor": user.has_second_factor,
-            "has_quorum_key": user.has_quorum_key,
-            "is_logged_in": cluster.user_state(user.role, &user.name).1,
-            "owned": owned,
-            "shared": shared,
-        })
+        // Only crypto users have objects, but an officer may have the same name as a crypto user.
+        let counts = if user.role == Role::CryptoUser { counts[&user.name] } else { ObjectCounts::default() };
+        describe_user(cluster, user, counts)
     });
     json!({ "users": users.collect::<Vec<_>>() })
 }
 
+fn describe_user(cluster: &Cluster, user: &UserOverview, counts: ObjectCounts) -> Json {
+    let unlock_advice = if user.is_locked() {
+        Some(cluster.read(|state| state.unlock_advice(cluster.name(), user.role, &user.name)))
+    } else {
+        None
+    };
+    let (_, is_logged_in) = cluster.user_state(user.role, &user.name);
+
+    json!({
+        "name": user.name.as_str(),
+        "role": user.role.name(),
+        "is_locked": user.is_locked(),
+        "unlock_advice": unlock_advice,
+        "failed_logins": user.failed_logins,
+        "login_limit": user.login_limit,
+        "has_second_factor": user.has_second_factor,
+        "has_quorum_key": user.has_quorum_key,
+        "is_logged_in": is_logged_in,
+        "owned": counts.owned,
+        "shared": counts.shared,
+    })
+}
+
+/// Describes an object's type, size and class in a few words, such as "RSA 2048 private key".
 fn kind(object: &StoredObject) -> String {
     let (class, key_type, bits) = object.kind();
     let key_type = key_type.map(|key_type| match key_type {
@@ -132,6 +165,7 @@ fn kind(object: &StoredObject) -> String {
         KeyType::SlhDsa => "SLH-DSA".to_owned(),
         other => format!("{other:?}").to_uppercase(),
     });
+
     let class = match class {
         ObjectClass::PublicKey => "public key",
         ObjectClass::PrivateKey => "private key",
@@ -140,26 +174,29 @@ fn kind(object: &StoredObject) -> String {
         ObjectClass::Data => "data",
         _ => "object",
     };
+
     let words = [key_type, bits.map(|bits| bits.to_string()), Some(class.to_owned())];
     words.into_iter().flatten().collect::<Vec<_>>().join(" ")
 }
 
+/// Converts an attribute's value for display. Returns `None` if the attribute isn't worth showing.
 fn attribute_value(attribute: AttributeType, value: &Value) -> Option<Json> {
-    let mechanism = |number: &u64| MechanismType(*number).to_string();
     Some(match (attribute, value) {
-        // The kind says that.
+        // The object's kind already shows its class and key type.
         (AttributeType::CLASS | AttributeType::KEY_TYPE, _) | (_, Value::Template(_)) => return None,
-        // `CK_UNAVAILABLE_INFORMATION`.
+        // `u64::MAX` is `CK_UNAVAILABLE_INFORMATION`.
         (_, Value::Ulong(u64::MAX)) => return None,
-        (AttributeType::KEY_GEN_MECHANISM, Value::Ulong(number)) => mechanism(number).into(),
+        (AttributeType::KEY_GEN_MECHANISM, Value::Ulong(number)) => MechanismType(*number).to_string().into(),
         (_, Value::Bool(value)) => (*value).into(),
         (_, Value::Ulong(number)) => (*number).into(),
         (_, Value::Bytes(bytes)) if bytes.is_empty() => return None,
         (AttributeType::UNIQUE_ID, Value::Bytes(text)) => short(&String::from_utf8_lossy(text)).into(),
         (_, Value::Bytes(bytes)) => short(&format!("0x{}", hex(bytes))).into(),
-        (_, Value::Mechanisms(all)) if all.is_empty() => return None,
-        (_, Value::Mechanisms(all)) => {
-            all.iter().take(100).map(mechanism).collect::<Vec<_>>().join(", ").into()
+        (_, Value::Mechanisms(mechanisms)) if mechanisms.is_empty() => return None,
+        (_, Value::Mechanisms(mechanisms)) => {
+            let names =
+                mechanisms.iter().take(MAX_MECHANISMS).map(|number| MechanismType(*number).to_string());
+            names.collect::<Vec<_>>().join(", ").into()
         }
     })
 }

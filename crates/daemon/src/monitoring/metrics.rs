@@ -1,4 +1,4 @@
-//! Collects the figures of a daemon for its metrics.
+//! Collects the daemon's current values for the Prometheus metrics.
 
 use std::sync::Arc;
 
@@ -18,43 +18,60 @@ use crate::cluster::{ClusterService, Condition};
 use crate::manager::ClusterManager;
 use crate::manager::certificates::expiry::{self, Expiry};
 
-/// Returns the present figures.
-pub(super) fn of(manager: &ClusterManager, problems: &[ClusterTroubles]) -> Figures {
-    let unserved: Vec<_> = manager.unavailable_clusters().into_iter().map(|cluster| cluster.name).collect();
+/// Returns the current metrics of the daemon and all its clusters.
+pub(super) fn collect(manager: &ClusterManager, problems: &[ClusterTroubles]) -> Figures {
+    let unavailable: Vec<_> =
+        manager.unavailable_clusters().into_iter().map(|cluster| cluster.name).collect();
     let mut clusters: Vec<_> =
-        manager.services().iter().map(|service| of_cluster(manager, service)).collect();
-    // A restore may have ended in between, and no series may appear twice.
-    clusters.retain(|cluster| !unserved.contains(&cluster.name));
+        manager.services().iter().map(|service| cluster_metrics(manager, service)).collect();
+
+    // A restore that finishes between the two reads puts a cluster in both lists, but no series may appear
+    // twice.
+    clusters.retain(|cluster| !unavailable.contains(&cluster.name));
     clusters.extend(token_metrics::collect(manager.home()));
-    let mut aws_calls = Vec::new();
-    for api in manager.hosted_services() {
-        for CallCount { operation, error, count } in api.calls().iter().flat_map(|calls| calls.totals()) {
-            aws_calls.push(AwsCallFigures { service: api.api().name, operation, error, count });
-        }
-    }
+    let aws_calls = aws_call_metrics(manager);
+
     Figures {
         clusters,
-        unserved,
-        certificates: of_certificates(certificates::of_daemon(manager)),
-        troubles: problems.iter().map(of_troubles).collect(),
+        unserved: unavailable,
+        certificates: certificate_metrics(certificates::daemon_expiries(manager)),
+        troubles: problems.iter().map(problem_metrics).collect(),
         free_bytes: Space::query(manager.home().path()).map(|space| space.free),
         aws_calls,
         lost_trail_records: Trail::at(&manager.home().trail()).lost(),
     }
 }
 
-fn of_troubles(of: &ClusterTroubles) -> (Option<String>, TroubleFigures) {
-    let count = |severity| of.troubles.iter().filter(|problem| problem.severity == severity).count() as u64;
-    let cluster = (!of.is_of_daemon()).then(|| of.name.clone());
+fn aws_call_metrics(manager: &ClusterManager) -> Vec<AwsCallFigures> {
+    let mut metrics = Vec::new();
+    for api in manager.hosted_services() {
+        for CallCount { operation, error, count } in api.calls().iter().flat_map(|calls| calls.totals()) {
+            metrics.push(AwsCallFigures { service: api.api().name, operation, error, count });
+        }
+    }
+    metrics
+}
+
+/// Counts problems by severity. Also returns the cluster's name, or `None` for the daemon's own problems.
+fn problem_metrics(problems: &ClusterTroubles) -> (Option<String>, TroubleFigures) {
+    let count =
+        |severity| problems.troubles.iter().filter(|problem| problem.severity == severity).count() as u64;
+    let cluster = if problems.is_of_daemon() { None } else { Some(problems.name.clone()) };
+
     (cluster, TroubleFigures { bad: count(Severity::Bad), warnings: count(Severity::Warning) })
 }
 
-pub(super) fn of_cluster(manager: &ClusterManager, service: &ClusterService) -> ClusterFigures {
+/// Returns the current metrics of a cluster and its nodes.
+pub(super) fn cluster_metrics(manager: &ClusterManager, service: &ClusterService) -> ClusterFigures {
     let status = service.status();
     let conditions = service.conditions();
     let backups = manager.backups_of(&status.name);
     let users = service.cluster().read(Replica::user_overview);
     let clients = &service.interceptor().clients;
+
+    let interval = manager.backup_interval();
+    let has_scheduled_backups = interval > 0 && status.initialized;
+
     ClusterFigures {
         failed_logins: clients.failed_login_count(),
         refused_clients: clients.refusal_count(),
@@ -64,30 +81,37 @@ pub(super) fn of_cluster(manager: &ClusterManager, service: &ClusterService) -> 
         locked_users: users.iter().filter(|user| user.is_locked()).count() as u64,
         backups: backups.len() as u64,
         last_backup: last_backup(&backups),
-        backup_interval: Some(manager.backup_interval()).filter(|seconds| *seconds > 0 && status.initialized),
+        backup_interval: has_scheduled_backups.then_some(interval),
         audit_bytes: audit::size(manager.home(), &status.name),
         active_faults: service.active_faults(),
         faults_happened: service.faults_happened(),
-        certificates: of_certificates(expiry::cluster_expiries(service.cluster())),
-        nodes: status.nodes.iter().map(|node| of_node(service, node, conditions.get(&node.node))).collect(),
+        certificates: certificate_metrics(expiry::cluster_expiries(service.cluster())),
+        nodes: status
+            .nodes
+            .iter()
+            .map(|node| node_metrics(service, node, conditions.get(&node.node)))
+            .collect(),
         name: status.name,
     }
 }
 
-/// Returns when the newest backup that isn't damaged was made, in seconds since 1970.
+/// Returns when the newest intact backup was created, in seconds since 1970.
 pub(super) fn last_backup(backups: &[Arc<BackupInfo>]) -> Option<u64> {
     backups.iter().rfind(|backup| backup.state != BackupState::Damaged).map(|backup| backup.created)
 }
 
-fn of_node(service: &ClusterService, status: &NodeStatus, condition: Option<&Condition>) -> NodeFigures {
+fn node_metrics(service: &ClusterService, status: &NodeStatus, condition: Option<&Condition>) -> NodeFigures {
     let running = service.cluster().nodes().into_iter().find(|node| node.id() == status.node);
     let Occupancy { clients, logins, sessions_with_state, session_objects, operations } =
         running.as_deref().map(Node::occupancy).unwrap_or_default();
+
+    // The clients of a node on another machine are unknown here.
+    let is_local = status.machine.is_none();
     NodeFigures {
         node: status.node.0,
         is_up: condition.map_or(status.state, |condition| condition.state) == NodeState::Running,
         connections: status.connections,
-        clients: status.machine.is_none().then_some(ClientFigures {
+        clients: is_local.then_some(ClientFigures {
             processes: clients as u64,
             logins: logins as u64,
             sessions_with_state: sessions_with_state as u64,
@@ -98,8 +122,9 @@ fn of_node(service: &ClusterService, status: &NodeStatus, condition: Option<&Con
     }
 }
 
-fn of_certificates(ends: Vec<Expiry>) -> Vec<CertificateFigures> {
-    ends.into_iter()
+fn certificate_metrics(expiries: Vec<Expiry>) -> Vec<CertificateFigures> {
+    expiries
+        .into_iter()
         .map(|Expiry { kind, id, end, .. }| CertificateFigures { kind: kind.name(), id, end })
         .collect()
 }

@@ -1,26 +1,35 @@
-//! Describes all clusters for the console's first lines.
+//! Builds the JSON for the console's overview: the daemon, its clusters and their problems.
 
 use serde_json::{Value, json};
-use strongroom_daemon_control::{About, ClusterTroubles, NodeState, Trouble};
+use strongroom_daemon_control::{About, ClusterTroubles, NodeState, NodeStatus, Trouble};
 use strongroom_monitor::{Moment, Recent, Totals};
 
 use super::metrics::last_backup;
-use crate::cluster::ClusterService;
+use crate::cluster::{ClusterService, Condition};
 use crate::manager::ClusterManager;
 
-pub(super) fn of(manager: &ClusterManager, problems: &[ClusterTroubles]) -> Value {
-    let (shared_state, now) = (manager.shared_state(), Moment::now());
+/// Describes the daemon and each cluster. `problems` has an entry for each of them, and determines their
+/// order.
+pub(super) fn describe(manager: &ClusterManager, problems: &[ClusterTroubles]) -> Value {
+    let shared_state = manager.shared_state();
+    let now = Moment::now();
     let epoch = shared_state.clock.epoch();
-    let (own, of_clusters): (Vec<_>, Vec<_>) = problems.iter().partition(|problems| problems.is_of_daemon());
-    let mut clusters: Vec<_> = of_clusters.iter().map(|problems| cluster(manager, problems, now)).collect();
+
+    let (daemon_problems, cluster_problems): (Vec<_>, Vec<_>) =
+        problems.iter().partition(|problems| problems.is_of_daemon());
+    let mut clusters: Vec<_> =
+        cluster_problems.iter().map(|problems| describe_cluster(manager, problems, now)).collect();
+
     for configured in manager.configured_clusters() {
         if let Some(file) = configured.twin.as_ref().and_then(|path| path.file_name())
-            && let Some(described) =
-                clusters.iter_mut().find(|described| described["name"] == configured.name)
+            && let Some(entry) = clusters.iter_mut().find(|entry| entry["name"] == configured.name)
         {
-            described["twin"] = file.to_string_lossy().into();
+            entry["twin"] = file.to_string_lossy().into();
         }
     }
+
+    let daemon_problems: Vec<_> =
+        daemon_problems.iter().flat_map(|entry| &entry.troubles).map(describe_problem).collect();
     json!({
         "now": epoch.time(now),
         "started": epoch.time(Moment::default()),
@@ -29,52 +38,37 @@ pub(super) fn of(manager: &ClusterManager, problems: &[ClusterTroubles]) -> Valu
         "home": manager.home().path().to_string_lossy(),
         "allows_plans": manager.check_allows_plans().is_ok(),
         "insecure_fast_password_hashes": manager.has_fast_password_hashes(),
-        "troubles": own.iter().flat_map(|own| &own.troubles).map(problem).collect::<Vec<_>>(),
+        "troubles": daemon_problems,
         "clusters": clusters,
     })
 }
 
-fn cluster(manager: &ClusterManager, problems: &ClusterTroubles, now: Moment) -> Value {
-    let mut described = match manager.service(&problems.name) {
-        Ok(service) => served(manager, &service, now),
+fn describe_cluster(manager: &ClusterManager, problems: &ClusterTroubles, now: Moment) -> Value {
+    let mut entry = match manager.service(&problems.name) {
+        Ok(service) => describe_served_cluster(manager, &service, now),
         Err(_) => json!({ "is_served": false, "objects": 0, "revision": 0, "faults": 0, "nodes": [] }),
     };
-    described["last_backup"] =
+
+    entry["last_backup"] =
         last_backup(&manager.backups_of(&problems.name)).map(|time| time.saturating_mul(1000)).into();
-    described["name"] = problems.name.as_str().into();
-    described["health"] = problems.severity().map_or("good".into(), |severity| json!(severity));
-    described["troubles"] = problems.troubles.iter().map(problem).collect();
-    described
+    entry["name"] = problems.name.as_str().into();
+    entry["health"] = problems.severity().map_or("good".into(), |severity| json!(severity));
+    entry["troubles"] = problems.troubles.iter().map(describe_problem).collect();
+    entry
 }
 
-fn served(manager: &ClusterManager, service: &ClusterService, now: Moment) -> Value {
-    let (status, conditions, shared_state) = (service.status(), service.conditions(), manager.shared_state());
+fn describe_served_cluster(manager: &ClusterManager, service: &ClusterService, now: Moment) -> Value {
+    let status = service.status();
+    let conditions = service.conditions();
+    let shared_state = manager.shared_state();
     let recent = service.interceptor().timeline.recent(shared_state.measured_since().unwrap_or(now), now);
+
     let nodes = status.nodes.iter().filter_map(|node| {
         let condition = conditions.get(&node.node)?;
-        let mut described = json!({
-            "node": node.node.0,
-            "state": match condition.state {
-                NodeState::Running => "running",
-                NodeState::Stopped => "stopped",
-                NodeState::Disconnected => "disconnected",
-            },
-            "lacks_etcd": condition.has_lost_etcd,
-            "faults": condition.faults,
-            "delay_ms": service.delay_ms(node.node),
-            "since": condition.since.map(|since| shared_state.clock.epoch().time(since)),
-            "machine": node.machine,
-            "connections": node.connections,
-        });
-        if condition.is_counted
-            && let Some(Recent { nodes, seconds, .. }) = &recent
-        {
-            add_rates(&mut described, nodes.get(&node.node).unwrap_or(&Totals::default()), *seconds);
-        }
-        Some(described)
+        Some(describe_node(manager, service, node, condition, recent.as_ref()))
     });
 
-    let mut described = json!({
+    let mut entry = json!({
         "is_served": true,
         "profile": status.profile.to_string(),
         "capacity": service.capacity().map(|hsm_type| hsm_type.to_string()),
@@ -84,20 +78,50 @@ fn served(manager: &ClusterManager, service: &ClusterService, now: Moment) -> Va
         "nodes": nodes.collect::<Vec<_>>(),
     });
     if let Some(Recent { all, seconds, .. }) = &recent {
-        add_rates(&mut described, all, *seconds);
+        add_rates(&mut entry, all, *seconds);
     }
-    described
+    entry
 }
 
-/// Adds the rates of a cluster or a node. Without them, the page says that its errors are unknown.
-fn add_rates(described: &mut Value, totals: &Totals, seconds: u64) {
-    let rate = |count: u64| Value::from(count as f64 / seconds as f64);
-    described["calls"] = rate(totals.calls);
-    described["errors"] = rate(totals.errors());
-    described["p99"] = totals.percentile(0.99).into();
+fn describe_node(
+    manager: &ClusterManager,
+    service: &ClusterService,
+    node: &NodeStatus,
+    condition: &Condition,
+    recent: Option<&Recent>,
+) -> Value {
+    let mut entry = json!({
+        "node": node.node.0,
+        "state": match condition.state {
+            NodeState::Running => "running",
+            NodeState::Stopped => "stopped",
+            NodeState::Disconnected => "disconnected",
+        },
+        "lacks_etcd": condition.has_lost_etcd,
+        "faults": condition.faults,
+        "delay_ms": service.delay_ms(node.node),
+        "since": condition.since.map(|since| manager.shared_state().clock.epoch().time(since)),
+        "machine": node.machine,
+        "connections": node.connections,
+    });
+
+    if condition.is_counted
+        && let Some(Recent { nodes, seconds, .. }) = recent
+    {
+        add_rates(&mut entry, nodes.get(&node.node).unwrap_or(&Totals::default()), *seconds);
+    }
+    entry
 }
 
-fn problem(Trouble { severity, text, cause, since_ms, about }: &Trouble) -> Value {
+/// Adds the call rate, the error rate and the 99th percentile of the latency to a cluster or a node. If these
+/// members are absent, the page shows the errors as unknown.
+fn add_rates(entry: &mut Value, totals: &Totals, seconds: u64) {
+    entry["calls"] = (totals.calls as f64 / seconds as f64).into();
+    entry["errors"] = (totals.errors() as f64 / seconds as f64).into();
+    entry["p99"] = totals.percentile(0.99).into();
+}
+
+fn describe_problem(Trouble { severity, text, cause, since_ms, about }: &Trouble) -> Value {
     let about = match about {
         About::Cluster | About::Daemon | About::AwsCalls => json!({}),
         About::Nodes => json!({ "nodes": true }),

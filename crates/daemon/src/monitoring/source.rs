@@ -1,4 +1,5 @@
-//! Answers the console and the server for metrics.
+//! Implements [`Source`], through which the console and the metrics server read the daemon's state and inject
+//! faults.
 
 use std::sync::{Arc, Weak};
 
@@ -16,7 +17,7 @@ use crate::manager::faults::plans::{FaultScope, PlanError};
 use crate::manager::{ClusterManager, ManagerError};
 use crate::recovery::Consistency;
 
-/// Looks into a daemon, as long as it runs.
+/// The console's view of the daemon. The reference is weak, so that the servers don't keep the manager alive.
 pub(super) struct ManagerSource {
     manager: Weak<ClusterManager>,
     pub(super) consistency: Consistency,
@@ -35,11 +36,12 @@ impl ManagerSource {
 impl Source for ManagerSource {
     fn overview(&self) -> Result<Value, SourceError> {
         let manager = self.manager()?;
+
         let mut problems = problems(&manager, &self.consistency);
-        for of_cluster in &mut problems {
-            of_cluster.complete_commands(&CommandTarget::of_home(manager.home().path()));
+        for entry in &mut problems {
+            entry.complete_commands(&CommandTarget::of_home(manager.home().path()));
         }
-        Ok(overview::of(&manager, &problems))
+        Ok(overview::describe(&manager, &problems))
     }
 
     fn part(&self, cluster: &str, part: &Part) -> Result<Value, SourceError> {
@@ -49,6 +51,7 @@ impl Source for ManagerSource {
         let shared_state = manager.shared_state();
         let epoch = shared_state.clock.epoch();
         let now = Moment::now();
+
         Ok(match part {
             Part::Timeline { seconds } => timeline.plots(*seconds, shared_state.measured_since(), epoch, now),
             Part::Calls(filter) => timeline.list(filter, epoch, now),
@@ -57,30 +60,27 @@ impl Source for ManagerSource {
             }
             Part::Object(handle) => inventory::object(service.cluster(), *handle)?,
             Part::Users => inventory::users(service.cluster()),
-            Part::Plan => plan(&manager, &service),
+            Part::Plan => describe_plan(&manager, &service),
         })
     }
 
     fn act(&self, cluster: &str, action: Action) -> Result<(), SourceError> {
         let manager = self.manager()?;
-        let fault = |node, fault, button: &str| {
-            let cause = format!("The console's user chose \"{button}\"");
-            manager.cause_fault(cluster, NodeId(node), fault, &cause).map(drop)
-        };
-        let done = match action {
-            Action::Stop { node } => fault(node, Fault::Stop, "Stop"),
-            Action::Start { node } => fault(node, Fault::Start, "Start"),
-            Action::Disconnect { node } => fault(node, Fault::Cut, "Disconnect"),
-            Action::Reconnect { node } => fault(node, Fault::Heal, "Reconnect"),
-            Action::Delay { node, ms } => fault(node, Fault::Delay { ms }, "Delay"),
-            Action::Clear { node } => fault(node, Fault::Clear, "Clear faults"),
+        let result = match action {
+            Action::Stop { node } => inject(&manager, cluster, node, Fault::Stop, "Stop"),
+            Action::Start { node } => inject(&manager, cluster, node, Fault::Start, "Start"),
+            Action::Disconnect { node } => inject(&manager, cluster, node, Fault::Cut, "Disconnect"),
+            Action::Reconnect { node } => inject(&manager, cluster, node, Fault::Heal, "Reconnect"),
+            Action::Delay { node, ms } => inject(&manager, cluster, node, Fault::Delay { ms }, "Delay"),
+            Action::Clear { node } => inject(&manager, cluster, node, Fault::Clear, "Clear faults"),
             Action::LoadPlan { plan } => manager
                 .load_plan(cluster, CONSOLE_PLAN.to_owned(), plan.as_bytes(), FaultScope::Daemon)
                 .map(drop),
             Action::CheckPlan { plan } => manager.check_plan(cluster, plan.as_bytes()).map(drop),
             Action::ClearPlan {} => manager.clear_plan(cluster).map(drop),
         };
-        done.map_err(|error| match error {
+
+        result.map_err(|error| match error {
             ManagerError::Plan(PlanError::Invalid(problem)) => SourceError::Mistake {
                 message: problem.message,
                 line: problem.place.line,
@@ -91,14 +91,26 @@ impl Source for ManagerSource {
     }
 
     fn figures(&self) -> Figures {
-        self.manager
-            .upgrade()
-            .map(|manager| metrics::of(&manager, &problems(&manager, &self.consistency)))
-            .unwrap_or_default()
+        let Some(manager) = self.manager.upgrade() else { return Figures::default() };
+        metrics::collect(&manager, &problems(&manager, &self.consistency))
     }
 }
 
-fn plan(manager: &ClusterManager, service: &ClusterService) -> Value {
+/// Injects the fault that the console's user has chosen. `button` is the label of the button that was
+/// clicked.
+fn inject(
+    manager: &ClusterManager,
+    cluster: &str,
+    node: u16,
+    fault: Fault,
+    button: &str,
+) -> Result<(), ManagerError> {
+    let cause = format!("The console's user chose \"{button}\"");
+    manager.cause_fault(cluster, NodeId(node), fault, &cause)?;
+    Ok(())
+}
+
+fn describe_plan(manager: &ClusterManager, service: &ClusterService) -> Value {
     let plan = service.interceptor().plan.read().clone();
     let plan = plan.as_deref();
     json!({

@@ -1,28 +1,35 @@
-//! Decides what is wrong with backups and restores.
+//! Finds the problems of backups and restores.
 
 use strongroom_daemon_control::{BackupState, Severity, Trouble};
 
-use super::begun;
+use super::with_start_time;
 use crate::manager::restore_marker::RestoreMarker;
 use crate::manager::{ClusterManager, ScheduleError};
 
+/// Reports a restore that was interrupted. A restore that is still running isn't a problem.
 pub(super) fn unfinished_restore(manager: &ClusterManager) -> Option<Trouble> {
-    let error = RestoreMarker::read(manager.home())?;
-    (!manager.is_in_maintenance())
-        .then(|| Trouble::of_daemon(Severity::Bad, "A restore is unfinished", error))
+    let marker = RestoreMarker::read(manager.home())?;
+    if manager.is_in_maintenance() {
+        return None;
+    }
+    Some(Trouble::of_daemon(Severity::Bad, "A restore is unfinished", marker))
 }
 
+/// Warns if scheduled backups fail, or else if the maintenance of their archives does.
 pub(super) fn failing_schedule(manager: &ClusterManager) -> Option<Trouble> {
     let problems = [&manager.backup_problem, &manager.archive_problem];
     let ScheduleError { since, message, .. } =
         problems.into_iter().find_map(|problem| problem.lock().clone())?;
+
     let problem = Trouble::of_daemon(Severity::Warning, "Backups fail", message);
-    Some(begun(manager, problem, Some(since)))
+    Some(with_start_time(manager, problem, Some(since)))
 }
 
-pub(super) fn damaged_images(manager: &ClusterManager) -> Option<Trouble> {
+/// Warns of backups whose archives are corrupt, and names the newest.
+pub(super) fn corrupt_archives(manager: &ClusterManager) -> Option<Trouble> {
     let damaged = manager.backups().damaged();
     let (id, damage) = damaged.last()?;
+
     let text = match damaged.len() {
         1 => format!("The image of {id} is damaged"),
         count => format!("The images of {count} backups are damaged, the newest is {id}"),
@@ -33,9 +40,11 @@ pub(super) fn damaged_images(manager: &ClusterManager) -> Option<Trouble> {
     Some(Trouble::of_daemon(Severity::Warning, text, cause))
 }
 
-pub(super) fn unavailable_images(manager: &ClusterManager) -> Option<Trouble> {
+/// Warns of backups whose archives are on no running machine, and names the newest.
+pub(super) fn unavailable_archives(manager: &ClusterManager) -> Option<Trouble> {
     let ids = manager.backups().unavailable();
     let id = ids.last()?;
+
     let text = match ids.len() {
         1 => format!("No running machine has the image of {id}"),
         count => format!("No running machine has the images of {count} backups, the newest is {id}"),
@@ -47,10 +56,15 @@ pub(super) fn unavailable_images(manager: &ClusterManager) -> Option<Trouble> {
     Some(Trouble::of_daemon(Severity::Warning, text, cause))
 }
 
+/// Warns if the newest backup of the whole installation is missing some parts.
 pub(super) fn missing_parts(manager: &ClusterManager) -> Option<Trouble> {
-    let mut all = manager.backups().list(None).into_iter();
-    let newest = all.rfind(|info| info.parts.is_installation && info.state == BackupState::Ready)?;
+    let mut backups = manager.backups().list(None).into_iter();
+    let newest = backups.rfind(|info| info.parts.is_installation && info.state == BackupState::Ready)?;
+    if newest.parts.missing.is_empty() {
+        return None;
+    }
+
     let text = format!("The newest backup of the installation lacks {}", newest.parts.missing.join(" and "));
     let cause = "When that works again, run `strongroom backup create`";
-    (!newest.parts.missing.is_empty()).then(|| Trouble::of_daemon(Severity::Warning, text, cause))
+    Some(Trouble::of_daemon(Severity::Warning, text, cause))
 }

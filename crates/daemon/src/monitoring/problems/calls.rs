@@ -1,4 +1,4 @@
-//! Decides which failed calls are a trouble, and which other trouble has the same cause.
+//! Describes failed PKCS#11 calls as problems, and finds the fault or the event that has caused them.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use strongroom_monitor::{Errors, ListedCall, Moment, short};
 
 use super::causes::Cause;
 use super::nodes::Nodes;
-use super::{STILL_FAILS, counted, plain};
+use super::{RECENT_FAILURE_WINDOW, counted, neutralize_commands};
 
-/// The codes by which a cluster fails. With other codes it refuses an application's mistake.
-const OF_CLUSTER: [ReturnCode; 7] = [
+/// The return codes that mean a failure of the cluster. All other errors mean a mistake of the application.
+const CLUSTER_FAILURES: [ReturnCode; 7] = [
     ReturnCode::DEVICE_ERROR,
     ReturnCode::DEVICE_MEMORY,
     ReturnCode::DEVICE_REMOVED,
@@ -21,30 +21,32 @@ const OF_CLUSTER: [ReturnCode; 7] = [
     ReturnCode::GENERAL_ERROR,
     ReturnCode::HOST_MEMORY,
 ];
-/// The calls that a stop cuts off fail a moment before the daemon notes the node's new condition.
-const NOTED_WITHIN: Duration = Duration::from_secs(1);
+/// How long before the recorded start of a fault a call may fail, and still be attributed to the fault.
+/// Stopping a node cuts its calls off a moment before the daemon records the node's new condition.
+const ATTRIBUTION_WINDOW: Duration = Duration::from_secs(1);
 
-/// What can make the calls of a cluster fail at present.
+/// The current conditions that can make the calls of a cluster fail.
 pub(super) struct Circumstances<'a> {
     pub(super) nodes: &'a Nodes,
-    /// The events of the plan that last, with their beginnings and causes.
+    /// The plan's events that are in effect, each with its start and the sentence that names its cause.
     pub(super) events: &'a [(Event, Moment, String)],
-    /// When the present plan was loaded.
+    /// When the active plan was loaded.
     pub(super) plan_loaded: Option<Moment>,
     pub(super) locked_users: Vec<&'a str>,
 }
 
 impl<'a> Circumstances<'a> {
-    /// Returns the cause of a call that failed at a moment, if other troubles can have the same.
+    /// Returns the cause of a call that failed at `moment`, if other problems can have the same cause.
     pub(super) fn cause_of(&self, call: &ListedCall, moment: Moment) -> Option<Cause<'a>> {
-        for (event, begun, cause) in self.events {
-            if fails_with(event, call.result) && begun.since(moment) <= NOTED_WITHIN {
+        for (event, start, cause) in self.events {
+            if fails_with(event, call.result) && start.since(moment) <= ATTRIBUTION_WINDOW {
                 return Some(Cause::Stated(cause));
             }
         }
 
         if let Some(line) = call.fault {
-            // The line of an earlier plan means nothing in the present one.
+            // The call may have been hit by an earlier plan, whose line numbers mean nothing in the active
+            // plan.
             if moment < self.plan_loaded? {
                 return None;
             }
@@ -61,7 +63,7 @@ impl<'a> Circumstances<'a> {
         None
     }
 
-    /// Returns the cause of the fault that a call's node had at a moment, if the node still has that fault.
+    /// Returns the cause of the fault that a call's node had at `moment`, if the node still has that fault.
     fn fault_of_node(&self, call: &ListedCall, moment: Moment) -> Option<Cause<'a>> {
         let conditions = &self.nodes.conditions;
         let node = match call.node {
@@ -70,7 +72,7 @@ impl<'a> Circumstances<'a> {
             None => return None,
         };
 
-        if node.since.is_some_and(|since| since.since(moment) > NOTED_WITHIN) {
+        if node.since.is_some_and(|since| since.since(moment) > ATTRIBUTION_WINDOW) {
             return None;
         }
         self.nodes.cause_of(node)
@@ -81,10 +83,12 @@ pub(super) fn is_wrong_login(code: ReturnCode) -> bool {
     matches!(code, ReturnCode::PIN_INCORRECT | ReturnCode::PIN_LOCKED)
 }
 
-/// Describes the errors with one code.
+/// Describes a group of calls that have failed with the same return code.
 pub(super) fn problem(Errors { latest, last, count, .. }: &Errors, now: Moment) -> Trouble {
     let code = latest.result;
-    let is_bad = OF_CLUSTER.contains(&code) && now.since(*last) < STILL_FAILS;
+    let is_bad = CLUSTER_FAILURES.contains(&code) && now.since(*last) < RECENT_FAILURE_WINDOW;
+    let severity = if is_bad { Severity::Bad } else { Severity::Warning };
+
     let text = format!("{} failed with {code}", counted(*count, "call"));
     let user = latest.user.as_ref().map(|user| format!(" of {user}")).unwrap_or_default();
     let key = match latest.key.as_deref() {
@@ -93,14 +97,14 @@ pub(super) fn problem(Errors { latest, last, count, .. }: &Errors, now: Moment) 
         Some(label) => format!(" with the key {}", short(label)),
     };
     let reason = latest.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
-    let severity = if is_bad { Severity::Bad } else { Severity::Warning };
+
     Trouble {
-        cause: Some(plain(&format!("The last was {}{user}{key}{reason}", latest.function))),
+        cause: Some(neutralize_commands(&format!("The last was {}{user}{key}{reason}", latest.function))),
         ..Trouble::new(severity, text, About::Result(code))
     }
 }
 
-/// Reports whether calls fail with a code while an event lasts.
+/// Returns whether an event makes calls fail with a return code.
 fn fails_with(event: &Event, code: ReturnCode) -> bool {
     match event {
         Event::RemoveToken => matches!(code, ReturnCode::DEVICE_REMOVED | ReturnCode::TOKEN_NOT_PRESENT),

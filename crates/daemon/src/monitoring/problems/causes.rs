@@ -1,26 +1,36 @@
-//! Joins the troubles that have one cause, so that a list names each cause once.
+//! Merges the problems that have the same cause, so that a report names each cause only once.
 
 use std::cmp::Reverse;
 
 use strongroom_daemon_control::Trouble;
+use strongroom_monitor::Moment;
 
-/// A cause that several troubles can have.
+/// A cause that several problems can share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Cause<'a> {
     /// Too many nodes are down for the cluster to work.
     Outage,
-    /// A line of the plan that is loaded has fired in calls.
+    /// The fault in this line of the active plan has hit calls.
     PlanLine(usize),
     /// A user is locked.
     LockedUser,
-    /// A command, an event of the plan or a machine, with the sentence that names it.
+    /// A command, an event of the plan or another machine. The string is the sentence that names the cause.
     Stated(&'a str),
 }
 
-/// A trouble, with its cause if other troubles can have the same.
+/// A problem, along with its cause if other problems can share that cause.
 pub(super) type Symptom<'a> = (Option<Cause<'a>>, Trouble);
 
-/// Returns one trouble for each cause: its worst symptom, whose explanation names the other symptoms.
+/// A [`Symptom`] whose start isn't converted into the problem's timestamp yet.
+pub(super) struct Observation<'a> {
+    pub(super) cause: Option<Cause<'a>>,
+    pub(super) problem: Trouble,
+    /// When the problem started, if that is known.
+    pub(super) since: Option<Moment>,
+}
+
+/// Returns one problem for each cause: the most severe symptom, with the other symptoms added to its
+/// explanation.
 pub(super) fn join(mut symptoms: Vec<Symptom<'_>>) -> Vec<Trouble> {
     symptoms.sort_by_key(|(_, problem)| Reverse(problem.severity));
 
@@ -40,7 +50,7 @@ pub(super) fn join(mut symptoms: Vec<Symptom<'_>>) -> Vec<Trouble> {
     joined.into_iter().map(|(_, problem)| problem).collect()
 }
 
-/// Adds a sentence to the explanation of a trouble.
+/// Appends a sentence to the explanation of a problem.
 pub(super) fn add_sentence(problem: &mut Trouble, sentence: &str) {
     problem.cause = Some(match &problem.cause {
         Some(earlier) => format!("{earlier}. {sentence}"),

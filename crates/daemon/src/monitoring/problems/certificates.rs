@@ -1,49 +1,61 @@
-//! Warns of certificates that expire.
+//! Warns of certificates that have expired or will expire soon.
 
 use strongroom_cluster::Cluster;
 use strongroom_daemon_control::{About, Severity, Trouble};
 use strongroom_model::SECONDS_PER_DAY;
-use strongroom_monitor::Moment;
 
-use super::{MAX_OF_KIND, counted};
+use super::{MAX_OF_KIND, counted, unix_seconds};
 use crate::manager::ClusterManager;
 use crate::manager::certificates::expiry::{CertificateKind, Expiry};
 use crate::monitoring::certificates;
 
-/// Returns the troubles of the certificates that belong to no cluster.
-pub(super) fn of_daemon(manager: &ClusterManager) -> Vec<Trouble> {
-    let now = manager.shared_state().clock.epoch().time(Moment::now()) as u64 / 1000;
-    let ends = certificates::of_daemon(manager);
-    let mut all = ends.iter().filter_map(|end| problem(end, None, now));
-    let mut problems: Vec<_> = all.by_ref().take(MAX_OF_KIND).collect();
-    if let more @ 1.. = all.count() as u64 {
+/// The limits of the warning period before a certificate expires, in days.
+const MIN_NOTICE_DAYS: u64 = 30;
+const MAX_NOTICE_DAYS: u64 = 365;
+
+/// Returns the problems of the certificates that belong to no cluster. Beyond [`MAX_OF_KIND`], they are only
+/// counted.
+pub(super) fn daemon_problems(manager: &ClusterManager) -> Vec<Trouble> {
+    let now = unix_seconds(manager);
+    let expiries = certificates::daemon_expiries(manager);
+
+    let mut expiring = expiries.iter().filter_map(|expiry| problem(expiry, None, now));
+    let mut problems: Vec<_> = expiring.by_ref().take(MAX_OF_KIND).collect();
+
+    let more = expiring.count() as u64;
+    if more > 0 {
         let text = format!("Renewal is due for {}", counted(more, "more certificate"));
         problems.push(Trouble::of_daemon(Severity::Warning, text, "The metrics list all"));
     }
     problems
 }
 
-/// Returns a trouble if a certificate has expired, or will soon. `now` is in seconds since 1970.
+/// Returns a problem if a certificate has expired, or will soon. `now` is in seconds since 1970.
 pub(super) fn problem(expiry: &Expiry, cluster: Option<&Cluster>, now: u64) -> Option<Trouble> {
-    // The longer a certificate lasts, the more depends on it, and the less practice its operator has.
-    let notice = (expiry.end.saturating_sub(expiry.start) / SECONDS_PER_DAY / 5).clamp(30, 365);
+    // Warn during the last fifth of the lifetime. A long-lived certificate needs more notice, because more
+    // depends on it, and its operator has less practice at renewing it.
+    let lifetime_days = expiry.end.saturating_sub(expiry.start) / SECONDS_PER_DAY;
+    let notice = (lifetime_days / 5).clamp(MIN_NOTICE_DAYS, MAX_NOTICE_DAYS);
+
     let (severity, when) = match expiry.end.checked_sub(now).map(|left| left / SECONDS_PER_DAY) {
         None => (Severity::Bad, "has expired".to_owned()),
         Some(0) => (Severity::Warning, "expires within a day".to_owned()),
         Some(days) if days < notice => (Severity::Warning, format!("expires within {} days", days + 1)),
         Some(_) => return None,
     };
+
     let mut text = format!("{expiry} {when}");
     text[..1].make_ascii_uppercase();
     Some(Trouble {
         severity,
         text,
         cause: Some(hint(expiry.kind, cluster)),
-        since_ms: (severity == Severity::Bad).then_some(expiry.end * 1000),
+        since_ms: if severity == Severity::Bad { Some(expiry.end * 1000) } else { None },
         about: if cluster.is_some() { About::Cluster } else { About::Daemon },
     })
 }
 
+/// Explains how to renew a certificate of this kind.
 fn hint(kind: CertificateKind, cluster: Option<&Cluster>) -> String {
     match kind {
         CertificateKind::Cluster | CertificateKind::CustomerAuthority => {

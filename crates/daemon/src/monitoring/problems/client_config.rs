@@ -1,29 +1,37 @@
-//! Decides what is wrong with the home directory's `client.toml`. A lost file is the inventory's subject.
+//! Finds the problems of the home directory's `client.toml`. A lost file is reported by the inventory check
+//! instead.
+
+use std::path::Path;
 
 use strongroom_client::{Config, ConfigError};
 use strongroom_daemon_control::{Severity, Trouble};
 use strongroom_daemon_home::ListedFile;
 
-use super::plain;
+use super::neutralize_commands;
 use crate::manager::ClusterManager;
 use crate::manager::inventory::listed_files::read_intact;
 
+/// Reports invalid settings in `client.toml`, or else slots that differ from those on other machines.
 pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
     let path = manager.home().client_config();
-    let config = match Config::from_file(&path) {
-        Ok(config) => config,
+    match Config::from_file(&path) {
+        Ok(config) => slot_conflicts(manager, config, &path),
         Err(error @ ConfigError::Invalid { .. })
             if read_intact(ListedFile::ClientConfig, &path).is_some() =>
         {
             let text = "Applications can't use the clients' configuration";
-            return vec![Trouble::of_daemon(Severity::Warning, text, plain(&error.to_string()))];
+            vec![Trouble::of_daemon(Severity::Warning, text, neutralize_commands(&error.to_string()))]
         }
-        Err(_) => return Vec::new(),
-    };
+        Err(_) => Vec::new(),
+    }
+}
 
+/// Returns a problem for each cluster in etcd that has a different slot on another machine.
+fn slot_conflicts(manager: &ClusterManager, config: Config, path: &Path) -> Vec<Trouble> {
     let Some(stores) = manager.stores() else { return Vec::new() };
     let order = Vec::from_iter(config.clusters.into_iter().map(|cluster| cluster.name));
-    // The daemon may not have shared an edit yet.
+
+    // Apply the file's order to a copy of the layout, because the daemon may not have published an edit yet.
     let mut layout = stores.layout();
     manager.layout_update(&stores, &order)(&mut layout);
     let others = manager.other_machines(&stores);

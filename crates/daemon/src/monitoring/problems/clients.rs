@@ -1,48 +1,61 @@
-//! Says which clients a cluster refuses, and where failed logins come from.
+//! Reports the clients that a cluster has rejected, and where failed logins have come from.
 
 use std::time::Duration;
 
 use strongroom_daemon_control::{About, Severity, Trouble};
 use strongroom_daemon_listener::{Clients, Incident};
 
-use super::{MAX_OF_KIND, counted, plain};
+use super::{MAX_OF_KIND, counted, neutralize_commands};
 
-/// How long a refused client is a trouble. It may try only once, when its application starts.
-const REFUSAL_LASTS: Duration = Duration::from_secs(3600);
+/// How long a rejected client is reported. The period is long, because a client may try only once, when its
+/// application starts.
+const REJECTION_LIFETIME: Duration = Duration::from_secs(3600);
 
-/// Returns a trouble for each of the last reasons for which clients were refused.
-pub(super) fn refusals(clients: &Clients) -> Vec<Trouble> {
-    of_refusals(clients.refusals())
+/// Returns a problem for each of the most recent reasons for rejecting clients.
+pub(super) fn rejections(clients: &Clients) -> Vec<Trouble> {
+    group_by_reason(clients.refusals())
 }
 
-fn of_refusals(mut refusals: Vec<Incident>) -> Vec<Trouble> {
-    refusals.retain(|refusal| refusal.last.elapsed() < REFUSAL_LASTS);
+fn group_by_reason(mut rejections: Vec<Incident>) -> Vec<Trouble> {
+    rejections.retain(|rejection| rejection.last.elapsed() < REJECTION_LIFETIME);
 
     let mut problems = Vec::new();
     while problems.len() < MAX_OF_KIND
-        && let Some(Incident { peer, what, .. }) = refusals.first().cloned()
+        && let Some(Incident { peer, what, .. }) = rejections.first().cloned()
     {
-        let alike: Vec<_> = refusals.extract_if(.., |refusal| refusal.what == what).collect();
-        let times = counted(alike.iter().map(|refusal| refusal.count).sum(), "time");
+        let alike: Vec<_> = rejections.extract_if(.., |rejection| rejection.what == what).collect();
+        let times = counted(alike.iter().map(|rejection| rejection.count).sum(), "time");
+
         let (text, cause) = match alike.len() {
             1 => (format!("A client was refused {times}"), format!("It's {peer}: {what}")),
             clients => {
                 (format!("{clients} clients were refused {times}"), format!("The last was {peer}: {what}"))
             }
         };
-        problems.push(Trouble::new(Severity::Warning, text, About::Cluster).because(plain(&cause)));
+        let cause = neutralize_commands(&cause);
+        problems.push(Trouble::new(Severity::Warning, text, About::Cluster).because(cause));
     }
     problems
 }
 
-/// Adds to a trouble's cause where the last failed logins came from: those of one user, or of any.
+/// Appends the sources of the most recent failed logins to a problem's cause. With `user`, only that user's
+/// logins are listed.
 pub(super) fn with_failed_logins(mut problem: Trouble, clients: &Clients, user: Option<&str>) -> Trouble {
-    let logins =
-        clients.failed_logins().into_iter().filter(|login| user.is_none_or(|user| user == login.what));
-    let described = |Incident { peer, what, count, .. }| format!("{count} of {what} from {peer}");
-    let sources: Vec<_> = logins.take(MAX_OF_KIND).map(described).collect();
-    if let Some(cause) = problem.cause.as_mut().filter(|_| !sources.is_empty()) {
-        *cause = format!("{cause}. Failed logins since the cluster's start: {}", plain(&sources.join("; ")));
+    let sources: Vec<_> = clients
+        .failed_logins()
+        .into_iter()
+        .filter(|login| user.is_none_or(|user| user == login.what))
+        .take(MAX_OF_KIND)
+        .map(|Incident { peer, what, count, .. }| format!("{count} of {what} from {peer}"))
+        .collect();
+
+    if !sources.is_empty()
+        && let Some(cause) = &mut problem.cause
+    {
+        *cause = format!(
+            "{cause}. Failed logins since the cluster's start: {}",
+            neutralize_commands(&sources.join("; "))
+        );
     }
     problem
 }
@@ -62,8 +75,9 @@ mod tests {
             last: Instant::now(),
         };
 
-        let problems =
-            of_refusals([("a", "too old"), ("b", "no certificate"), ("c", "too old")].map(refusal).into());
+        let problems = group_by_reason(
+            [("a", "too old"), ("b", "no certificate"), ("c", "too old")].map(refusal).into(),
+        );
 
         let texts: Vec<_> = problems.iter().map(|problem| problem.text.as_str()).collect();
         assert_eq!(texts, ["2 clients were refused 4 times", "A client was refused 2 times"]);

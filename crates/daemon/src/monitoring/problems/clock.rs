@@ -5,14 +5,17 @@ use strongroom_model::SECONDS_PER_DAY;
 
 use crate::manager::ClusterManager;
 
-/// A shorter jump of the clock, in days, is usually a machine that was off. Deletions wait in any case.
-const NOTABLE_JUMP: u64 = 7;
+/// The smallest jump that is reported. A shorter jump usually means that the machine was turned off.
+/// Deletions wait after shorter jumps too.
+const MIN_REPORTED_DAYS: u64 = 7;
 
+/// Returns a warning if the system clock is at least [`MIN_REPORTED_DAYS`] ahead of the confirmed time.
 pub(super) fn problem(manager: &ClusterManager) -> Option<Trouble> {
     let days = manager.confirmed_time().lag() / SECONDS_PER_DAY;
-    if days < NOTABLE_JUMP {
+    if days < MIN_REPORTED_DAYS {
         return None;
     }
+
     let text = format!("The clock is {days} days ahead of the last time that the daemon knows");
     let cause = "Keys and backups whose deletion is due stay until the daemon has run for 24 hours. Correct the \
                  clock, or run `strongroom clock confirm` if it's right";

@@ -1,4 +1,4 @@
-//! Decides what is wrong with a served cluster: its nodes, its fault plan, its users and its calls.
+//! Collects the problems of a served cluster: its nodes, fault plan, users, calls and certificates.
 
 use strongroom_aws::ServiceTrouble;
 use strongroom_daemon_control::{About, Severity, Trouble};
@@ -8,33 +8,32 @@ use strongroom_node::UserOverview;
 use strongroom_node::state::Replica;
 
 use super::calls::{self, Circumstances};
-use super::causes::{self, Cause, Symptom, add_sentence};
-use super::clients::{refusals, with_failed_logins};
+use super::causes::{self, Cause, Observation, add_sentence};
+use super::clients::{rejections, with_failed_logins};
 use super::nodes::Nodes;
-use super::{MAX_OF_KIND, apis, begun, certificates, labels, session_objects};
+use super::{MAX_OF_KIND, apis, certificates, labels, session_objects, unix_seconds, with_start_time};
 use crate::cluster::ClusterService;
 use crate::manager::ClusterManager;
 use crate::manager::certificates::expiry;
 
-/// Returns the troubles of a cluster, the worst first.
+/// Returns the problems of a cluster, the most severe first. `api_problems` has the problems that the AWS
+/// services have reported, for any cluster.
 pub(super) fn problems(
     manager: &ClusterManager,
     service: &ClusterService,
-    of_apis: &[ServiceTrouble],
+    api_problems: &[ServiceTrouble],
 ) -> Vec<Trouble> {
-    let mut problems = of_faults_and_calls(manager, service);
-    problems.extend(refusals(&service.interceptor().clients));
-    problems.extend(labels::of_objects(service));
+    let mut problems = fault_and_call_problems(manager, service);
+    problems.extend(rejections(&service.interceptor().clients));
+    problems.extend(labels::object_collisions(service));
     problems.extend(session_objects::problem(service));
 
-    let today = manager.shared_state().clock.epoch().time(Moment::now()) as u64 / 1000;
-    problems.extend(
-        expiry::cluster_expiries(service.cluster())
-            .iter()
-            .filter_map(|end| certificates::problem(end, Some(service.cluster()), today)),
-    );
+    let now = unix_seconds(manager);
+    for expiry in expiry::cluster_expiries(service.cluster()) {
+        problems.extend(certificates::problem(&expiry, Some(service.cluster()), now));
+    }
 
-    let own = of_apis.iter().filter(|problem| problem.cluster == service.cluster().name());
+    let own = api_problems.iter().filter(|problem| problem.cluster == service.cluster().name());
     problems.extend(own.map(|problem| apis::reported(manager, problem, About::Cluster)));
 
     if service.allows_daemon_wide_faults() {
@@ -47,8 +46,9 @@ pub(super) fn problems(
     problems
 }
 
-/// Returns the troubles of the nodes, the plan, the users and the calls, with one trouble for each cause.
-fn of_faults_and_calls(manager: &ClusterManager, service: &ClusterService) -> Vec<Trouble> {
+/// Returns the problems of the nodes, the plan, the users and the calls, merged into one problem for each
+/// cause.
+fn fault_and_call_problems(manager: &ClusterManager, service: &ClusterService) -> Vec<Trouble> {
     let nodes = Nodes { profile: service.cluster().read(Replica::profile), conditions: service.conditions() };
     let plan = service.interceptor().plan.read().clone();
     let events = plan.as_ref().map(|plan| plan.lasting()).unwrap_or_default();
@@ -57,8 +57,8 @@ fn of_faults_and_calls(manager: &ClusterManager, service: &ClusterService) -> Ve
     locked.truncate(MAX_OF_KIND);
 
     let mut symptoms = nodes.symptoms();
-    symptoms.extend(events.iter().filter_map(of_event));
-    symptoms.extend(locked.iter().map(|user| of_locked_user(service, user)));
+    symptoms.extend(events.iter().filter_map(event_symptom));
+    symptoms.extend(locked.iter().map(|user| locked_user_symptom(service, user)));
 
     let circumstances = Circumstances {
         nodes: &nodes,
@@ -67,24 +67,27 @@ fn of_faults_and_calls(manager: &ClusterManager, service: &ClusterService) -> Ve
         locked_users: locked.iter().map(|user| user.name.as_str()).collect(),
     };
     let origin = plan.as_ref().map(|plan| plan.origin()).unwrap_or_default();
-    symptoms.extend(of_calls(service, &circumstances, &origin));
+    symptoms.extend(call_symptoms(service, &circumstances, &origin));
 
-    // The plan needs a trouble of its own only while no other trouble names it.
+    // Report the plan itself only while no other problem mentions it.
     if let Some(plan) = plan.filter(|plan| !plan.judge.plan().faults.is_empty())
-        && !symptoms.iter().any(|((cause, _), _)| matches!(cause, Some(Cause::PlanLine(_))))
-        && !events.iter().any(|(event, _, cause)| is_shown(event, cause, &nodes))
+        && !symptoms.iter().any(|symptom| matches!(symptom.cause, Some(Cause::PlanLine(_))))
+        && !events.iter().any(|(event, _, cause)| is_reported(event, cause, &nodes))
     {
         let problem = Trouble::new(Severity::Warning, "A fault plan is loaded".to_owned(), About::Plan);
-        symptoms.push(((None, problem.because(format!("It comes from {origin}"))), Some(plan.loaded())));
+        let problem = problem.because(format!("It comes from {origin}"));
+        symptoms.push(Observation { cause: None, problem, since: Some(plan.loaded()) });
     }
 
-    let timed =
-        symptoms.into_iter().map(|((cause, problem), moment)| (cause, begun(manager, problem, moment)));
+    let timed = symptoms
+        .into_iter()
+        .map(|Observation { cause, problem, since }| (cause, with_start_time(manager, problem, since)));
     causes::join(timed.collect())
 }
 
-/// Describes an event of the plan, unless it's a fault of nodes.
-fn of_event((event, begun, cause): &(Event, Moment, String)) -> Option<(Symptom<'_>, Option<Moment>)> {
+/// Describes an event of the plan. Returns `None` for events that affect nodes, which are reported with the
+/// nodes.
+fn event_symptom((event, start, cause): &(Event, Moment, String)) -> Option<Observation<'_>> {
     let (severity, text) = match event {
         Event::FullDisk => (Severity::Bad, "The disk has no space for changes"),
         Event::FullAuditLog => (Severity::Bad, "The disk has no space for the audit log"),
@@ -93,17 +96,19 @@ fn of_event((event, begun, cause): &(Event, Moment, String)) -> Option<(Symptom<
         Event::Clock(_) => (Severity::Warning, "The clock of the HSMs is wrong"),
         Event::Stop(_) | Event::Disconnect(_) => return None,
     };
+
     let problem = Trouble::new(severity, text.to_owned(), About::Plan);
-    Some(((Some(Cause::Stated(cause)), problem), Some(*begun)))
+    Some(Observation { cause: Some(Cause::Stated(cause)), problem, since: Some(*start) })
 }
 
-/// Reports whether an event has a trouble. A command can start a node that the plan has stopped.
-fn is_shown(event: &Event, cause: &str, nodes: &Nodes) -> bool {
-    let is_of_nodes = matches!(event, Event::Stop(_) | Event::Disconnect(_));
-    !is_of_nodes || nodes.conditions.values().any(|node| node.cause.as_deref() == Some(cause))
+/// Returns whether some problem mentions an event. An event of nodes may have none, because a command can
+/// start a node that the plan has stopped.
+fn is_reported(event: &Event, cause: &str, nodes: &Nodes) -> bool {
+    let affects_nodes = matches!(event, Event::Stop(_) | Event::Disconnect(_));
+    !affects_nodes || nodes.conditions.values().any(|node| node.cause.as_deref() == Some(cause))
 }
 
-fn of_locked_user(service: &ClusterService, user: &UserOverview) -> (Symptom<'static>, Option<Moment>) {
+fn locked_user_symptom(service: &ClusterService, user: &UserOverview) -> Observation<'static> {
     let cluster = service.cluster();
     let name = user.name.as_str();
     let advice = cluster.read(|state| state.unlock_advice(cluster.name(), user.role, &user.name));
@@ -113,30 +118,31 @@ fn of_locked_user(service: &ClusterService, user: &UserOverview) -> (Symptom<'st
         .because(format!("Too many logins failed in a row; {advice}"));
     let problem = with_failed_logins(problem, &service.interceptor().clients, Some(name));
 
-    ((None, problem), service.interceptor().timeline.last_wrong_password(name, Moment::now()))
+    let since = service.interceptor().timeline.last_wrong_password(name, Moment::now());
+    Observation { cause: None, problem, since }
 }
 
-/// Describes the failed calls. `origin` says where the plan comes from.
-fn of_calls<'a>(
+/// Describes the recently failed calls. `origin` says where the active plan comes from.
+fn call_symptoms<'a>(
     service: &ClusterService,
     circumstances: &Circumstances<'a>,
     origin: &str,
-) -> Vec<(Symptom<'a>, Option<Moment>)> {
+) -> Vec<Observation<'a>> {
     let now = Moment::now();
-    let mut all =
+    let mut groups =
         service.interceptor().timeline.errors(now, |call, moment| circumstances.cause_of(call, moment));
-    // The trouble of a locked user counts the failed logins already.
-    all.retain(|(cause, _)| *cause != Some(Cause::LockedUser));
+    // The problem of a locked user already counts that user's failed logins.
+    groups.retain(|(cause, _)| *cause != Some(Cause::LockedUser));
 
     let mut symptoms = Vec::new();
-    for (cause, errors) in all.into_iter().take(MAX_OF_KIND) {
+    for (cause, errors) in groups.into_iter().take(MAX_OF_KIND) {
         let mut problem = calls::problem(&errors, now);
         if let Some(Cause::PlanLine(line)) = cause {
             add_sentence(&mut problem, &format!("It met line {line} of the fault plan from {origin}"));
         } else if calls::is_wrong_login(errors.latest.result) {
             problem = with_failed_logins(problem, &service.interceptor().clients, None);
         }
-        symptoms.push(((cause, problem), Some(errors.since)));
+        symptoms.push(Observation { cause, problem, since: Some(errors.since) });
     }
     symptoms
 }

@@ -7,27 +7,28 @@ use strongroom_daemon_control::{Severity, Trouble};
 use crate::monitoring::disk::Space;
 
 const MIB: u64 = 1024 * 1024;
-/// A store refuses changes unless 8 MiB stay free after them.
-const FULL: u64 = 9 * MIB;
+/// With less free space than this, the disk counts as full: a store rejects a change unless 8 MiB remain
+/// afterward.
+const MIN_FREE_BYTES: u64 = 9 * MIB;
 
+/// Returns a problem if the disk that holds `path` is full, or has less than a tenth of its space left.
 pub(super) fn problem(space: Space, path: &Path) -> Option<Trouble> {
-    let (severity, text) = match space.free {
-        ..FULL => (Severity::Bad, "The disk is full"),
-        free if free < (space.size / 10).clamp(16 * MIB, 1024 * MIB) => {
-            (Severity::Warning, "The disk has little space")
-        }
-        _ => return None,
+    let warning_threshold = (space.size / 10).clamp(16 * MIB, 1024 * MIB);
+    let (severity, text) = if space.free < MIN_FREE_BYTES {
+        (Severity::Bad, "The disk is full")
+    } else if space.free < warning_threshold {
+        (Severity::Warning, "The disk has little space")
+    } else {
+        return None;
     };
-    Some(Trouble::of_daemon(
-        severity,
-        text,
-        format!(
-            "The file system of {} has {} MiB free, and changes need {}. Free some space",
-            path.display(),
-            space.free / MIB,
-            FULL / MIB
-        ),
-    ))
+
+    let cause = format!(
+        "The file system of {} has {} MiB free, and changes need {}. Free some space",
+        path.display(),
+        space.free / MIB,
+        MIN_FREE_BYTES / MIB
+    );
+    Some(Trouble::of_daemon(severity, text, cause))
 }
 
 #[cfg(test)]

@@ -2,11 +2,13 @@
 
 use strongroom_daemon_control::{Severity, Trouble};
 
-use super::begun;
+use super::with_start_time;
 use crate::manager::ClusterManager;
 
+/// Returns a problem for each reason why stores in etcd have stopped, and one more if etcd is unreachable.
 pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
     let Some(stores) = manager.stores() else { return Vec::new() };
+
     let mut stopped = stores.stopped_records();
     let mut conditions = Vec::new();
     for service in manager.services() {
@@ -18,17 +20,14 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
 
     let mut problems = Vec::new();
     for (stores, reason) in stopped.into_groups() {
-        problems.push(Trouble::of_daemon(
-            Severity::Bad,
-            format!("The daemon has stopped serving {stores}"),
-            reason,
-        ));
+        let text = format!("The daemon has stopped serving {stores}");
+        problems.push(Trouble::of_daemon(Severity::Bad, text, reason));
     }
 
     if let Some(node) = conditions.iter().find(|node| node.has_lost_etcd) {
         let hint = "Check etcd's members, and the network to them";
         let problem = Trouble::of_daemon(Severity::Bad, Trouble::ETCD_UNREACHABLE, hint);
-        problems.push(begun(manager, problem, node.since));
+        problems.push(with_start_time(manager, problem, node.since));
     }
     problems
 }

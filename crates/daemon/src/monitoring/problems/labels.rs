@@ -8,11 +8,11 @@ use strongroom_monitor::short;
 use strongroom_node::NameCollision;
 use strongroom_node::state::Replica;
 
-use super::plain;
+use super::neutralize_commands;
 use crate::cluster::ClusterService;
 use crate::manager::ClusterManager;
 
-/// Compares the clusters that have a slot in the home directory's `client.toml`.
+/// Reports token labels that several clusters in the home directory's `client.toml` share.
 pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
     let configured: Vec<_> = manager.configured_clusters().map(|cluster| cluster.name).collect();
     let mut by_label = BTreeMap::<_, Vec<&str>>::new();
@@ -26,9 +26,9 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
     ambiguous.map(|(problem, hint)| Trouble::of_daemon(Severity::Warning, problem, hint)).collect()
 }
 
-/// Reports the labels and IDs that mean different objects of different users. The trouble describes the
-/// first.
-pub(super) fn of_objects(service: &ClusterService) -> Option<Trouble> {
+/// Reports labels and IDs that refer to different objects of different users. The problem describes the first
+/// collision, and counts the rest.
+pub(super) fn object_collisions(service: &ClusterService) -> Option<Trouble> {
     let collisions = service.cluster().read(Replica::name_collisions);
     let NameCollision { attribute, name, class, owners } = collisions.first()?;
 
@@ -41,16 +41,15 @@ pub(super) fn of_objects(service: &ClusterService) -> Option<Trouble> {
         _ => "objects",
     };
     let name = if *attribute == AttributeType::LABEL {
-        format!("label {:?}", plain(&short(&String::from_utf8_lossy(name))))
+        format!("label {:?}", neutralize_commands(&short(&String::from_utf8_lossy(name))))
     } else {
         format!("ID 0x{}", short(&hex(name)))
     };
     let text = format!("{} have different {objects} with the {name}", owners.join(" and "));
 
-    let mut cause =
-        "A client that searches by it may get the wrong one, or none. One of the owners should change it \
-                     with `strongroom key set-attribute`"
-            .to_owned();
+    let mut cause = "A client that searches by it may get the wrong one, or none. One of the owners should \
+                     change it with `strongroom key set-attribute`"
+        .to_owned();
     if collisions.len() > 1 {
         cause += &format!(". The cluster has {} such collisions", collisions.len());
     }

@@ -1,4 +1,5 @@
-//! Decides what is wrong, for the console, the metrics and `strongroom status`. Each subject has a file.
+//! Finds the problems that the console, the metrics and `strongroom status` report. Each submodule checks one
+//! subject.
 
 mod apis;
 mod audit_logs;
@@ -27,63 +28,67 @@ use super::disk::Space;
 use crate::manager::ClusterManager;
 use crate::recovery::Consistency;
 
-/// Errors of a cluster or an API are only a warning if the last one is older than this.
-const STILL_FAILS: Duration = Duration::from_secs(60);
-/// The most troubles of one kind, such as those about codes or users.
+/// Failing calls count as severe only if the last failure is more recent than this. Otherwise they are a
+/// warning.
+const RECENT_FAILURE_WINDOW: Duration = Duration::from_secs(60);
+/// The maximum number of problems of one kind that are reported, such as those about return codes or users.
 const MAX_OF_KIND: usize = 5;
 
-/// Returns the troubles of the daemon, and then those of each cluster. The worst come first, among clusters
-/// too.
+/// Returns the daemon's own problems, followed by those of each cluster. Both the clusters and each list of
+/// problems are sorted with the most severe first.
 pub(super) fn problems(manager: &ClusterManager, consistency: &Consistency) -> Vec<ClusterTroubles> {
-    let of_apis: Vec<_> = manager.hosted_services().iter().flat_map(|api| api.troubles()).collect();
-    let served = manager.services().into_iter().map(|service| ClusterTroubles {
-        name: service.cluster().name().to_owned(),
-        troubles: cluster::problems(manager, &service, &of_apis),
-    });
-    let unserved = manager.unavailable_clusters().into_iter().map(|cluster| {
+    let api_problems: Vec<_> = manager.hosted_services().iter().flat_map(|api| api.troubles()).collect();
+    let services = manager.services();
+    let unavailable = manager.unavailable_clusters();
+
+    let mut entries = Vec::new();
+    for service in services {
+        let name = service.cluster().name().to_owned();
+        entries.push(ClusterTroubles { name, troubles: cluster::problems(manager, &service, &api_problems) });
+    }
+    for cluster in unavailable {
         let text = "The daemon can't serve the cluster".to_owned();
-        let problem = Trouble::new(Severity::Bad, text, About::Cluster);
-        ClusterTroubles {
-            name: cluster.name,
-            troubles: vec![Trouble { cause: Some(cluster.problem), ..problem }],
-        }
-    });
-    let mut all: Vec<_> = served.chain(unserved).collect();
-    for cluster in &mut all {
+        let problem =
+            Trouble { cause: Some(cluster.problem), ..Trouble::new(Severity::Bad, text, About::Cluster) };
+        entries.push(ClusterTroubles { name: cluster.name, troubles: vec![problem] });
+    }
+
+    for cluster in &mut entries {
         cluster.complete_commands(&CommandTarget::of_cluster(&cluster.name));
     }
-    all.sort_by_cached_key(|cluster| (std::cmp::Reverse(cluster.severity()), cluster.name.clone()));
+    entries.sort_by_cached_key(|cluster| (std::cmp::Reverse(cluster.severity()), cluster.name.clone()));
 
-    let problems = of_daemon(manager, consistency, &of_apis);
-    all.insert(0, ClusterTroubles { name: ClusterTroubles::DAEMON.to_owned(), troubles: problems });
-    all
+    let problems = daemon_problems(manager, consistency, &api_problems);
+    entries.insert(0, ClusterTroubles { name: ClusterTroubles::DAEMON.to_owned(), troubles: problems });
+    entries
 }
 
-/// Returns the troubles that belong to no served cluster, the worst first.
-fn of_daemon(
+/// Returns the problems that belong to no served cluster, the most severe first.
+fn daemon_problems(
     manager: &ClusterManager,
     consistency: &Consistency,
-    of_apis: &[ServiceTrouble],
+    api_problems: &[ServiceTrouble],
 ) -> Vec<Trouble> {
-    // A full disk comes first, because it causes many of the others.
+    // A full disk comes first, because it causes many of the other problems.
     let home = manager.home().path();
     let mut problems = Vec::from_iter(Space::query(home).and_then(|space| disk::problem(space, home)));
     problems.extend(consistency.problems(manager));
     problems.extend(backups::unfinished_restore(manager));
-    problems.extend(apis::unserved(manager));
-    problems.extend(backups::damaged_images(manager));
-    problems.extend(backups::unavailable_images(manager));
+    problems.extend(apis::unavailable(manager));
+    problems.extend(backups::corrupt_archives(manager));
+    problems.extend(backups::unavailable_archives(manager));
     problems.extend(backups::missing_parts(manager));
     problems.extend(client_config::problems(manager));
     problems.extend(labels::problems(manager));
     problems.extend(clock::problem(manager));
     problems.extend(etcd::problems(manager));
     problems.extend(backups::failing_schedule(manager));
-    problems.extend(certificates::of_daemon(manager));
+    problems.extend(certificates::daemon_problems(manager));
     problems.extend(audit_logs::problems(manager));
     problems.extend(apis::lost_trail_records(manager));
     problems.extend(apis::failing_calls(manager));
-    let without_cluster = of_apis.iter().filter(|problem| manager.served(&problem.cluster).is_none());
+
+    let without_cluster = api_problems.iter().filter(|problem| manager.served(&problem.cluster).is_none());
     problems.extend(
         without_cluster.take(MAX_OF_KIND).map(|problem| apis::reported(manager, problem, About::Daemon)),
     );
@@ -92,20 +97,26 @@ fn of_daemon(
     problems
 }
 
-/// Returns a trouble with the time at which it began.
-fn begun(manager: &ClusterManager, problem: Trouble, moment: Option<Moment>) -> Trouble {
+/// Adds the time at which a problem started.
+fn with_start_time(manager: &ClusterManager, problem: Trouble, moment: Option<Moment>) -> Trouble {
     Trouble {
         since_ms: moment.map(|moment| manager.shared_state().clock.epoch().time(moment) as u64),
         ..problem
     }
 }
 
-/// Returns a number with its noun.
+/// Returns the current time as the timelines show it, in seconds since 1970.
+fn unix_seconds(manager: &ClusterManager) -> u64 {
+    manager.shared_state().clock.epoch().time(Moment::now()) as u64 / 1000
+}
+
+/// Formats a count with its noun, such as "1 call" or "2 calls".
 fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
-/// Returns a text that a client may have chosen, so that no part of it poses as a command to run.
-fn plain(text: &str) -> String {
+/// Replaces the backticks in a text that a client may have chosen. Backticks mark commands to run, so the
+/// client could otherwise make the report suggest a command.
+fn neutralize_commands(text: &str) -> String {
     text.replace('`', "\"")
 }

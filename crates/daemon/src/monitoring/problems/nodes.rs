@@ -1,4 +1,5 @@
-//! Decides what is wrong with the nodes of a cluster. Nodes with the same fault and cause are one trouble.
+//! Finds the problems of a cluster's nodes. Nodes that have the same fault and cause are reported as one
+//! problem.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +7,10 @@ use strongroom_daemon_control::{About, NodeState, Severity, Trouble};
 use strongroom_model::{NodeId, Profile};
 use strongroom_monitor::Moment;
 
-use super::causes::{Cause, Symptom, add_sentence};
+use super::causes::{Cause, Observation, add_sentence};
 use crate::cluster::Condition;
 
-/// The nodes of a cluster.
+/// The conditions of a cluster's nodes, and the profile that decides how many nodes the cluster needs.
 pub(super) struct Nodes {
     pub(super) profile: Profile,
     pub(super) conditions: BTreeMap<NodeId, Condition>,
@@ -19,16 +20,17 @@ pub(super) struct Nodes {
 struct Group<'a> {
     nodes: Vec<NodeId>,
     condition: &'a Condition,
-    /// When the last of them got the fault.
+    /// When the last of these nodes got the fault.
     since: Option<Moment>,
 }
 
 impl Nodes {
-    /// Returns the troubles, each with its beginning.
-    pub(super) fn symptoms(&self) -> Vec<(Symptom<'_>, Option<Moment>)> {
+    /// Returns the problems of the nodes, each with its start time.
+    pub(super) fn symptoms(&self) -> Vec<Observation<'_>> {
         let mut symptoms = Vec::new();
         let mut groups = self.groups();
 
+        // During an outage, all nodes that are down are reported as part of that one problem.
         if let Some((text, hint)) = self.outage() {
             let mut problem = Trouble::new(Severity::Bad, text.to_owned(), About::Nodes);
             let mut since = None;
@@ -42,16 +44,17 @@ impl Nodes {
             if let Some(hint) = hint {
                 add_sentence(&mut problem, hint);
             }
-            symptoms.push(((Some(Cause::Outage), problem), since));
+            symptoms.push(Observation { cause: Some(Cause::Outage), problem, since });
         }
 
         for group in groups {
-            symptoms.push(((self.cause_of(group.condition), group.problem()), group.since));
+            let cause = self.cause_of(group.condition);
+            symptoms.push(Observation { cause, problem: group.problem(), since: group.since });
         }
         symptoms
     }
 
-    /// Returns the cause of a node's fault; `None` if the node has no fault, or the cause is unknown.
+    /// Returns the cause of a node's fault, or `None` if the node has no fault or the cause is unknown.
     pub(super) fn cause_of<'a>(&self, node: &'a Condition) -> Option<Cause<'a>> {
         if is_healthy(node) {
             return None;
@@ -67,11 +70,13 @@ impl Nodes {
         self.conditions.values().filter(|node| node.state == NodeState::Running).count()
     }
 
-    /// Returns the text and the remedy of the trouble, if a cluster of several nodes has too few to work.
+    /// If a cluster of several nodes has too few running to work, returns the problem's text and an optional
+    /// hint.
     fn outage(&self) -> Option<(&'static str, Option<&'static str>)> {
         if self.conditions.len() < 2 {
             return None;
         }
+
         match self.running() {
             0 => Some(("No node is up", None)),
             1 if self.profile == Profile::CloudHsm => Some((
@@ -84,10 +89,11 @@ impl Nodes {
         }
     }
 
+    /// Groups the nodes that have faults.
     fn groups(&self) -> Vec<Group<'_>> {
         let mut groups: Vec<Group<'_>> = Vec::new();
         for (&node, condition) in self.conditions.iter().filter(|(_, condition)| !is_healthy(condition)) {
-            match groups.iter_mut().find(|group| group.admits(condition)) {
+            match groups.iter_mut().find(|group| group.matches(condition)) {
                 Some(group) => {
                     group.nodes.push(node);
                     group.since = group.since.max(condition.since);
@@ -100,28 +106,29 @@ impl Nodes {
 }
 
 impl Group<'_> {
-    fn admits(&self, node: &Condition) -> bool {
-        // The trouble of a node that is down doesn't name its other faults.
+    fn matches(&self, node: &Condition) -> bool {
+        // The other faults of a node that is down aren't reported, so they needn't match.
         let has_same_faults = node.state != NodeState::Running || node.faults == self.condition.faults;
         node.state == self.condition.state && node.cause == self.condition.cause && has_same_faults
     }
 
     fn problem(&self) -> Trouble {
         let (last, others) = self.nodes.split_last().expect("a group has a node");
-        let (severity, what) = match self.condition.state {
+        let (severity, description) = match self.condition.state {
             NodeState::Running => (Severity::Warning, self.condition.faults.join(", and ")),
             NodeState::Stopped => (Severity::Bad, "is stopped".to_owned()),
             NodeState::Disconnected => (Severity::Bad, "is disconnected".to_owned()),
         };
+
         if others.is_empty() {
-            return Trouble::new(severity, format!("Node {} {what}", last.0), About::Node(*last));
+            return Trouble::new(severity, format!("Node {} {description}", last.0), About::Node(*last));
         }
 
         let others: Vec<_> = others.iter().map(|node| node.0.to_string()).collect();
         let numbers = format!("{} and {}", others.join(", "), last.0);
-        let text = match what.strip_prefix("is ") {
+        let text = match description.strip_prefix("is ") {
             Some(state) => format!("Nodes {numbers} are {state}"),
-            None => format!("Each of nodes {numbers} {what}"),
+            None => format!("Each of nodes {numbers} {description}"),
         };
         Trouble::new(severity, text, About::Nodes)
     }
@@ -151,7 +158,7 @@ mod tests {
         let nodes =
             Nodes { profile, conditions: (0..).map(NodeId).zip(nodes.iter().map(condition)).collect() };
 
-        let joined = join(nodes.symptoms().into_iter().map(|(symptom, _)| symptom).collect());
+        let joined = join(nodes.symptoms().into_iter().map(|seen| (seen.cause, seen.problem)).collect());
         joined.into_iter().map(|problem| format!("{}: {}", problem.text, problem.cause.unwrap())).collect()
     }
 

@@ -1,15 +1,17 @@
-//! Reports sessions that collect session objects, as those of an application that never destroys them.
+//! Warns when session objects pile up, as they do when an application never destroys them.
 
 use strongroom_daemon_control::{About, Severity, Trouble};
 
 use super::counted;
 use crate::cluster::ClusterService;
 
-/// The number of a cluster's session objects from which they are a warning.
-const MANY_OBJECTS: usize = 1000;
-/// The same for each session. A large pool of sessions has many objects without a leak.
-const MANY_PER_SESSION: usize = 10;
+/// The minimum number of session objects in a cluster for a warning.
+const MIN_OBJECTS: usize = 1000;
+/// The minimum average number of objects per session for a warning. A large pool of sessions can hold many
+/// objects without a leak.
+const MIN_OBJECTS_PER_SESSION: usize = 10;
 
+/// Returns a warning if the cluster's nodes on this machine hold suspiciously many session objects.
 pub(super) fn problem(service: &ClusterService) -> Option<Trouble> {
     let mut objects = 0;
     let mut sessions = 0;
@@ -18,11 +20,11 @@ pub(super) fn problem(service: &ClusterService) -> Option<Trouble> {
         objects += occupancy.session_objects;
         sessions += occupancy.sessions_with_state;
     }
-    of_counts(objects, sessions)
+    check_counts(objects, sessions)
 }
 
-fn of_counts(objects: usize, sessions: usize) -> Option<Trouble> {
-    if objects < MANY_OBJECTS || objects < MANY_PER_SESSION * sessions {
+fn check_counts(objects: usize, sessions: usize) -> Option<Trouble> {
+    if objects < MIN_OBJECTS || objects < MIN_OBJECTS_PER_SESSION * sessions {
         return None;
     }
 
@@ -38,8 +40,8 @@ mod tests {
 
     #[test]
     fn many_objects_in_few_sessions_are_a_warning_that_passes_the_check() {
-        assert!(!of_counts(1000, 2).unwrap().fails_check());
-        assert!(of_counts(999, 2).is_none());
-        assert!(of_counts(2000, 1000).is_none());
+        assert!(!check_counts(1000, 2).unwrap().fails_check());
+        assert!(check_counts(999, 2).is_none());
+        assert!(check_counts(2000, 1000).is_none());
     }
 }

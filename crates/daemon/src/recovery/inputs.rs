@@ -1,4 +1,5 @@
-//! What a restore's plan depends on, as plain values: the content of the image, and that of the installation.
+//! The inputs of a restore's plan, as plain values: the content of the backup archive, and the state of the
+//! installation. `survey.rs` collects them, so that planning needs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -12,36 +13,39 @@ use strongroom_model::{Blob, Role, UserName};
 /// The hashes of users' passwords.
 pub(super) type PasswordHashes = BTreeMap<(Role, UserName), String>;
 
-/// What an image has.
+/// The content of a backup archive.
 #[derive(Clone, Default)]
 #[cfg_attr(test, derive(Debug))]
 pub(super) struct ArchiveInfo {
     pub(super) id: String,
     pub(super) created: u64,
     pub(super) bytes: u64,
+    /// Whether the archive has the whole installation rather than one cluster.
     pub(super) is_whole: bool,
-    /// Whether its root keys are present or former keys of this installation.
+    /// Whether the archive's root keys are current or previous keys of this installation.
     pub(super) has_own_keys: bool,
     pub(super) clusters: Vec<BackedUpCluster>,
-    /// The APIs whose records it has, and whether users have created anything in each.
+    /// The APIs whose records are in the archive, and whether users have created anything in each.
     pub(super) apis: BTreeMap<AwsApi, bool>,
-    /// The parts that couldn't be read, as phrases.
+    /// The parts that couldn't be read when the backup was created, as phrases for messages.
     pub(super) missing: Vec<String>,
-    /// Those among them that an inventory lists.
+    /// The subset of `missing` that an inventory can list.
     pub(super) missing_parts: Inventory,
     /// The content of the CAs, `client.toml` and `secrets.json`.
     pub(super) files: BTreeMap<ListedFile, Blob>,
+    /// The content of `config.toml`.
     pub(super) config: Option<Blob>,
-    /// The content of the twins' files, by their paths from the home directory.
+    /// The content of the twins' files, keyed by their paths relative to the home directory.
     pub(super) twins: BTreeMap<String, Blob>,
+    /// The address at which the AWS APIs were served.
     pub(super) aws: Option<SocketAddr>,
 }
 
-/// A cluster in an image.
+/// A cluster in a backup archive.
 #[derive(Clone, Default)]
 #[cfg_attr(test, derive(Debug))]
 pub(super) struct BackedUpCluster {
-    /// Empty in formats 1 and 2, as are the nodes.
+    /// Empty in archive formats 1 and 2, which store neither the name nor the nodes.
     pub(super) name: String,
     pub(super) lineage: Lineage,
     pub(super) nodes: Vec<u16>,
@@ -53,52 +57,53 @@ pub(super) struct BackedUpCluster {
     pub(super) password_hashes: PasswordHashes,
 }
 
-/// What an installation has. The default is a new home directory.
+/// The state of the installation that a backup is restored into. The default value is a new home directory.
 #[derive(Clone, Default)]
 #[cfg_attr(test, derive(Debug))]
 pub(super) struct HomeState {
     pub(super) path: PathBuf,
     pub(super) clusters: BTreeMap<String, ExistingCluster>,
     pub(super) inventory: Inventory,
-    /// The APIs that have data or a problem.
+    /// The APIs that have data or are unavailable.
     pub(super) apis: BTreeMap<AwsApi, ExistingRecords>,
     /// The clusters that the CloudHSM API knows, and whether each has HSMs.
     pub(super) api_clusters: BTreeMap<String, bool>,
-    /// The oldest comes first.
+    /// The installation's backups, oldest first.
     pub(super) backups: Vec<BackupInfo>,
     pub(super) uses_etcd: bool,
     pub(super) keys: KeyComparison,
-    /// The parts of an earlier restore that was interrupted.
+    /// The parts of an earlier restore, if that restore was interrupted.
     pub(super) interrupted: Option<Vec<Part>>,
     pub(super) free_bytes: Option<u64>,
     /// The content of the intact CAs, and of `client.toml` and `secrets.json`.
     pub(super) files: BTreeMap<ListedFile, Blob>,
-    /// The file that configures the daemon, and its content.
+    /// The path of the daemon's configuration file. `config` has its content, if the file is intact.
     pub(super) config_file: PathBuf,
     pub(super) config: Option<Blob>,
-    /// Which exist of the image's twins, `config.toml` and `root.key`.
+    /// The paths that already exist among the archive's twins, `config.toml` and `root.key`.
     pub(super) existing: BTreeSet<PathBuf>,
-    /// By cluster, the hashes of the users whose passwords the image has saved.
+    /// For each cluster, the current hashes of the users who have saved passwords in the archive.
     pub(super) password_hashes: BTreeMap<String, PasswordHashes>,
     pub(super) has_fast_hashes: bool,
-    /// The system's time and the confirmed one, in seconds since 1970.
+    /// The system time, in seconds since 1970, like `confirmed_time`.
     pub(super) now: u64,
     pub(super) confirmed_time: u64,
 }
 
-/// How the root keys of an installation relate to those of an image.
+/// How the root keys of an installation relate to those of an archive.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyComparison {
-    /// The source of the root keys, if the daemon can't make it give those of the image.
+    /// The source of the root keys, if the source is external and provides other keys than the archive's.
     pub(super) fixed_source: Option<String>,
-    /// Whether the files are symbolic links.
+    /// Whether the key files are symbolic links.
     pub(super) are_keys_linked: bool,
-    /// Whether the image knows former keys that the daemon lacks.
+    /// Whether the archive has previous root keys that the daemon doesn't know.
     pub(super) has_unknown_previous_keys: bool,
-    /// Whether the installation's very first key is among those.
+    /// Whether those unknown keys include the installation's very first root key.
     pub(super) has_other_first_key: bool,
 }
 
+/// A cluster that the installation already has.
 #[derive(Clone, Debug)]
 pub(super) enum ExistingCluster {
     Served(ServedCluster),
@@ -113,27 +118,28 @@ pub(super) struct ServedCluster {
     pub(super) is_shared: bool,
 }
 
+/// The records of an API that the installation already has.
 #[derive(Clone, Debug)]
 pub(super) enum ExistingRecords {
     WithData,
     Unavailable(DataState),
 }
 
-/// Why a part isn't served.
+/// What remains of the data of an unavailable part.
 #[derive(Clone, Debug)]
 pub(super) enum DataState {
     Corrupt,
-    /// It can come back without a loss, as this message says.
+    /// The part can be recovered without any loss, as the message explains.
     Intact(String),
 }
 
 impl ArchiveInfo {
-    /// Returns the place of the cluster with a name.
+    /// Returns the index of the cluster with the given name.
     pub(super) fn position(&self, name: &str) -> Option<usize> {
         self.clusters.iter().position(|cluster| cluster.name == name)
     }
 
-    /// Returns the place of the only cluster of an image in format 1 or 2, which has no name.
+    /// Returns the index of the only cluster in an archive of format 1 or 2, where the cluster has no name.
     pub(super) fn unnamed_cluster(&self) -> Option<usize> {
         self.position("")
     }
@@ -145,7 +151,7 @@ impl HomeState {
         Home::new(&self.path)
     }
 
-    /// Returns the clusters that work, with their names.
+    /// Returns the served clusters, with their names.
     pub(super) fn served(&self) -> impl Iterator<Item = (&str, &ServedCluster)> {
         self.clusters.iter().filter_map(|(name, cluster)| match cluster {
             ExistingCluster::Served(served) => Some((name.as_str(), served)),
@@ -153,21 +159,23 @@ impl HomeState {
         })
     }
 
-    /// Returns the image's entry in the list of backups.
+    /// Returns the archive's entry in the installation's list of backups.
     pub(super) fn entry_of(&self, archive: &ArchiveInfo) -> Option<&BackupInfo> {
         self.backups.iter().find(|info| info.id == archive.id)
     }
 
-    /// Returns the newest usable backup that is newer than an image, among those that `has_part`.
+    /// Returns the newest usable backup that is newer than `archive`, and for which `has_part` returns true.
     pub(super) fn newer_backup(
         &self,
         archive: &ArchiveInfo,
         has_part: impl Fn(&BackupInfo) -> bool,
     ) -> Option<&BackupInfo> {
-        // The clock can be set back, so the numbers decide if the list has the image.
-        let own = self.entry_of(archive);
-        let is_newer =
-            |info: &BackupInfo| own.map_or(info.created > archive.created, |own| info.number > own.number);
-        self.backups.iter().rfind(|info| info.is_ready_original() && is_newer(info) && has_part(info))
+        // Prefer sequence numbers to creation times if the archive is in the list, because the clock can be
+        // set back.
+        let entry = self.entry_of(archive);
+        self.backups.iter().rfind(|info| {
+            let is_newer = entry.map_or(info.created > archive.created, |entry| info.number > entry.number);
+            info.is_ready_original() && is_newer && has_part(info)
+        })
     }
 }

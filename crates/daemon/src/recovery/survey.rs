@@ -1,4 +1,4 @@
-//! Collects the facts for a restore's plan from an image and from the installation.
+//! Collects the inputs of a restore's plan from the backup archive and from the installation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -25,21 +25,21 @@ use crate::manager::unavailable::UnavailableError;
 const CONFIG: ListedFile = ListedFile::DaemonConfig;
 
 impl ArchiveInfo {
-    /// Describes an image. Fails if a cluster in it can't have its name or its nodes.
+    /// Describes an archive. Fails if a cluster in the archive has an invalid name or invalid nodes.
     pub(super) fn new(opened: &OpenedImage, has_own_keys: bool) -> Result<Self, ClusterError> {
-        let image = &opened.image;
-        let installation = &image.installation;
+        let archive = &opened.image;
+        let installation = &archive.installation;
         let apis =
             AwsApi::ALL.into_iter().filter_map(|api| Some((api, installation.api(api.name())?.has_data())));
         let twins = installation.files.iter().filter(|file| Home::parse_twin_path(&file.name).is_some());
 
         Ok(Self {
-            id: image.header.id.clone(),
-            created: image.header.created,
+            id: archive.header.id.clone(),
+            created: archive.header.created,
             bytes: opened.bytes,
             is_whole: installation.is_whole,
             has_own_keys,
-            clusters: image.clusters.iter().map(backed_up_cluster).collect::<Result<_, _>>()?,
+            clusters: archive.clusters.iter().map(backed_up_cluster).collect::<Result<_, _>>()?,
             apis: apis.collect(),
             missing: installation.missing.clone(),
             missing_parts: lacking_parts(installation),
@@ -67,37 +67,42 @@ impl HomeState {
 }
 
 impl Recovery<'_> {
-    /// Describes the installation, for an image under `keys`. Reading the records of an API that doesn't run
-    /// takes time, so that needs `with_apis`.
-    pub(super) fn survey(&self, image: &ArchiveInfo, keys: &KeyRing, with_apis: bool) -> HomeState {
+    /// Describes the installation, for restoring an archive with the root keys `keys`. The APIs' records are
+    /// included only if `with_apis` is set, because reading those of an API that isn't running is slow.
+    pub(super) fn survey(&self, archive: &ArchiveInfo, keys: &KeyRing, with_apis: bool) -> HomeState {
         let manager = self.manager;
         let home = manager.home();
-        let twins = image.twins.keys().map(|name| home.path().join(name));
+
+        let twins = archive.twins.keys().map(|name| home.path().join(name));
         let mut existing: BTreeSet<_> = twins.filter(|path| is_intact_twin(path)).collect();
-        existing.extend(read_intact(CONFIG, &home.config()).map(|_| home.config()));
-        existing.extend(Some(home.root_key()).filter(|path| path.exists()));
+        if read_intact(CONFIG, &home.config()).is_some() {
+            existing.insert(home.config());
+        }
+        if home.root_key().exists() {
+            existing.insert(home.root_key());
+        }
 
         HomeState {
-            clusters: self.present_clusters(),
-            apis: if with_apis { self.present_records() } else { BTreeMap::new() },
+            clusters: self.existing_clusters(),
+            apis: if with_apis { self.existing_records() } else { BTreeMap::new() },
             inventory: manager.inventory().get(),
             api_clusters: manager.api_clusters().unwrap_or_default(),
             backups: manager.backups().list(None).into_iter().map(Arc::unwrap_or_clone).collect(),
             uses_etcd: manager.stores().is_some(),
             keys: self.compare_keys(keys),
             interrupted: RestoreMarker::read(home).map(|marker| marker.parts),
-            files: self.present_files(),
+            files: self.existing_files(),
             config_file: manager.config_file.clone(),
             config: read_intact(CONFIG, &manager.config_file),
             existing,
-            password_hashes: self.password_hashes(image),
+            password_hashes: self.password_hashes(archive),
             has_fast_hashes: manager.has_fast_password_hashes(),
             confirmed_time: manager.confirmed_time().now(),
             ..HomeState::for_new_home(home)
         }
     }
 
-    fn present_clusters(&self) -> BTreeMap<String, ExistingCluster> {
+    fn existing_clusters(&self) -> BTreeMap<String, ExistingCluster> {
         let mut clusters = BTreeMap::new();
         for service in self.manager.services() {
             let cluster = service.cluster();
@@ -111,19 +116,20 @@ impl Recovery<'_> {
             clusters.insert(info.name, ExistingCluster::Served(served));
         }
 
-        for (name, unserved) in self.manager.clusters.problems() {
-            clusters.insert(name, ExistingCluster::Unavailable(problem(&unserved)));
+        for (name, error) in self.manager.clusters.problems() {
+            clusters.insert(name, ExistingCluster::Unavailable(data_state(&error)));
         }
         clusters
     }
 
-    fn present_records(&self) -> BTreeMap<AwsApi, ExistingRecords> {
+    fn existing_records(&self) -> BTreeMap<AwsApi, ExistingRecords> {
         let mut records = BTreeMap::new();
         for api in AwsApi::ALL {
-            // An API that doesn't run learns of its damage by this look.
+            // Read the records first. For an API that isn't running, that is how the daemon detects
+            // corruption.
             let has_data = self.manager.has_api_data(api);
-            if let Some(unserved) = self.manager.problem_of(&Part::Api(api)) {
-                records.insert(api, ExistingRecords::Unavailable(problem(&unserved)));
+            if let Some(error) = self.manager.problem_of(&Part::Api(api)) {
+                records.insert(api, ExistingRecords::Unavailable(data_state(&error)));
             } else if has_data {
                 records.insert(api, ExistingRecords::WithData);
             }
@@ -131,7 +137,7 @@ impl Recovery<'_> {
         records
     }
 
-    fn present_files(&self) -> BTreeMap<ListedFile, Blob> {
+    fn existing_files(&self) -> BTreeMap<ListedFile, Blob> {
         let authorities = BTreeMap::from_iter(self.manager.authorities.export());
         listed_files(|file| match file.authority() {
             Some(name) => authorities.get(name)?.as_ref().ok().cloned(),
@@ -139,13 +145,13 @@ impl Recovery<'_> {
         })
     }
 
-    fn compare_keys(&self, of_image: &KeyRing) -> KeyComparison {
+    fn compare_keys(&self, archive_keys: &KeyRing) -> KeyComparison {
         let own = self.manager.keys();
-        let merged = own.merged(of_image);
-        let is_fixed = own.source().is_external() && !own.is_same(of_image);
+        let merged = own.merged(archive_keys);
+        let is_fixed = own.source().is_external() && !own.is_same(archive_keys);
 
         KeyComparison {
-            fixed_source: is_fixed.then(|| own.source().to_string()),
+            fixed_source: if is_fixed { Some(own.source().to_string()) } else { None },
             are_keys_linked: are_keys_linked(self.manager.home(), &own),
             has_unknown_previous_keys: own.changed().is_none()
                 && merged.pairs().count() != own.pairs().count(),
@@ -153,19 +159,20 @@ impl Recovery<'_> {
         }
     }
 
-    fn password_hashes(&self, image: &ArchiveInfo) -> BTreeMap<String, PasswordHashes> {
-        let mut all = BTreeMap::<_, PasswordHashes>::new();
-        let Some(file) = image.files.get(&ListedFile::SavedPasswords) else { return all };
+    /// Returns the current password hashes of the users who have saved passwords in the archive.
+    fn password_hashes(&self, archive: &ArchiveInfo) -> BTreeMap<String, PasswordHashes> {
+        let mut hashes = BTreeMap::<_, PasswordHashes>::new();
+        let Some(file) = archive.files.get(&ListedFile::SavedPasswords) else { return hashes };
 
         for (cluster, secrets) in SavedPasswords::parse(file).clusters() {
             let Some(service) = self.manager.served(cluster) else { continue };
             for (role, user) in secrets.users() {
                 if let Some(hash) = service.cluster().password_hash(role, &user.username) {
-                    all.entry(cluster.to_owned()).or_default().insert((role, user.username.clone()), hash);
+                    hashes.entry(cluster.to_owned()).or_default().insert((role, user.username.clone()), hash);
                 }
             }
         }
-        all
+        hashes
     }
 }
 
@@ -196,8 +203,8 @@ fn backed_up_files(installation: &Installation) -> BTreeMap<ListedFile, Blob> {
     })
 }
 
-/// Returns the files for which `read` has a content, without damaged ones. The configuration has
-/// rules of its own.
+/// Returns the intact files for which `read` returns content. `config.toml` is left out, because the plan has
+/// separate rules for it.
 fn listed_files(read: impl Fn(ListedFile) -> Option<Blob>) -> BTreeMap<ListedFile, Blob> {
     let mut files = BTreeMap::new();
     for file in ListedFile::OF_AUTHORITIES.into_iter().chain(ListedFile::OF_USERS) {
@@ -211,6 +218,6 @@ fn listed_files(read: impl Fn(ListedFile) -> Option<Blob>) -> BTreeMap<ListedFil
     files
 }
 
-fn problem(unserved: &UnavailableError) -> DataState {
-    if unserved.is_intact() { DataState::Intact(unserved.to_string()) } else { DataState::Corrupt }
+fn data_state(error: &UnavailableError) -> DataState {
+    if error.is_intact() { DataState::Intact(error.to_string()) } else { DataState::Corrupt }
 }

@@ -1,8 +1,8 @@
-//! The reasons why a request has no plan.
+//! The reasons for rejecting a restore while it's being planned.
 
 use std::path::PathBuf;
 
-/// Why a restore doesn't begin. Nothing was changed.
+/// Why a restore can't start. Nothing has been changed when one of these errors occurs.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RestorePlanError {
     #[error("a cluster with this name already exists")]

@@ -1,4 +1,4 @@
-//! Decides which CAs and files of settings a restore writes. A file that works is never overwritten.
+//! Decides which CAs and configuration files a restore writes. A working file is never overwritten.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -10,19 +10,19 @@ use strongroom_model::Blob;
 use super::settings::{self, Filtered};
 use super::{KeyStep, Plan, Planner, slots};
 
-/// The extension of a backup's settings that aren't in use.
-const INACTIVE: &str = "restored.toml";
+/// The extension of a file with a backup's settings that the restore saves for review, but doesn't activate.
+const INACTIVE_EXTENSION: &str = "restored.toml";
 
 /// The files that a restore writes, with their content.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(in crate::recovery) struct FilePlan {
     /// The CAs, `client.toml` and `secrets.json`.
     pub(in crate::recovery) listed: BTreeMap<ListedFile, Blob>,
-    /// The twins' files, by their paths from the home directory.
+    /// The twins' files, keyed by their paths relative to the home directory.
     pub(in crate::recovery) twins: BTreeMap<String, Blob>,
     /// `config.toml`.
     pub(in crate::recovery) config: Option<Blob>,
-    /// Settings for the user to check.
+    /// Copies of configuration files that aren't activated, for the user to review.
     pub(in crate::recovery) inactive: Vec<(PathBuf, Blob)>,
     /// The address at which to serve the AWS APIs.
     pub(super) aws: Option<SocketAddr>,
@@ -30,6 +30,7 @@ pub(in crate::recovery) struct FilePlan {
 }
 
 impl<'a> Planner<'a> {
+    /// Decides on all files, for a plan whose clusters and root keys are already chosen.
     pub(super) fn files(self, plan: &Plan) -> FilePlan {
         let mut files = FilePlan::default();
         if let Some(content) = self.saved_passwords(plan) {
@@ -49,8 +50,9 @@ impl<'a> Planner<'a> {
         files
     }
 
-    /// Returns the content of a file here, unless the plan moves it away with the former root keys.
-    pub(super) fn present_file(self, plan: &Plan, file: ListedFile) -> Option<&'a Blob> {
+    /// Returns the content of an existing file, unless the plan quarantines the file with the previous root
+    /// keys.
+    pub(super) fn existing_file(self, plan: &Plan, file: ListedFile) -> Option<&'a Blob> {
         if plan.keys == KeyStep::Adopt && !plan.is_single {
             return None;
         }
@@ -58,23 +60,26 @@ impl<'a> Planner<'a> {
     }
 
     fn add_authorities(self, plan: &Plan, files: &mut FilePlan) {
-        // Without clusters, nothing relies on the CAs that this home directory has made.
+        // If no cluster stays, nothing relies on the CAs that this home directory has created.
         let are_in_use = !plan.untouched(self.home).is_empty();
 
         for file in ListedFile::OF_AUTHORITIES {
             let Some(content) = self.archive.files.get(&file) else { continue };
-            match self.present_file(plan, file) {
-                Some(present) if present == content => {}
+            match self.existing_file(plan, file) {
+                Some(existing) if existing == content => {}
                 Some(_) if are_in_use => files.warnings.push(format!(
                     "The backup has another {}, and the present one stays. If clients trust the backup's, move the \
                      file away, and run this command again",
                     file.path(&self.home.paths()).display()
                 )),
-                _ => drop(files.listed.insert(file, content.clone())),
+                _ => {
+                    files.listed.insert(file, content.clone());
+                }
             }
         }
     }
 
+    /// Restores the address of the AWS APIs. An address that other machines can reach needs `--all-settings`.
     fn add_aws_address(self, files: &mut FilePlan) {
         let Some(address) = self.archive.aws else { return };
 
@@ -87,28 +92,29 @@ impl<'a> Planner<'a> {
         }
     }
 
+    /// Merges the backup's `client.toml` into the existing file.
     fn add_client_config(self, plan: &Plan, files: &mut FilePlan) {
-        let Some(whole) = self.archive.files.get(&ListedFile::ClientConfig) else { return };
-        let present = self.present_file(plan, ListedFile::ClientConfig);
-        if present == Some(whole) {
+        let Some(original) = self.archive.files.get(&ListedFile::ClientConfig) else { return };
+        let existing = self.existing_file(plan, ListedFile::ClientConfig);
+        if existing == Some(original) {
             return;
         }
 
         let home = self.home.paths();
         let clusters: Vec<_> = self.archive.clusters.iter().map(|cluster| cluster.name.clone()).collect();
-        let filtered = settings::of_clients(whole, &clusters, &home.sockets());
-        let allowed = self.allowed_settings(whole, filtered, &home.client_config(), files);
+        let filtered = settings::filter_client_config(original, &clusters, &home.sockets());
+        let allowed = self.allowed_settings(original, filtered, &home.client_config(), files);
 
         let (restored, _) = plan.restored_and_kept(self.home);
         let is_recreated = self.home.inventory.recreated.contains(&ListedFile::ClientConfig);
-        if let Some((content, warnings)) = slots::merge(present, is_recreated, &allowed, &restored) {
+        if let Some((content, warnings)) = slots::merge(existing, is_recreated, &allowed, &restored) {
             files.listed.insert(ListedFile::ClientConfig, content);
             files.warnings.extend(warnings);
         }
 
-        let merged = files.listed.get(&ListedFile::ClientConfig).or(present);
+        let merged = files.listed.get(&ListedFile::ClientConfig).or(existing);
         if self.request.all_settings
-            && let Some((content, added)) = merged.and_then(|merged| settings::add_withheld(merged, whole))
+            && let Some((content, added)) = merged.and_then(|merged| settings::add_withheld(merged, original))
         {
             files.listed.insert(ListedFile::ClientConfig, content);
             let path = home.client_config();
@@ -120,27 +126,30 @@ impl<'a> Planner<'a> {
         }
     }
 
+    /// Restores `config.toml`. If the user has a different configuration, saves the backup's beside it
+    /// instead.
     fn add_config(self, plan: &Plan, files: &mut FilePlan) {
         let home = self.home;
-        let Some(whole) = &self.archive.config else { return };
-        if home.config.as_ref() == Some(whole) {
+        let Some(original) = &self.archive.config else { return };
+        if home.config.as_ref() == Some(original) {
             return;
         }
 
         let path = home.paths().config();
-        let filtered = settings::of_daemon(whole);
+        let filtered = settings::filter_daemon_config(original);
         let is_configured = home.config.is_some() || home.existing.contains(&path);
         let is_from_restore = home.config_file == path && home.config.as_ref() == Some(&filtered.content);
         if is_configured && !is_from_restore {
-            let copy = path.with_extension(INACTIVE);
+            let copy = path.with_extension(INACTIVE_EXTENSION);
             files.warnings.push(format!(
                 "The backup's configuration differs from {}, and is in {}",
                 home.config_file.display(),
                 copy.display()
             ));
-            files.inactive.push((copy, whole.clone()));
+            files.inactive.push((copy, original.clone()));
 
-            // The backup's address may have relied on credentials that the present configuration lacks.
+            // The backup's address may have relied on credentials that the current configuration doesn't
+            // have.
             files.aws = None;
             return;
         }
@@ -155,21 +164,27 @@ impl<'a> Planner<'a> {
             ));
         }
 
-        let allowed = self.allowed_settings(whole, filtered, &path, files);
+        let allowed = self.allowed_settings(original, filtered, &path, files);
         if home.config.as_ref() != Some(&allowed) {
             files.config = Some(allowed);
         }
     }
 
-    /// Returns the content for a file of settings. If that lacks any, the plan names them, and saves the
-    /// whole file beside `path`.
-    fn allowed_settings(self, whole: &Blob, filtered: Filtered, path: &Path, files: &mut FilePlan) -> Blob {
+    /// Returns the content to write to the configuration file at `path`. If settings are withheld, adds a
+    /// warning that names them, and a complete copy beside `path`.
+    fn allowed_settings(
+        self,
+        original: &Blob,
+        filtered: Filtered,
+        path: &Path,
+        files: &mut FilePlan,
+    ) -> Blob {
         if self.request.all_settings {
-            return whole.clone();
+            return original.clone();
         }
 
         if !filtered.withheld.is_empty() {
-            let copy = path.with_extension(INACTIVE);
+            let copy = path.with_extension(INACTIVE_EXTENSION);
             files.warnings.push(format!(
                 "The backup has settings that can run a program, lower the protection or send data elsewhere, and \
                  these aren't restored without --all-settings: {}. Check them in {}, and copy those that you want \
@@ -178,7 +193,7 @@ impl<'a> Planner<'a> {
                 copy.display(),
                 path.display()
             ));
-            files.inactive.push((copy, whole.clone()));
+            files.inactive.push((copy, original.clone()));
         }
         filtered.content
     }

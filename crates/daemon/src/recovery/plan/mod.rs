@@ -1,10 +1,10 @@
-//! Decides what a restore does, as a pure function of the image, the installation and the request.
+//! Decides what a restore does, as a pure function of the archive, the installation and the request.
 //!
-//! A restore fills in what is missing or damaged, and keeps what works. So the same command serves a new
-//! machine, repairs one part, and continues after a crash.
+//! A restore fills in what is missing or corrupt, and keeps what works. The same command can therefore set up
+//! a new machine, repair one part, or continue after a crash.
 //!
-//! `selection.rs` chooses the parts, and `placement.rs` gives each cluster its place. `root_keys.rs` and
-//! `files.rs` add the rest. `summary.rs` and `warnings.rs` describe the result.
+//! `selection.rs` chooses the parts, and `placement.rs` decides what each cluster replaces. `root_keys.rs`
+//! and `files.rs` add the root keys and the files. `summary.rs` and `warnings.rs` describe the result.
 
 mod error;
 mod files;
@@ -32,22 +32,24 @@ const MIB: u64 = 1024 * 1024;
 /// What a restore does.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Plan {
-    /// Whether it only creates the one cluster that the user has named. After a failure that is undone, while
-    /// other restores are continued.
+    /// Whether the restore creates only the one cluster that the user has named. Such a restore is undone
+    /// after a failure, whereas any other restore is continued.
     pub(super) is_single: bool,
     pub(super) keys: KeyStep,
     pub(super) clusters: Vec<ClusterStep>,
-    /// Clusters without objects that aren't in the backup, and go with the former root keys.
+    /// Empty clusters that aren't in the backup, and are quarantined along with the previous root keys.
     pub(super) displaced: Vec<String>,
-    /// The APIs whose records come back.
+    /// The APIs whose records are restored.
     pub(super) apis: Vec<AwsApi>,
-    /// Whether the CAs, the configuration and the saved passwords come back, as far as they are missing.
+    /// Whether the CAs, the configuration and the saved passwords are restored where they are missing.
     pub(super) has_files: bool,
     pub(super) files: FilePlan,
+    /// The parts of the archive that already work in the installation, and stay as they are.
     pub(super) kept: Vec<Part>,
-    /// What the inventory gains, such as parts that the image lacks. They count as lost here, too.
+    /// The entries to add to the inventory, such as parts that the archive is missing. Those parts then count
+    /// as lost in this installation too.
     pub(super) expected: Inventory,
-    /// Clusters of the CloudHSM API that the image has in an outdated state.
+    /// Clusters of the CloudHSM API that aren't restored, because the archive has an outdated state of them.
     pub(super) skipped: Vec<(String, Skip)>,
 }
 
@@ -56,42 +58,43 @@ pub(super) struct Plan {
 pub(super) enum KeyStep {
     #[default]
     Keep,
-    /// It learns the former keys that the backup knows, and perhaps the very first one.
+    /// The installation adds the backup's previous keys to its key ring, which may change its very first key.
     Merge { changes_first: bool },
-    /// It takes over those of the backup.
+    /// The installation replaces its root keys with those of the backup.
     Adopt,
 }
 
 /// The restore of one cluster.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ClusterStep {
-    /// Its place in the image.
+    /// The cluster's index in the archive.
     pub(super) index: usize,
     pub(super) options: RestoreOptions,
     pub(super) occupant: Occupant,
 }
 
-/// What has a restored cluster's name so far.
+/// What has the name of a restored cluster before the restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Occupant {
     Nothing,
     /// A working cluster without objects.
     Empty,
-    /// The same cluster, which isn't served.
+    /// The same cluster, which is unavailable.
     Damaged,
-    /// Another cluster, which isn't served.
+    /// A different cluster with the same name, which is unavailable.
     Namesake,
 }
 
-/// Why a cluster doesn't come back.
+/// Why a cluster of the CloudHSM API isn't restored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Skip {
-    /// The API has deleted it, or its last HSM.
+    /// The API has deleted the cluster, or its last HSM.
     Deleted,
     /// The backup with this ID has a later state.
     NewerBackup(String),
 }
 
+/// The inputs of planning. The submodules implement its steps.
 #[derive(Clone, Copy)]
 struct Planner<'a> {
     archive: &'a ArchiveInfo,
@@ -99,7 +102,7 @@ struct Planner<'a> {
     request: &'a RestoreRequest,
 }
 
-/// Returns the plan for a request, or why there is none.
+/// Returns the plan for a request, or the reason why the restore is rejected.
 pub(super) fn plan(
     archive: &ArchiveInfo,
     home: &HomeState,
@@ -120,13 +123,13 @@ pub(super) fn plan(
 }
 
 impl Plan {
-    /// Returns the clusters and records that come back.
+    /// Returns the clusters and API records that are restored.
     pub(super) fn restored(&self) -> Vec<Part> {
         let clusters = self.clusters.iter().map(|step| Part::Cluster(step.options.name.clone()));
         clusters.chain(self.apis.iter().copied().map(Part::Api)).collect()
     }
 
-    /// Returns whether it changes anything that an AWS API uses.
+    /// Returns whether the restore changes anything that an AWS API uses, so that the APIs must be stopped.
     pub(super) fn pauses_apis(&self) -> bool {
         self.keys == KeyStep::Adopt
             || !self.apis.is_empty()
@@ -134,7 +137,7 @@ impl Plan {
             || self.clusters.iter().any(|step| AwsApi::of_cluster(&step.options.name).is_some())
     }
 
-    /// Returns the step that creates the cluster with a name.
+    /// Returns the step that creates the cluster `name`.
     fn step(&self, name: &str) -> Option<&ClusterStep> {
         self.clusters.iter().find(|step| step.options.name == name)
     }
@@ -157,8 +160,8 @@ impl ClusterStep {
 }
 
 impl Planner<'_> {
-    /// Refuses a restore that would fill the disk halfway. A store takes up to three times the size of its
-    /// records, and needs a reserve for each commit.
+    /// Rejects a restore that would fill the disk before it's complete. A store takes up to three times the
+    /// size of its records, and needs a reserve for each commit.
     fn check_space(self, plan: &Plan) -> Result<(), RestorePlanError> {
         let parts = plan.restored().len() as u64;
         let bytes = if plan.apis.is_empty() {

@@ -8,11 +8,15 @@ use super::{Occupant, Planner, RestorePlanError};
 use crate::recovery::inputs::{BackedUpCluster, DataState, ExistingCluster, HomeState};
 
 impl Planner<'_> {
-    /// Returns what a cluster replaces under its own name, or `None` if it works here.
-    pub(super) fn own_place(self, cluster: &BackedUpCluster) -> Result<Option<Occupant>, RestorePlanError> {
+    /// Returns what a cluster replaces when it's restored under its own name. Returns `None` if the
+    /// installation already has a working copy, so that the cluster isn't restored.
+    pub(super) fn occupant_of_own_name(
+        self,
+        cluster: &BackedUpCluster,
+    ) -> Result<Option<Occupant>, RestorePlanError> {
         let name = &cluster.name;
         let Some(ExistingCluster::Served(served)) = self.home.clusters.get(name) else {
-            return self.named_place(name, cluster, false).map(Some);
+            return self.occupant_of(name, cluster, false).map(Some);
         };
 
         let gains_objects = served.objects == 0 && cluster.objects > 0;
@@ -24,7 +28,8 @@ impl Planner<'_> {
             return Err(RestorePlanError::OtherData(format!("a cluster {name} with objects")));
         }
 
-        // A service creates its cluster by itself, so nobody misses an empty one.
+        // KMS and Private CA create their clusters themselves, so an empty one is replaced without
+        // `--replace`.
         if !self.request.replace && !is_service_cluster(name) {
             return Err(RestorePlanError::NeedsReplace(name.clone()));
         }
@@ -35,7 +40,8 @@ impl Planner<'_> {
         Ok(Some(Occupant::Empty))
     }
 
-    /// Fails if a working cluster has the name, unless it's empty and the user wants it replaced.
+    /// Fails if a working cluster has the name, unless that cluster is empty and the user has passed
+    /// `--replace`.
     pub(super) fn check_replaceable(self, name: &str) -> Result<(), RestorePlanError> {
         let Some(ExistingCluster::Served(served)) = self.home.clusters.get(name) else { return Ok(()) };
 
@@ -51,9 +57,9 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Returns what a cluster replaces under a replaceable name. `is_chosen` says that the user has named
-    /// another cluster as the source.
-    pub(super) fn named_place(
+    /// Returns what a cluster replaces when it's restored as `name`, which the caller has found to be
+    /// replaceable. `is_chosen` is set if the user has explicitly named another cluster as the source.
+    pub(super) fn occupant_of(
         self,
         name: &str,
         cluster: &BackedUpCluster,
@@ -69,7 +75,7 @@ impl Planner<'_> {
             return Ok(Occupant::Namesake);
         }
 
-        let Some(here) = namesake_serial(self.home, name, cluster) else { return Ok(Occupant::Damaged) };
+        let Some(here) = conflicting_serial(self.home, name, cluster) else { return Ok(Occupant::Damaged) };
         if self.insists() {
             return Ok(Occupant::Namesake);
         }
@@ -78,7 +84,8 @@ impl Planner<'_> {
         Err(RestorePlanError::Namesake { name: name.to_owned(), here: here.to_owned(), in_backup })
     }
 
-    /// Fails if a part can come back without a loss, unless the user insists.
+    /// Fails if an unavailable part can be recovered without any loss, unless the user insists on the
+    /// restore.
     pub(super) fn check_not_intact(self, problem: &DataState) -> Result<(), RestorePlanError> {
         match problem {
             DataState::Intact(advice) if !self.insists() => Err(RestorePlanError::Intact(advice.clone())),
@@ -86,8 +93,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Returns the options of a cluster with its former nodes. In its own place it also keeps its serial
-    /// number, which applications know.
+    /// Returns the options that restore a cluster as `name` with its previous nodes. Under its own name, the
+    /// cluster also keeps its serial number, which applications know.
     pub(super) fn own_options(self, cluster: &BackedUpCluster, name: &str) -> RestoreOptions {
         let inventory = &self.home.inventory;
         let mut others = inventory.clusters.keys().filter(|other| *other != name);
@@ -98,11 +105,11 @@ impl Planner<'_> {
             is_in_place: has_own_name && !is_serial_taken,
             next_node: cluster.next_node,
             is_hidden: cluster.is_hidden && has_own_name,
-            ..RestoreOptions::new(name, former_nodes(self.home, name, cluster).to_vec())
+            ..RestoreOptions::new(name, previous_nodes(self.home, name, cluster).to_vec())
         }
     }
 
-    /// Returns the options of the cluster that the user has named.
+    /// Returns the options that restore the one cluster that the user has named.
     pub(super) fn named_options(
         self,
         cluster: &BackedUpCluster,
@@ -117,7 +124,7 @@ impl Planner<'_> {
         RestoreOptions { label, nodes: (0..selection.nodes).collect(), next_node: 0, ..own }
     }
 
-    /// Returns the token's label, unless it keeps that of the backup.
+    /// Returns the token's new label, or `None` if the token keeps the label from the backup.
     fn new_label(
         self,
         cluster: &BackedUpCluster,
@@ -128,45 +135,49 @@ impl Planner<'_> {
             return selection.label.clone();
         }
 
-        // Applications that select the working token by its label would find two.
+        // If a working token has the same label, applications that select it by label would find two tokens.
         let is_taken =
             self.home.served().any(|(name, served)| name != selection.name && served.label == cluster.label);
-        is_taken.then(|| selection.name.clone())
+        if is_taken { Some(selection.name.clone()) } else { None }
     }
 
-    /// Returns whether the user has agreed to replace unserved parts, now or for an interrupted restore.
+    /// Returns whether the user has agreed to replace unavailable parts, in this request or in an interrupted
+    /// restore.
     fn insists(self) -> bool {
         self.request.replace || self.home.interrupted.is_some()
     }
 }
 
-/// Returns the nodes that a cluster had last. The inventory can be newer than the image.
-pub(super) fn former_nodes<'a>(home: &'a HomeState, name: &str, cluster: &'a BackedUpCluster) -> &'a [u16] {
+/// Returns the nodes that a cluster had most recently. The inventory is preferred, because it can be newer
+/// than the archive.
+pub(super) fn previous_nodes<'a>(home: &'a HomeState, name: &str, cluster: &'a BackedUpCluster) -> &'a [u16] {
     if let Some(listed) = home.inventory.clusters.get(name)
         && !listed.nodes.is_empty()
-        && namesake_serial(home, name, cluster).is_none()
+        && conflicting_serial(home, name, cluster).is_none()
     {
         return &listed.nodes;
     }
     &cluster.nodes
 }
 
-/// Returns the serial number of the listed cluster with a name, if that is another cluster than the image's.
-fn namesake_serial<'a>(home: &'a HomeState, name: &str, cluster: &BackedUpCluster) -> Option<&'a str> {
+/// Returns the serial number of the inventory's cluster `name`, if that is a different cluster than
+/// `cluster`.
+fn conflicting_serial<'a>(home: &'a HomeState, name: &str, cluster: &BackedUpCluster) -> Option<&'a str> {
     let serial = home.inventory.serial(name)?;
 
-    // The ID of a cluster of the CloudHSM API is never used twice.
+    // A cluster of the CloudHSM API is identified by its name, which is an ID that is never used twice.
     if is_managed_cluster(name) || serial == cluster.lineage.serial {
         return None;
     }
     Some(serial)
 }
 
+/// Returns whether a cluster keeps its previous node numbers when the user requests `count` nodes.
 fn keeps_nodes(own: &RestoreOptions, count: u16) -> bool {
     if !own.is_in_place || own.nodes.is_empty() {
         return false;
     }
 
-    // The CloudHSM API decides on the nodes of its clusters.
+    // The CloudHSM API decides on the nodes of its clusters, so the requested count doesn't apply to them.
     is_managed_cluster(&own.name) || usize::from(count) == own.nodes.len()
 }

@@ -8,14 +8,15 @@ use super::{KeyStep, Plan, Planner, RestorePlanError};
 use crate::recovery::inputs::ExistingCluster;
 
 impl Planner<'_> {
-    /// Sets the plan's root keys, and the empty clusters that go with the present ones.
+    /// Sets the plan's root keys, and the empty clusters that are quarantined along with the current keys.
     pub(super) fn choose_root_keys(self, plan: &mut Plan) -> Result<(), RestorePlanError> {
         if self.archive.has_own_keys {
             plan.keys = self.merge(plan)?;
             return Ok(());
         }
 
-        // One cluster can also be sealed under the present keys, so it displaces nothing.
+        // A single cluster can be resealed under the current keys instead, so its restore never displaces
+        // another.
         let displaced = self.displaced_by_adoption(plan);
         if plan.is_single && displaced != Ok(Vec::new()) {
             return Ok(());
@@ -26,14 +27,14 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Decides whether the installation learns former keys from one of its own backups.
+    /// Decides whether the installation adds previous root keys from one of its own backups to its key ring.
     fn merge(self, plan: &Plan) -> Result<KeyStep, RestorePlanError> {
         let home = self.home;
         if !home.keys.has_unknown_previous_keys {
             return Ok(KeyStep::Keep);
         }
 
-        // The restore of one cluster must not make others need a restart.
+        // Restoring one cluster must not force a restart of the other clusters.
         if plan.is_single && (home.uses_etcd || home.served().next().is_some()) {
             return Ok(KeyStep::Keep);
         }
@@ -45,8 +46,8 @@ impl Planner<'_> {
         Ok(KeyStep::Merge { changes_first: home.keys.has_other_first_key })
     }
 
-    /// Checks that nothing of value needs the present root keys. Returns the empty clusters that go with
-    /// them.
+    /// Checks that nothing of value needs the current root keys. Returns the empty clusters that would be
+    /// quarantined along with those keys.
     fn displaced_by_adoption(self, plan: &Plan) -> Result<Vec<String>, RestorePlanError> {
         let home = self.home;
         if home.uses_etcd {

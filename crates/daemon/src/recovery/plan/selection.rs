@@ -1,4 +1,4 @@
-//! Chooses the clusters and records that a restore brings back.
+//! Chooses the clusters and API records that a restore brings back.
 
 use strongroom_daemon_control::{ClusterSelection, Part, Selection};
 use strongroom_daemon_home::{AwsApi, Inventory, ListedCluster};
@@ -8,18 +8,20 @@ use super::{ClusterStep, Plan, Planner, RestorePlanError, Skip};
 use crate::recovery::inputs::{ExistingCluster, ExistingRecords};
 
 impl Planner<'_> {
-    /// Returns a plan that still lacks its root keys and files.
+    /// Returns a plan with the selected parts. Its root keys and files aren't chosen yet.
     pub(super) fn select(self) -> Result<Plan, RestorePlanError> {
         match &self.request.selection {
-            Selection::Everything => self.parts(None),
-            Selection::Only(part) => self.parts(Some(part)),
-            Selection::Cluster(selection) if is_service_cluster(&selection.name) => self.service(selection),
-            Selection::Cluster(selection) => self.single(selection),
+            Selection::Everything => self.select_parts(None),
+            Selection::Only(part) => self.select_parts(Some(part)),
+            Selection::Cluster(selection) if is_service_cluster(&selection.name) => {
+                self.select_service_cluster(selection)
+            }
+            Selection::Cluster(selection) => self.select_single_cluster(selection),
         }
     }
 
-    /// Selects all parts that need a restore, or only one.
-    fn parts(self, only: Option<&Part>) -> Result<Plan, RestorePlanError> {
+    /// Selects all parts that need a restore or, with `only`, just that part.
+    fn select_parts(self, only: Option<&Part>) -> Result<Plan, RestorePlanError> {
         if self.archive.unnamed_cluster().is_some() {
             return Err(RestorePlanError::NoName);
         }
@@ -42,9 +44,9 @@ impl Planner<'_> {
                 continue;
             }
 
-            if let Some(skip) = self.skip(&cluster.name, is_repair) {
+            if let Some(skip) = self.reason_to_skip(&cluster.name, is_repair) {
                 plan.skipped.push((cluster.name.clone(), skip));
-            } else if let Some(occupant) = self.own_place(cluster)? {
+            } else if let Some(occupant) = self.occupant_of_own_name(cluster)? {
                 plan.clusters.push(ClusterStep {
                     index,
                     options: self.own_options(cluster, &cluster.name),
@@ -64,18 +66,18 @@ impl Planner<'_> {
         Ok(Plan { expected: self.expected(only), ..plan })
     }
 
-    /// Selects the cluster of KMS or Private CA, which needs the service's records with it.
-    fn service(self, selection: &ClusterSelection) -> Result<Plan, RestorePlanError> {
+    /// Selects the cluster of KMS or Private CA, together with the service's records, which must match it.
+    fn select_service_cluster(self, selection: &ClusterSelection) -> Result<Plan, RestorePlanError> {
         let name = &selection.name;
         if self.archive.unnamed_cluster().is_some() {
-            return self.single(selection);
+            return self.select_single_cluster(selection);
         }
         if self.archive.position(name).is_none() || has_other_source(selection) {
-            return Err(not_in_image(name));
+            return Err(not_in_archive(name));
         }
 
         let api = AwsApi::of_cluster(name).expect("the cluster is that of a service");
-        let plan = self.parts(Some(&Part::Api(api)))?;
+        let plan = self.select_parts(Some(&Part::Api(api)))?;
         if plan.restored().is_empty() && self.home.interrupted.is_none() {
             return Err(RestorePlanError::Exists);
         }
@@ -83,18 +85,19 @@ impl Planner<'_> {
     }
 
     /// Selects one cluster, under the name that the user has given.
-    fn single(self, selection: &ClusterSelection) -> Result<Plan, RestorePlanError> {
+    fn select_single_cluster(self, selection: &ClusterSelection) -> Result<Plan, RestorePlanError> {
         self.check_replaceable(&selection.name)?;
 
         let index = self.source(selection)?;
         let cluster = &self.archive.clusters[index];
-        let occupant = self.named_place(&selection.name, cluster, has_other_source(selection))?;
+        let occupant = self.occupant_of(&selection.name, cluster, has_other_source(selection))?;
 
         let step = ClusterStep { index, options: self.named_options(cluster, selection), occupant };
         Ok(Plan { is_single: true, clusters: vec![step], ..Plan::default() })
     }
 
-    /// Returns the place in the image of the cluster that gets a name. It never chooses among several.
+    /// Returns the index of the archive's cluster that is restored as `name`. If several clusters qualify,
+    /// fails rather than guessing.
     fn source(
         self,
         ClusterSelection { name, source, .. }: &ClusterSelection,
@@ -104,7 +107,7 @@ impl Planner<'_> {
         }
 
         if let Some(source) = source {
-            return self.archive.position(source).ok_or_else(|| not_in_image(source));
+            return self.archive.position(source).ok_or_else(|| not_in_archive(source));
         }
 
         if let Some(index) = self.archive.position(name) {
@@ -116,10 +119,11 @@ impl Planner<'_> {
             choices.retain(|choice| !is_service_cluster(choice));
         }
         let Some(first) = choices.first().and_then(|choice| self.archive.position(choice)) else {
-            return Err(not_in_image(name));
+            return Err(not_in_archive(name));
         };
 
-        // Whoever names a cluster that has had keys wants those back, and no others.
+        // A user who names a cluster that has had keys wants those keys back, and not the keys of another
+        // cluster.
         let has_had_keys = matches!(self.home.clusters.get(name), Some(ExistingCluster::Unavailable(_)))
             || self.archive.missing_parts.clusters.contains_key(name);
         if has_had_keys || choices.len() > 1 {
@@ -128,7 +132,7 @@ impl Planner<'_> {
         Ok(first)
     }
 
-    /// Returns whether the image's records of an API replace the present ones.
+    /// Returns whether the archive's records of an API replace the existing records.
     fn needs_records(self, api: AwsApi) -> Result<bool, RestorePlanError> {
         match self.home.apis.get(&api) {
             Some(ExistingRecords::Unavailable(problem)) => self.check_not_intact(problem).map(|()| true),
@@ -137,15 +141,18 @@ impl Planner<'_> {
         }
     }
 
-    /// Returns why a cluster of the CloudHSM API must not come back from this image. Without HSMs it lives in
-    /// its newest backup. `is_repair` says that the user hasn't asked for this point in time.
-    fn skip(self, name: &str, is_repair: bool) -> Option<Skip> {
-        let present = self.home.clusters.get(name);
-        if !is_managed_cluster(name) || matches!(present, Some(ExistingCluster::Served(_))) {
+    /// Returns why a cluster of the CloudHSM API must not be restored from this archive. A cluster without
+    /// HSMs exists only in its newest backup, which an older archive must not override.
+    ///
+    /// `is_repair` is set if the user is repairing a part, and hasn't chosen to return to the archive's point
+    /// in time.
+    fn reason_to_skip(self, name: &str, is_repair: bool) -> Option<Skip> {
+        let existing = self.home.clusters.get(name);
+        if !is_managed_cluster(name) || matches!(existing, Some(ExistingCluster::Served(_))) {
             return None;
         }
 
-        if present.is_none() && self.home.api_clusters.get(name) == Some(&false) {
+        if existing.is_none() && self.home.api_clusters.get(name) == Some(&false) {
             return Some(Skip::Deleted);
         }
 
@@ -155,9 +162,10 @@ impl Planner<'_> {
         None
     }
 
-    /// Returns the parts that the inventory must list, also if they don't come back.
+    /// Returns the parts that the inventory must list after the restore, even if they aren't restored.
     fn expected(self, only: Option<&Part>) -> Inventory {
-        // The installation that made the backup knows better: it may have given them up since.
+        // If this installation created the backup, its own inventory is more accurate: it may have given up
+        // the missing parts since.
         if self.home.entry_of(self.archive).is_some() {
             return Inventory::default();
         }
@@ -176,7 +184,7 @@ impl Planner<'_> {
         missing_parts
     }
 
-    /// Returns all that the image's installation had, to repair an inventory that was lost.
+    /// Returns everything that the archive's installation had, to repair an inventory that was lost.
     fn whole_inventory(self) -> Inventory {
         let mut inventory = self.archive.missing_parts.clone();
         for cluster in self.archive.clusters.iter().filter(|cluster| !is_managed_cluster(&cluster.name)) {
@@ -195,7 +203,8 @@ impl Planner<'_> {
     }
 }
 
-/// Returns whether a restore includes a part. An API comes with its clusters.
+/// Returns whether a restore that is limited to `only` includes a part. Selecting an API includes its
+/// clusters.
 fn is_selected(part: &Part, only: Option<&Part>) -> bool {
     match (part, only) {
         (Part::Cluster(name), Some(Part::Api(api))) => AwsApi::of_cluster(name) == Some(*api),
@@ -207,6 +216,6 @@ fn has_other_source(selection: &ClusterSelection) -> bool {
     selection.source.as_ref().is_some_and(|source| *source != selection.name)
 }
 
-fn not_in_image(cluster: &str) -> RestorePlanError {
+fn not_in_archive(cluster: &str) -> RestorePlanError {
     RestorePlanError::NotInImage(Part::Cluster(cluster.to_owned()).to_string())
 }

@@ -1,7 +1,9 @@
-//! Decides which settings of a backup a restore activates. An image is data, and may be a stranger's, so a
-//! setting stays out unless it's known to run no program, lower no protection and send nothing elsewhere.
+//! Decides which settings from a backup a restore activates. An archive may come from an untrusted source, so
+//! a setting is withheld unless it's known to run no program, weaken no protection and send no data
+//! elsewhere.
 
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::path::Path;
 
 use strongroom_daemon_backups::BackupPolicy;
@@ -12,10 +14,10 @@ use toml::{Table, Value};
 /// The settings in `client.toml` that commands write for a cluster in etcd.
 const SHARED_KEYS: [&str; 2] = ["ca_file", "servers"];
 
-/// A file of settings, without those that a restore withholds.
+/// A configuration file without the settings that a restore withholds.
 #[derive(Debug, PartialEq)]
 pub(super) struct Filtered {
-    /// The file as it was, if nothing in it had to change.
+    /// The filtered file. If nothing had to change, it's the original, with its comments.
     pub(super) content: Blob,
     /// The names of the withheld settings.
     pub(super) withheld: Vec<String>,
@@ -23,16 +25,16 @@ pub(super) struct Filtered {
 
 impl Filtered {
     /// Returns the result for a file that can't be parsed.
-    fn nothing() -> Self {
+    fn unparsable() -> Self {
         Self { content: Blob::new(), withheld: vec!["everything, because it isn't TOML".to_owned()] }
     }
 }
 
 /// Filters `config.toml`.
-pub(super) fn of_daemon(file: &Blob) -> Filtered {
+pub(super) fn filter_daemon_config(file: &Blob) -> Filtered {
     let text = strongroom_text::decode(file).ok();
     let Some(mut config) = text.and_then(|text| strongroom_text::from_toml::<Table>(&text).ok()) else {
-        return Filtered::nothing();
+        return Filtered::unparsable();
     };
 
     let mut withheld = Vec::new();
@@ -50,29 +52,28 @@ pub(super) fn of_daemon(file: &Blob) -> Filtered {
     Filtered { content, withheld }
 }
 
-/// Filters `client.toml`, and points its sockets at the folder `sockets`. `clusters` are those of the image.
-pub(super) fn of_clients(content: &Blob, clusters: &[String], sockets: &Path) -> Filtered {
-    let Ok(mut file) = ClientFile::parse(content) else { return Filtered::nothing() };
+/// Filters `client.toml`, and points its sockets at the directory `sockets`. `clusters` are the archive's
+/// clusters.
+pub(super) fn filter_client_config(content: &Blob, clusters: &[String], sockets: &Path) -> Filtered {
+    let Ok(mut file) = ClientFile::parse(content) else { return Filtered::unparsable() };
     let mut withheld: Vec<_> =
         file.remove_other_keys().iter().map(|key| strongroom_monitor::short(key)).collect();
     let names = file.slots();
 
-    // The table of a deleted cluster stays for the slots' sake, and names the former home directory, too.
-    let of_image = names.iter().enumerate().filter(|(_, name)| clusters.contains(name));
-    let former: Vec<_> = of_image.flat_map(|(slot, _)| file.socket_folders(slot)).collect();
+    // Find the socket directories of the backed-up home directory. The table of a deleted cluster, which
+    // stays in the file to keep the slots in place, names them too, and needs no warning.
+    let in_archive = names.iter().enumerate().filter(|(_, name)| clusters.contains(name));
+    let previous: Vec<_> = in_archive.flat_map(|(slot, _)| file.socket_folders(slot)).collect();
 
     for (slot, name) in names.iter().enumerate() {
         let directories = file.socket_folders(slot);
         if directories.is_empty() || directories.iter().any(|directory| directory != sockets) {
-            keep(
-                directories.iter().all(|directory| former.contains(directory)),
-                &format!("nodes of {name}"),
-                &mut withheld,
-            );
+            let is_local = directories.iter().all(|directory| previous.contains(directory));
+            keep(is_local, &format!("nodes of {name}"), &mut withheld);
             file.set_nodes(slot, sockets, &[&sockets.join(format!("{name}-0.sock"))]);
         }
 
-        // The command writes the servers of a cluster in etcd again.
+        // Drop the servers of a cluster in etcd without a warning, because the command writes them again.
         if clusters.contains(name) && file.has_own_anchor(slot) {
             for key in SHARED_KEYS {
                 file.unset(slot, key);
@@ -90,8 +91,8 @@ pub(super) fn of_clients(content: &Blob, clusters: &[String], sockets: &Path) ->
     Filtered { content, withheld }
 }
 
-/// Adds to a `client.toml` the backup's settings that an earlier restore would have withheld. Returns the new
-/// content and the names of the settings, or `None` if the file lacks none.
+/// Adds to a `client.toml` the backup's settings that an earlier restore has withheld. Returns the new
+/// content and the names of the added settings, or `None` if the file already has them all.
 pub(super) fn add_withheld(content: &Blob, backup: &Blob) -> Option<(Blob, Vec<String>)> {
     let mut file = ClientFile::parse(content).ok()?;
     let backup = ClientFile::parse(backup).ok()?;
@@ -114,17 +115,14 @@ pub(super) fn add_withheld(content: &Blob, backup: &Blob) -> Option<(Blob, Vec<S
 
 /// Returns whether the daemon may activate a setting. `section` is empty at the top level.
 fn is_harmless(section: &str, key: &str, value: &Value) -> bool {
-    let usual = BackupPolicy::default();
-    let is_within = |least: u32, most: u32| {
-        value.as_integer().is_some_and(|number| (least.into()..=most.into()).contains(&number))
-    };
+    let default = BackupPolicy::default();
     match (section, key) {
         ("", "log") | ("network", "enabled" | "addresses" | "port") => true,
         ("", "fault_plans" | "insecure_fast_password_hashes") | ("network", "tls12") => is_off(value),
         ("", "metrics") => value.get("listen").is_none_or(is_loopback),
-        ("audit", "retention_days") => is_within(0, 0),
-        ("backups", "every_hours") => is_within(1, usual.every_hours),
-        ("backups", "retention_days") => is_within(usual.retention_days, u32::MAX),
+        ("audit", "retention_days") => is_within(value, 0..=0),
+        ("backups", "every_hours") => is_within(value, 1..=default.every_hours),
+        ("backups", "retention_days") => is_within(value, default.retention_days..=u32::MAX),
         ("aws", "listen") => is_loopback(value),
         ("aws", "region" | "account" | "credentials" | "host_names" | "https" | "revocation_url") => true,
         ("aws", "regions" | "hsms_per_account" | "clusters_per_account" | "limit_error" | "allow_hsm1") => {
@@ -135,6 +133,7 @@ fn is_harmless(section: &str, key: &str, value: &Value) -> bool {
     }
 }
 
+/// Returns whether a setting of a cluster in `client.toml` may be activated.
 fn is_harmless_for_clients(key: &str, value: &serde_json::Value) -> bool {
     match key {
         "name" | "nodes" | "cluster_id" | "reconnect_ms" | "call_timeout_ms" | "retry" | "spin_us" => true,
@@ -150,7 +149,7 @@ fn is_harmless_for_clients(key: &str, value: &serde_json::Value) -> bool {
     }
 }
 
-/// Returns `is_harmless`, and notes the name of a setting that isn't.
+/// Returns `is_harmless`, and adds the name of a setting that isn't harmless to `withheld`.
 fn keep(is_harmless: bool, name: &str, withheld: &mut Vec<String>) -> bool {
     if !is_harmless {
         withheld.push(strongroom_monitor::short(name));
@@ -158,12 +157,22 @@ fn keep(is_harmless: bool, name: &str, withheld: &mut Vec<String>) -> bool {
     is_harmless
 }
 
+fn is_within(value: &Value, range: RangeInclusive<u32>) -> bool {
+    value
+        .as_integer()
+        .and_then(|number| u32::try_from(number).ok())
+        .is_some_and(|number| range.contains(&number))
+}
+
 fn is_off(value: &Value) -> bool {
     value.as_bool() == Some(false)
 }
 
 fn is_loopback(value: &Value) -> bool {
-    value.as_str().and_then(|text| text.parse::<SocketAddr>().ok()).is_some_and(|at| at.ip().is_loopback())
+    value
+        .as_str()
+        .and_then(|text| text.parse::<SocketAddr>().ok())
+        .is_some_and(|address| address.ip().is_loopback())
 }
 
 #[cfg(test)]
@@ -179,7 +188,7 @@ mod tests {
         let text =
             "# ours\nlog = 'debug'\n[metrics]\n[backups]\nevery_hours = 6\n[aws]\nlisten = '127.0.0.1:1'\n";
         let file = Blob::from(text.as_bytes());
-        assert_eq!(of_daemon(&file), Filtered { content: file.clone(), withheld: Vec::new() });
+        assert_eq!(filter_daemon_config(&file), Filtered { content: file.clone(), withheld: Vec::new() });
     }
 
     #[test]
@@ -188,13 +197,13 @@ mod tests {
                     [audit]\nretention_days = 1\n[aws]\nlisten = '0.0.0.0:1'\nhttps = true\n[[aws.xks_proxies]]\n\
                     [backups]\nevery_hours = 0\nretention_days = 7\n[backups.bucket]\n[metrics]\nlisten = '0.0.0.0:2'\n\
                     [root_keys]\ncommand = ['sh']\n[xks]\n";
-        let Filtered { content, mut withheld } = of_daemon(&text.as_bytes().into());
+        let Filtered { content, mut withheld } = filter_daemon_config(&text.as_bytes().into());
         assert_eq!(table(&content), table(b"log = 'info'\n[audit]\n[aws]\nhttps = true\n[backups]\n"));
         withheld.sort();
         let expected = "audit.retention_days aws.listen aws.xks_proxies backups.bucket backups.every_hours \
                         backups.retention_days fault_plans insecure_fast_password_hashes later metrics root_keys xks";
         assert_eq!(withheld.join(" "), expected);
-        assert!(of_daemon(&b"[root_keys"[..].into()).content.is_empty());
+        assert!(filter_daemon_config(&b"[root_keys"[..].into()).content.is_empty());
     }
 
     #[test]
@@ -204,7 +213,7 @@ mod tests {
                     [[cluster]]\nname = 'gone'\nnodes = ['unix:/old/s/gone-0.sock']\n\
                     [[cluster]]\nname = 'other'\nnodes = ['unix:/tmp/x']\n";
         let Filtered { content, mut withheld } =
-            of_clients(&text.as_bytes().into(), &["own".to_owned()], Path::new("/new/s"));
+            filter_client_config(&text.as_bytes().into(), &["own".to_owned()], Path::new("/new/s"));
         withheld.sort();
         assert_eq!(withheld, ["ca_file of far", "nodes of other", "servers of far", "weak_defaults of own"]);
         let cluster = |name| format!("[[cluster]]\nname = '{name}'\nnodes = ['unix:/new/s/{name}-0.sock']\n");

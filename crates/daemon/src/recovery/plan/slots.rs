@@ -1,42 +1,44 @@
-//! Merges a backup's `client.toml` with the present one. A table's position is its cluster's slot.
+//! Merges a backup's `client.toml` with the existing file. A table's position in the file is its cluster's
+//! slot.
 
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::ClientFile;
 use strongroom_model::Blob;
 
-/// Returns the new content, and a warning for each slot that changes. Returns `None` if the file stays.
-/// `is_recreated` says that a command has written the present file in place of a lost one.
+/// Returns the merged content, and a warning for each cluster whose slot changes. Returns `None` if the file
+/// stays as it is. `is_recreated` is set if a command has written the existing file in place of a lost one.
 pub(super) fn merge(
-    present: Option<&Blob>,
+    existing: Option<&Blob>,
     is_recreated: bool,
     backup: &Blob,
     restored: &[Part],
 ) -> Option<(Blob, Vec<String>)> {
     let backup = ClientFile::parse(backup).ok()?;
-    let present = present.and_then(|content| ClientFile::parse(content).ok()).unwrap_or_default();
+    let existing = existing.and_then(|content| ClientFile::parse(content).ok()).unwrap_or_default();
     let is_restored = |name: &String| restored.contains(&Part::Cluster(name.clone()));
 
-    // The present file is what the restore of some clusters has left, and others follow now.
-    let is_partial_restore = present.slots().iter().all(|name| backup.slot_of(name).is_some())
-        && backup.slots().iter().any(|name| is_restored(name) && present.slot_of(name).is_none());
+    // An earlier restore of some of the backup's clusters has written the existing file, and more clusters
+    // follow.
+    let is_partial_restore = existing.slots().iter().all(|name| backup.slot_of(name).is_some())
+        && backup.slots().iter().any(|name| is_restored(name) && existing.slot_of(name).is_none());
 
     let merged = if is_recreated {
-        with_missing_tables(&backup, &present)
-    } else if present.slots().iter().all(is_restored) {
+        with_missing_tables(&backup, &existing)
+    } else if existing.slots().iter().all(is_restored) {
         backup.clone()
     } else if is_partial_restore {
-        with_settings(&backup, &present)
+        with_settings(&backup, &existing)
     } else {
-        // Applications may use the present slots.
-        with_missing_tables(&present, &backup)
+        // Keep the existing slots, because applications may use them.
+        with_missing_tables(&existing, &backup)
     };
-    if merged.has_same_settings(&present) && !is_recreated {
+    if merged.has_same_settings(&existing) && !is_recreated {
         return None;
     }
 
     let mut warnings = Vec::new();
     for (slot, name) in merged.slots().iter().enumerate() {
-        if let Some(before) = present.slot_of(name).or(backup.slot_of(name))
+        if let Some(before) = existing.slot_of(name).or(backup.slot_of(name))
             && before != slot
         {
             let name = strongroom_monitor::short(name);
@@ -46,7 +48,7 @@ pub(super) fn merge(
     Some((merged.to_bytes().into(), warnings))
 }
 
-/// Returns a file, followed by the tables that only `other` has.
+/// Returns `file`, followed by the tables that only `other` has.
 fn with_missing_tables(file: &ClientFile, other: &ClientFile) -> ClientFile {
     let mut merged = file.clone();
     for (other_slot, name) in other.slots().iter().enumerate() {
@@ -58,7 +60,7 @@ fn with_missing_tables(file: &ClientFile, other: &ClientFile) -> ClientFile {
     merged
 }
 
-/// Returns a file whose clusters also have the settings that `other` gives them.
+/// Returns `file`, with the settings that `other` has for the same clusters added.
 fn with_settings(file: &ClientFile, other: &ClientFile) -> ClientFile {
     let mut merged = file.clone();
     for (slot, name) in file.slots().iter().enumerate() {
@@ -85,14 +87,14 @@ mod tests {
 
     #[test]
     fn clusters_get_their_former_slots_or_a_warning() {
-        for (present, restored, expected) in [
+        for (existing, restored, expected) in [
             ("", "ab", Some(("ab", 0))),
             ("b", "a", Some(("ab", 1))),
             ("ba", "a", None),
             ("x", "ab", Some(("xab", 2))),
         ] {
             let restored: Vec<_> = restored.chars().map(|name| Part::Cluster(name.into())).collect();
-            let merged = merge(Some(&file(present)), false, &file("ab"), &restored);
+            let merged = merge(Some(&file(existing)), false, &file("ab"), &restored);
             assert_eq!(
                 merged.map(|(content, warnings)| (slots(&content), warnings.len())),
                 expected.map(|(names, warnings)| (slots(&file(names)), warnings))

@@ -1,4 +1,5 @@
-//! Says what a plan brings back, loses and revives. `--dry-run` and the restore print the same.
+//! Describes what a plan restores, what it loses, and which deleted things it revives. A dry run and the real
+//! restore print the same summary.
 
 use std::path::PathBuf;
 
@@ -10,7 +11,7 @@ use super::{ClusterStep, KeyStep, Occupant, Plan, Skip};
 use crate::recovery::inputs::{ArchiveInfo, HomeState};
 
 impl Plan {
-    /// Returns the result of the restore, before it has begun.
+    /// Returns the report that the restore will have, without executing anything.
     pub(in crate::recovery) fn report(&self, archive: &ArchiveInfo, home: &HomeState) -> Restored {
         Restored {
             plan: self.summary(archive, home),
@@ -25,8 +26,8 @@ impl Plan {
         }
     }
 
-    /// Returns the parts that come back, and those that stay. What an interrupted restore has finished counts
-    /// as coming back.
+    /// Returns the parts that are restored, and the parts that are kept. A part that an interrupted restore
+    /// has already finished counts as restored.
     pub(super) fn restored_and_kept(&self, home: &HomeState) -> (Vec<Part>, Vec<Part>) {
         let interrupted = home.interrupted.as_deref().unwrap_or_default();
         let (finished, kept) = self.kept.iter().cloned().partition(|part| interrupted.contains(part));
@@ -40,7 +41,7 @@ impl Plan {
             created: archive.created,
             restored,
             kept,
-            skipped: self.skipped.iter().map(|(name, skip)| skipped(name, skip, home)).collect(),
+            skipped: self.skipped.iter().map(|(name, skip)| describe_skipped(name, skip, home)).collect(),
             lost: [self.lost(home), self.in_newer_backups(archive, home)].concat(),
             revived: self.revived(home),
             ..PlanSummary::default()
@@ -84,27 +85,28 @@ impl Plan {
             return true;
         }
 
-        // Running clusters use the former first key.
+        // Running clusters keep using the previous first root key until the daemon restarts.
         self.keys == KeyStep::Merge { changes_first: true } && !self.untouched(home).is_empty()
     }
 
+    /// Lists the data that the restore discards or quarantines.
     fn lost(&self, home: &HomeState) -> Vec<String> {
         let mut lost = Vec::new();
-        if let Some(clusters) = self.clusters_that(|step| step.options.is_in_place) {
+        if let Some(clusters) = self.name_clusters(|step| step.options.is_in_place) {
             lost.push(format!("later changes in {clusters}"));
         }
 
         for api in &self.apis {
-            let what = match api {
+            let description = match api {
                 AwsApi::CloudHsm => "later changes in the records of the CloudHSM API",
                 AwsApi::Kms => "later keys, aliases, grants and key stores of KMS",
                 AwsApi::PrivateCa => "later CAs, and the records of certificates that were issued later",
             };
-            lost.push(what.to_owned());
+            lost.push(description.to_owned());
         }
 
         if let Some(clusters) =
-            self.clusters_that(|step| matches!(step.occupant, Occupant::Empty | Occupant::Namesake))
+            self.name_clusters(|step| matches!(step.occupant, Occupant::Empty | Occupant::Namesake))
         {
             lost.push(format!("the present {clusters}, whose files are set aside"));
         }
@@ -119,7 +121,7 @@ impl Plan {
         lost
     }
 
-    /// Returns what another backup would bring back instead.
+    /// Lists the parts of which a newer backup has a later state.
     fn in_newer_backups(&self, archive: &ArchiveInfo, home: &HomeState) -> Vec<String> {
         let mut lost = Vec::new();
         for step in self.clusters.iter().filter(|step| step.options.is_in_place) {
@@ -138,24 +140,25 @@ impl Plan {
         lost
     }
 
+    /// Lists what was deleted or revoked after the backup, and becomes valid again.
     fn revived(&self, home: &HomeState) -> Vec<String> {
         let mut revived = Vec::new();
-        if let Some(clusters) = self.clusters_that(|step| undoes_deletion(step, home)) {
+        if let Some(clusters) = self.name_clusters(|step| undoes_deletion(step, home)) {
             revived.push(format!("the deleted {clusters}"));
         }
 
-        if let Some(clusters) = self.clusters_that(|step| !is_service_cluster(&step.options.name)) {
+        if let Some(clusters) = self.name_clusters(|step| !is_service_cluster(&step.options.name)) {
             revived.push(format!(
                 "in {clusters}, the keys, shares, users, passwords and TLS keys that were deleted or replaced later"
             ));
         }
 
-        if let Some(clusters) = self.clusters_that(|step| is_service_cluster(&step.options.name)) {
+        if let Some(clusters) = self.name_clusters(|step| is_service_cluster(&step.options.name)) {
             revived.push(format!("in {clusters}, key material that was deleted later, imported or not"));
         }
 
         for api in &self.apis {
-            let what = match api {
+            let description = match api {
                 AwsApi::CloudHsm => "clusters that the CloudHSM API has deleted later",
                 AwsApi::Kms => "KMS keys and grants that were disabled, deleted or revoked later",
                 AwsApi::PrivateCa => {
@@ -163,13 +166,14 @@ impl Plan {
                      takes the serial numbers of certificates that were issued later"
                 }
             };
-            revived.push(what.to_owned());
+            revived.push(description.to_owned());
         }
         revived
     }
 
-    /// Returns the restored clusters with a property as a phrase, or `None` if there is none.
-    fn clusters_that(&self, has_property: impl Fn(&ClusterStep) -> bool) -> Option<String> {
+    /// Names the restored clusters that have a property, as in "clusters a and b". Returns `None` if there
+    /// are none.
+    fn name_clusters(&self, has_property: impl Fn(&ClusterStep) -> bool) -> Option<String> {
         let steps = self.clusters.iter().filter(|step| has_property(step));
         match &steps.map(|step| step.options.name.as_str()).collect::<Vec<_>>()[..] {
             [] => None,
@@ -179,6 +183,7 @@ impl Plan {
     }
 }
 
+/// Returns whether a step brings back a cluster that was deliberately deleted.
 fn undoes_deletion(step: &ClusterStep, home: &HomeState) -> bool {
     let name = &step.options.name;
     step.options.is_in_place
@@ -186,7 +191,7 @@ fn undoes_deletion(step: &ClusterStep, home: &HomeState) -> bool {
         && home.backups.iter().any(|info| info.cluster == *name && info.parts.is_final)
 }
 
-fn skipped(name: &str, skip: &Skip, home: &HomeState) -> String {
+fn describe_skipped(name: &str, skip: &Skip, home: &HomeState) -> String {
     match skip {
         Skip::Deleted => format!(
             "cluster {name}, because the CloudHSM API has deleted it or its HSMs: call CreateHsm, or CreateCluster with \

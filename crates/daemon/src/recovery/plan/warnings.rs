@@ -1,21 +1,21 @@
-//! Says where the result of a plan differs from the original, and what the user must do afterward.
+//! Warns where the result of a restore differs from the original, and of what the user must do afterward.
 
 use std::collections::BTreeMap;
 
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_control::ambiguous_label;
 
-use super::placement::former_nodes;
+use super::placement::previous_nodes;
 use super::{ClusterStep, KeyStep, Occupant, Plan};
 use crate::manager::confirmed_time::is_jump;
 use crate::recovery::inputs::{ArchiveInfo, HomeState};
 
 impl Plan {
-    /// Returns sentences without a full stop.
+    /// Returns the plan's warnings, each as a sentence without a final period.
     pub(super) fn warnings(&self, archive: &ArchiveInfo, home: &HomeState) -> Vec<String> {
         let mut warnings = self.files.warnings.clone();
-        warnings.extend(self.clusters.iter().flat_map(|step| of_cluster(step, archive, home)));
-        warnings.extend(self.of_labels(archive, home));
+        warnings.extend(self.clusters.iter().flat_map(|step| cluster_warnings(step, archive, home)));
+        warnings.extend(self.label_warnings(archive, home));
 
         if self.keys == KeyStep::Adopt && home.keys.are_keys_linked {
             warnings.push(
@@ -41,7 +41,7 @@ impl Plan {
                 warnings
                     .push(format!("The backup lacks {part}, which the daemon couldn't read at that time"));
             }
-        } else if archive.is_whole && self.begins_installation(home) {
+        } else if archive.is_whole && self.starts_installation(home) {
             let warning = "The backup has the rest of the installation and the former slots, too: restore that \
                            without --name";
             warnings.push(warning.to_owned());
@@ -49,12 +49,14 @@ impl Plan {
         warnings
     }
 
-    fn begins_installation(&self, home: &HomeState) -> bool {
+    /// Returns whether the restore creates the first cluster of a new installation.
+    fn starts_installation(&self, home: &HomeState) -> bool {
         let is_new = self.clusters.iter().all(|step| step.occupant == Occupant::Nothing);
         self.keys == KeyStep::Adopt || (is_new && home.served().next().is_none())
     }
 
-    fn of_labels(&self, archive: &ArchiveInfo, home: &HomeState) -> Vec<String> {
+    /// Warns of each token label that a restored cluster will share with another cluster.
+    fn label_warnings(&self, archive: &ArchiveInfo, home: &HomeState) -> Vec<String> {
         let mut by_label = BTreeMap::<_, Vec<&str>>::new();
         for step in &self.clusters {
             by_label.entry(step.label(archive)).or_default().push(&step.options.name);
@@ -70,16 +72,17 @@ impl Plan {
     }
 }
 
-fn of_cluster(step: &ClusterStep, archive: &ArchiveInfo, home: &HomeState) -> Vec<String> {
+/// Warns if a cluster's number of nodes changes, or if its users have insecure password hashes.
+fn cluster_warnings(step: &ClusterStep, archive: &ArchiveInfo, home: &HomeState) -> Vec<String> {
     let name = &step.options.name;
     let cluster = &archive.clusters[step.index];
     let mut warnings = Vec::new();
 
-    let former = former_nodes(home, name, cluster).len();
+    let previous = previous_nodes(home, name, cluster).len();
     let nodes = step.options.nodes.len();
-    if step.options.is_in_place && former > 0 && former != nodes {
+    if step.options.is_in_place && previous > 0 && previous != nodes {
         warnings.push(format!(
-            "The number of nodes of cluster {name} changes from {former} to {nodes}: --nodes sets it"
+            "The number of nodes of cluster {name} changes from {previous} to {nodes}: --nodes sets it"
         ));
     }
 

@@ -1,28 +1,29 @@
-//! Says what the audit logs record of each request of the control socket. The matches have no default, so a
-//! new request needs a decision here.
+//! Decides what the audit logs record for each request of the control socket. The matches have no wildcard
+//! arm, so a new kind of request doesn't compile until it's listed here.
 
 use strongroom_daemon_audit::OwnerAction;
 use strongroom_daemon_control::{BackupCommand, ControlRequest, Part, RestoreRequest, Selection};
 
-/// What `strongroom store accept` has the daemon do.
+/// The audit logs' description of `strongroom store accept`.
 pub(crate) const ACCEPT_STORE: &str = "accept a store that doesn't match its commit marker";
 
-/// A request that changes something.
+/// A control request that changes data or access, as the audit logs describe it.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct AuditedRequest {
-    /// The cluster whose logs get the record; `None` for all.
+    /// The cluster whose logs get the record, or `None` for the logs of all clusters.
     pub(crate) cluster: Option<String>,
-    /// What it asks for, as an infinitive.
+    /// The requested action as an infinitive phrase, such as "add a node".
     description: String,
-    /// Whether the code that carries it out records its success, with an opcode of its own.
+    /// Whether the request's handler records a success itself, with a specific opcode.
     has_own_record: bool,
 }
 
 impl AuditedRequest {
-    /// Returns `None` for a request that only reads.
+    /// Describes a request, or returns `None` if the request isn't audited here.
     #[rustfmt::skip]
     pub(crate) fn new(request: &ControlRequest) -> Option<Self> {
         use ControlRequest as R;
+
         Some(match request {
             R::Backup(command) => return Self::for_backup(command),
             R::AddNode { cluster } => Self::with_own_record(Some(cluster), "add a node"),
@@ -53,11 +54,11 @@ impl AuditedRequest {
             R::SeedKms(_) => Self::without_own_record(None, "create the KMS keys of a seed file"),
             R::Invite => Self::without_own_record(None, "invite a machine"),
             R::DeleteUnserved { cluster } => Self::without_own_record(None, format!("delete the unserved cluster {cluster}")),
-            // A new cluster's log begins with its creation. Faults also come from the console and from remote
-            // clients, so the manager records them.
+            // A new cluster's log starts with a record of the creation. Faults also come from the console and
+            // from remote clients, so the manager records faults itself.
             | R::CreateCluster(_) | R::CreateLabeledCluster { .. } | R::CreateClusterWithOfficers { .. }
             | R::Fault { .. } | R::FaultPlan { .. }
-            // These change neither data nor who has access.
+            // The remaining requests change neither data nor who has access.
             | R::Status | R::AuditHeads | R::RetryUnserved | R::AuditKey | R::Certificates { .. }
             | R::HasPasswordReset { .. } | R::Calls { .. } | R::Monitor { console: None, .. } | R::Shutdown
             | R::Objects { .. } | R::Keys { .. } | R::Troubles | R::FastPasswordHashes | R::FailedCalls { .. }
@@ -69,7 +70,7 @@ impl AuditedRequest {
         })
     }
 
-    /// Returns the record for its outcome, unless there is one already.
+    /// Returns the audit record for the request's outcome, or `None` if the handler has already written one.
     pub(crate) fn record(&self, has_succeeded: bool) -> Option<OwnerAction> {
         match (has_succeeded, self.has_own_record) {
             (true, true) => None,
@@ -80,6 +81,7 @@ impl AuditedRequest {
 
     fn for_backup(command: &BackupCommand) -> Option<Self> {
         use BackupCommand as B;
+
         Some(match command {
             B::Create { cluster } => Self::with_own_record(Some(cluster), "create a backup"),
             B::CreateWhole => Self::with_own_record(None, "create a backup"),
@@ -101,7 +103,7 @@ impl AuditedRequest {
     }
 
     fn without_own_record(cluster: Option<&String>, description: impl AsRef<str>) -> Self {
-        // IDs and names come from the command line.
+        // The description contains IDs and names from the command line, so its length must be limited.
         Self {
             cluster: cluster.cloned(),
             description: strongroom_monitor::short(description.as_ref()),

@@ -1,4 +1,4 @@
-//! The daemon's configuration file.
+//! Reads and validates the daemon's configuration file, `config.toml`.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ use crate::monitoring::{MetricsConfig, MonitorError};
 #[derive(Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Config {
-    /// The home directory, unless the command gives one.
+    /// The home directory, unless the command line names one.
     pub(crate) home: Option<PathBuf>,
     /// The log filter, such as `debug` or `strongroom_node=trace,warn`. The variable `STRONGROOM_LOG`
     /// overrides it.
@@ -36,17 +36,17 @@ pub(crate) struct Config {
     /// The TCP addresses of nodes.
     #[serde(default)]
     pub(crate) network: Network,
-    /// Whether fault plans may be loaded, and the capacity of nodes limited.
+    /// Whether fault plans may be loaded, and whether the capacity of nodes may be limited.
     #[serde(default)]
     pub(crate) fault_plans: bool,
     /// Whether passwords are hashed at the lowest cost, which is only for tests.
     #[serde(default)]
     pub(crate) insecure_fast_password_hashes: bool,
-    /// The metrics for Prometheus. The daemon serves them if this section exists.
+    /// The server for Prometheus metrics, which runs only if this section exists.
     pub(crate) metrics: Option<MetricsConfig>,
-    /// The AWS API. The daemon serves it if this section exists.
+    /// The AWS APIs, which are served only if this section exists.
     pub(crate) aws: Option<AwsConfig>,
-    /// A proxy with which AWS KMS uses the keys of a cluster. The daemon serves it if this section exists.
+    /// The proxy through which AWS KMS uses the keys of a cluster. It runs only if this section exists.
     pub(crate) xks: Option<XksConfig>,
 }
 
@@ -54,11 +54,11 @@ pub(crate) struct Config {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct AuditConfig {
-    /// The days after which records are deleted. 0 keeps them forever.
+    /// The number of days after which audit records are deleted. 0 keeps them forever.
     pub(crate) retention_days: u32,
 }
 
-/// Why the configuration can't be used. The message follows the file's name.
+/// Why the configuration can't be used. The message is printed after the file's name.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     #[error("can't be read: {0}")]
@@ -71,7 +71,7 @@ pub enum ConfigError {
     Backups(#[from] RetentionError),
     #[error(transparent)]
     Network(#[from] InterfaceError),
-    /// The text is that of [`strongroom_aws::ApiConfig::problem`].
+    /// `[aws]` is invalid. The message comes from [`strongroom_aws::ApiConfig::problem`].
     #[error("{0}")]
     Api(String),
     #[error(transparent)]
@@ -79,48 +79,60 @@ pub enum ConfigError {
 }
 
 impl Config {
+    /// Reads and validates a configuration file. A file with secrets must be private.
     pub(crate) fn read(file: &Path) -> Result<Self, ServeError> {
-        let problem = |problem| ServeError::Config { file: file.to_owned(), problem };
-        let text = files::read_at_most(file, MAX_CONFIG_MIB).map(Blob::from);
-        let text = text.map_err(|error| problem(ConfigError::Unreadable(error)))?;
-        let text = strongroom_text::decode(&text).map_err(|reason| problem(ConfigError::NotText(reason)))?;
-        let mut config: Self =
-            strongroom_text::from_toml(&text).map_err(|error| problem(ConfigError::Toml(error)))?;
+        let in_file = |problem| ServeError::Config { file: file.to_owned(), problem };
+
+        let mut config = Self::parse_file(file).map_err(in_file)?;
         if config.has_secrets() {
             check_secret_file(file)?;
         }
-        config.validate().map_err(problem)?;
-        // A relative path is meant from the file, unless it works from the daemon's directory.
+        config.validate().map_err(in_file)?;
+
+        // A relative path is resolved against the configuration file's directory, unless it exists in the
+        // daemon's working directory.
         for path in config.files_mut().filter(|path| !path.exists()) {
             *path = file.parent().unwrap_or(file).join(&*path);
         }
         Ok(config)
     }
 
-    /// Returns the files that it names.
+    /// Returns the paths of all files that the configuration refers to.
     pub(crate) fn files_mut(&mut self) -> impl Iterator<Item = &mut PathBuf> {
+        let xks_files = self.xks.iter_mut().flat_map(XksConfig::files_mut);
         let proxies = self.aws.iter_mut().flat_map(|aws| &mut aws.xks_proxies);
-        (self.xks.iter_mut().flat_map(XksConfig::files_mut))
-            .chain(proxies.filter_map(|proxy| proxy.ca_file.as_mut()))
-            .chain(self.backups.bucket.as_mut().and_then(|bucket| bucket.ca_file.as_mut()))
+        let proxy_cas = proxies.filter_map(|proxy| proxy.ca_file.as_mut());
+        let bucket_ca = self.backups.bucket.as_mut().and_then(|bucket| bucket.ca_file.as_mut());
+
+        xks_files.chain(proxy_cas).chain(bucket_ca)
+    }
+
+    fn parse_file(file: &Path) -> Result<Self, ConfigError> {
+        let bytes = Blob::from(files::read_at_most(file, MAX_CONFIG_MIB).map_err(ConfigError::Unreadable)?);
+        let text = strongroom_text::decode(&bytes).map_err(ConfigError::NotText)?;
+        strongroom_text::from_toml(&text).map_err(ConfigError::Toml)
     }
 
     fn validate(&self) -> Result<(), ConfigError> {
         self.backups.validate()?;
         self.network.validate()?;
-        self.aws
-            .as_ref()
-            .and_then(|aws| aws.api.problem())
-            .map_or(Ok(()), |problem| Err(ConfigError::Api(problem)))
+
+        if let Some(aws) = &self.aws
+            && let Some(problem) = aws.api.problem()
+        {
+            return Err(ConfigError::Api(problem));
+        }
+        Ok(())
     }
 
     fn has_secrets(&self) -> bool {
-        let of_bucket = self.backups.bucket.as_ref().is_some_and(|bucket| bucket.secret_access_key.is_some());
-        of_bucket
-            || self.xks.is_some()
-            // Whoever can change the command gets the keys.
-            || self.root_keys.is_some()
-            || self.aws.as_ref().is_some_and(|aws| !aws.api.credentials.is_empty())
+        let has_bucket_key =
+            self.backups.bucket.as_ref().is_some_and(|bucket| bucket.secret_access_key.is_some());
+        let has_aws_credentials = self.aws.as_ref().is_some_and(|aws| !aws.api.credentials.is_empty());
+
+        // The command for the root keys counts as a secret, because anyone who can change it can get the
+        // keys.
+        has_bucket_key || has_aws_credentials || self.xks.is_some() || self.root_keys.is_some()
     }
 }
 

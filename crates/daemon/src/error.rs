@@ -1,4 +1,4 @@
-//! The errors of the daemon's start.
+//! Errors that keep the daemon from starting.
 
 use std::path::PathBuf;
 
@@ -14,9 +14,9 @@ pub enum ServeError {
     /// The configuration file can't be used.
     #[error("the configuration {}: {problem}", file.display())]
     Config {
-        /// The file.
+        /// The path of the configuration file.
         file: PathBuf,
-        /// The error, and its place in the file.
+        /// The error, with its position in the file if that is known.
         problem: ConfigError,
     },
     /// The home directory can't be used.

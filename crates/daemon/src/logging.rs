@@ -1,4 +1,4 @@
-//! Sets up logging.
+//! Sets up the daemon's log: the filter, the destination, and the logging of panics.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -10,14 +10,14 @@ use strongroom_client::process_log::{LEVELS, Level};
 use strongroom_daemon_home::{Home, HomeError};
 use strongroom_os::files::{self, IfExists, PRIVATE};
 use tracing_subscriber::EnvFilter;
-use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::filter::{LevelFilter, ParseError};
 
 /// The environment variable with the log filter.
-const VARIABLE: &str = "STRONGROOM_LOG";
-const DEFAULT: &str = "info";
+const FILTER_VARIABLE: &str = "STRONGROOM_LOG";
+const DEFAULT_FILTER: &str = "info";
 
-/// Targets that filters for version 0.2 can name, and their names now. A target also selects those that begin
-/// with it.
+/// Log targets of version 0.2, which existing filters may still name, and their replacements. A target also
+/// selects all targets that it's a prefix of, so `strongroom_server` must come after its submodules.
 const RENAMED_TARGETS: [(&str, &str); 8] = [
     ("strongroom_server::audit", "strongroom_daemon_audit"),
     ("strongroom_server::backups", "strongroom_daemon_backups"),
@@ -29,63 +29,81 @@ const RENAMED_TARGETS: [(&str, &str); 8] = [
     ("strongroom_private_ca", "strongroom_aws_private_ca"),
 ];
 
-/// The log file. It can be renamed while the daemon runs; [`LogFile::reopen`] then creates another.
+/// The log file. To rotate the log, rename the file and call [`LogFile::reopen`], which creates a new one.
 #[derive(Clone, Debug)]
 pub(crate) struct LogFile {
     path: PathBuf,
     file: Arc<Mutex<File>>,
 }
 
-/// Starts logging to `daemon.log` in the home directory, which it returns, or to standard error. Does nothing
-/// in a process that logs already.
+/// What is wrong with a log filter. The message is printed after the name of the setting.
+#[derive(Debug, thiserror::Error)]
+enum FilterError {
+    #[error("has an unknown level")]
+    UnknownLevel,
+    #[error("isn't a valid filter ({0})")]
+    Invalid(ParseError),
+}
+
+/// Starts logging to standard error or, with `to_file`, to `daemon.log` in the home directory. Returns the
+/// log file if there is one. If the process already has a logger, that logger stays in place.
 pub(crate) fn start(
     home: &Home,
     to_file: bool,
     configured: Option<&str>,
 ) -> Result<Option<LogFile>, HomeError> {
-    let wanted = std::env::var(VARIABLE).ok().filter(|value| !value.is_empty());
-    let (filter, problem) = parse_filter(wanted.as_deref().or(configured).unwrap_or_default());
-    let lines = tracing_subscriber::fmt()
+    let from_environment = std::env::var(FILTER_VARIABLE).ok().filter(|value| !value.is_empty());
+    let (filter, problem) = parse_filter(from_environment.as_deref().or(configured).unwrap_or_default());
+
+    let subscriber = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_ansi(false)
-        // Otherwise a line that can't be written is reported to standard error, and the daemon panics if that
-        // fails too, as on a full disk.
+        // By default, a failure to write a line is reported to standard error. If that write fails too, as it
+        // does on a full disk, the daemon panics.
         .log_internal_errors(false);
-    let file = to_file.then(|| LogFile::open(home.log())).transpose()?;
+    let file = if to_file { Some(LogFile::open(home.log())?) } else { None };
     let started = match file.clone() {
-        Some(file) => lines.with_writer(move || file.clone()).try_init(),
-        None => lines.with_writer(io::stderr).try_init(),
+        Some(file) => subscriber.with_writer(move || file.clone()).try_init(),
+        None => subscriber.with_writer(io::stderr).try_init(),
     };
-    if started.is_ok() {
-        log_panics();
-        if let Some(problem) = problem {
-            let setting = if wanted.is_some() { VARIABLE } else { "`log` in the configuration" };
-            tracing::warn!("{setting} {problem}: using {DEFAULT}. Write {LEVELS}");
-        }
+    if started.is_err() {
+        return Ok(file);
+    }
+
+    log_panics();
+    if let Some(problem) = problem {
+        let setting = if from_environment.is_some() { FILTER_VARIABLE } else { "`log` in the configuration" };
+        tracing::warn!("{setting} {problem}: using {DEFAULT_FILTER}. Write {LEVELS}");
     }
     Ok(file)
 }
 
-/// Returns the filter to use, and what is wrong with the given one. The daemon must start in any case.
-fn parse_filter(filter: &str) -> (EnvFilter, Option<String>) {
-    let rename = |filter: String, (old, new): &(&str, &str)| filter.replace(old, new);
-    let filter = RENAMED_TARGETS.iter().fold(filter.to_owned(), rename);
+/// Parses a log filter. A mistake must not keep the daemon from starting, so this function always returns a
+/// usable filter, along with the mistake if there is one.
+fn parse_filter(filter: &str) -> (EnvFilter, Option<FilterError>) {
+    let mut filter = filter.to_owned();
+    for (old, new) in RENAMED_TARGETS {
+        filter = filter.replace(old, new);
+    }
+
     let directives = filter.split(',').map(str::trim).filter(|directive| !directive.is_empty());
     let mut directives: Vec<String> = directives.map(with_level_name).collect();
 
-    // `EnvFilter` takes an unknown word for a target, and then logs nothing else.
+    // `EnvFilter` treats an unknown word as a target, and would then log nothing else.
     let has_unknown_word = directives.iter().any(|directive| is_unknown_word(directive));
     if has_unknown_word || directives.is_empty() {
-        directives.push(DEFAULT.to_owned());
+        directives.push(DEFAULT_FILTER.to_owned());
     }
 
     match EnvFilter::try_new(directives.join(",")) {
-        Ok(filter) => (filter, has_unknown_word.then(|| "has an unknown level".to_owned())),
-        Err(error) => (EnvFilter::new(DEFAULT), Some(format!("isn't a valid filter ({error})"))),
+        Ok(filter) if has_unknown_word => (filter, Some(FilterError::UnknownLevel)),
+        Ok(filter) => (filter, None),
+        Err(error) => (EnvFilter::new(DEFAULT_FILTER), Some(FilterError::Invalid(error))),
     }
 }
 
-/// Gives the level at the end of a directive the name that `EnvFilter` knows.
+/// Replaces the level at the end of a directive with the spelling that `EnvFilter` knows, such as `warn` for
+/// `WARNING`.
 fn with_level_name(directive: &str) -> String {
     let (target, level) = directive.split_at(directive.rfind('=').map_or(0, |at| at + 1));
     format!("{target}{}", Level::parse(level).map_or(level, |level| level.name()))
@@ -103,7 +121,7 @@ impl LogFile {
         Ok(Self { path, file: Arc::new(Mutex::new(file)) })
     }
 
-    /// Opens the file that has the log's name now, or creates it.
+    /// Opens the log's path again, creating a new file if the old one was renamed.
     pub(crate) fn reopen(&self) {
         match append_to(&self.path) {
             Ok(file) => *self.file.lock() = file,
@@ -119,7 +137,7 @@ impl Write for LogFile {
     }
 
     fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        // The lock keeps lines of different threads apart.
+        // Holding the lock for the whole write keeps lines of different threads from interleaving.
         self.file.lock().write_all(bytes)
     }
 
@@ -132,17 +150,12 @@ fn append_to(path: &Path) -> io::Result<File> {
     files::create(path, PRIVATE, IfExists::Append)
 }
 
-/// Logs every panic with its place, even if the daemon recovers from it.
+/// Logs every panic with its source location, even if the daemon recovers from the panic.
 fn log_panics() {
     std::panic::set_hook(Box::new(|info| {
-        let place = info.location().map(ToString::to_string).unwrap_or_default();
-        let payload = info.payload();
-        let message = payload
-            .downcast_ref::<&str>()
-            .copied()
-            .or_else(|| payload.downcast_ref::<String>().map(String::as_str))
-            .unwrap_or("no message");
-        tracing::error!("panic at {place}: {message}; this is a bug in Strongroom");
+        let location = info.location().map(ToString::to_string).unwrap_or_default();
+        let message = info.payload_as_str().unwrap_or("no message");
+        tracing::error!("panic at {location}: {message}; this is a bug in Strongroom");
     }));
 }
 

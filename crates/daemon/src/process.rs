@@ -1,10 +1,11 @@
-//! Prepares the daemon's process: keeps secrets in memory, and raises the limit of open files.
+//! Hardens the daemon's process so that secrets stay in memory, and raises the limit on open files.
 
 use strongroom_os::process::{self, LockMemoryError};
 
-/// Prepares the process. If the system refuses something, logs it and continues.
+/// Applies all process-wide settings. A setting that the system rejects is logged and skipped.
 pub(crate) fn prepare() {
     process::keep_new_files_private();
+
     if let Err(error) = process::disable_core_dumps() {
         tracing::warn!(
             "core dumps can't be disabled ({error}): run `ulimit -c 0` before you start the daemon"
@@ -14,6 +15,7 @@ pub(crate) fn prepare() {
         tracing::warn!("the daemon can't be protected from debuggers of the same user ({error})");
     }
     lock_memory();
+
     if let Err((limit, error)) = process::raise_limit_of_open_files() {
         tracing::info!("the limit of open files can't be raised from {limit:?}: {error}");
     }

@@ -1,11 +1,11 @@
-//! Passes each request of the control socket to the part that carries it out.
+//! Dispatches each request of the control socket to the part of the daemon that handles it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 
 use strongroom_daemon_control::{
-    ControlRequest, ControlResponse, FaultPlanCommand, Handler, RequestError, Status,
+    ControlRequest, ControlResponse, FaultPlanCommand, Handler, RequestError, SeedKms, Status,
 };
 
 use crate::audited_requests::AuditedRequest;
@@ -16,202 +16,212 @@ use crate::manager::faults::plans::FaultScope;
 use crate::monitoring::Monitors;
 use crate::recovery::{Recovery, backup_command, retry_unavailable};
 
-/// Carries out the requests of the control socket.
+/// Handles the requests of the control socket, and records them in the audit logs.
 pub(crate) struct RequestHandler {
     pub(crate) manager: Arc<ClusterManager>,
-    /// `None` in the daemon of a token.
+    /// The AWS APIs, or `None` in SoftHSM mode.
     pub(crate) aws: Option<Arc<Aws>>,
-    /// Whether the AWS APIs also speak TLS.
+    /// Whether the AWS APIs also accept HTTPS.
     pub(crate) serves_https: bool,
     pub(crate) monitors: Arc<Monitors>,
-    pub(crate) end: Sender<()>,
+    /// Stops the daemon.
+    pub(crate) stop: Sender<()>,
 }
 
 impl Handler for RequestHandler {
     fn handle(&self, request: ControlRequest) -> Result<ControlResponse, RequestError> {
         let audited = AuditedRequest::new(&request);
-        let response = self.carry_out(request);
-        if let Some(request) = audited
-            && let Some(action) = request.record(response.is_ok())
-        {
-            for service in self.manager.services() {
-                let name = service.cluster().name();
-                if request.cluster.as_ref().is_none_or(|cluster| cluster == name) {
-                    self.manager.audit(name, &action);
-                }
-            }
+        let response = self.dispatch(request);
+
+        if let Some(audited) = audited {
+            self.audit(&audited, response.is_ok());
         }
         response
     }
 }
 
 impl RequestHandler {
-    fn carry_out(&self, request: ControlRequest) -> Result<ControlResponse, RequestError> {
-        let response = match request {
-            ControlRequest::Status => {
-                let aws = self.aws.as_ref().and_then(|aws| aws.address());
-                Ok(ControlResponse::Status(Status { aws, ..self.manager.status() }))
+    #[expect(clippy::too_many_lines, reason = "a flat dispatch with one arm for each request")]
+    fn dispatch(&self, request: ControlRequest) -> Result<ControlResponse, RequestError> {
+        use {ControlRequest as Request, ControlResponse as Response};
+
+        let manager = &self.manager;
+        Ok(match request {
+            // The daemon as a whole.
+            Request::Status | Request::ReportRefusals => self.status(),
+            Request::Troubles => Response::Troubles(self.monitors.problems()),
+            Request::FastPasswordHashes => Response::FastPasswordHashes(manager.has_fast_password_hashes()),
+            Request::IsUsed => {
+                Response::IsUsed(manager.shared_state().is_used.swap(false, Ordering::Relaxed))
             }
-            ControlRequest::AuditHeads => Ok(ControlResponse::AuditHeads(self.manager.audit_heads())),
-            ControlRequest::CreateCluster(wanted) => {
-                self.manager.create_cluster(wanted).map(ControlResponse::Created)
+            Request::AuditHeads => Response::AuditHeads(manager.audit_heads()),
+            Request::AuditKey => Response::AuditKey(manager.audit_key().into_bytes()),
+            Request::Shutdown => {
+                // Sending fails only if the daemon is already stopping.
+                let _ = self.stop.send(());
+                Response::Ending { pid: std::process::id() }
             }
-            ControlRequest::CreateLabeledCluster { cluster, label } => self
-                .manager
-                .create_with(cluster, Some(label), Default::default())
-                .map(ControlResponse::Created),
-            ControlRequest::CreateClusterWithOfficers { cluster, label, officers } => {
-                self.manager.create_with(cluster, label, officers).map(ControlResponse::Created)
+
+            // Clusters and their nodes.
+            Request::CreateCluster(cluster) => Response::Created(manager.create_cluster(cluster)?),
+            Request::CreateLabeledCluster { cluster, label } => {
+                Response::Created(manager.create_with(cluster, Some(label), Default::default())?)
             }
-            ControlRequest::Fault { cluster, node, fault } => {
-                self.manager.create_service_cluster(&cluster);
-                self.manager.fault(&cluster, node, fault).map(ControlResponse::Cluster)
+            Request::CreateClusterWithOfficers { cluster, label, officers } => {
+                Response::Created(manager.create_with(cluster, label, officers)?)
             }
-            ControlRequest::AddNode { cluster } => {
-                let (node, cluster) = self.manager.add_node(&cluster)?;
-                Ok(ControlResponse::Added { node, cluster })
+            Request::DeleteCluster { cluster } => {
+                Response::Backup(Box::new(manager.delete_cluster(&cluster)?))
             }
-            ControlRequest::RemoveNode { cluster, node } => {
-                self.manager.remove_node(&cluster, node).map(ControlResponse::Cluster)
+            Request::AddNode { cluster } => {
+                let (node, cluster) = manager.add_node(&cluster)?;
+                Response::Added { node, cluster }
             }
-            ControlRequest::Backup(command) => return Ok(backup_command(&self.manager, command)?),
-            ControlRequest::RotateRootKeys { keys, force } => Ok(ControlResponse::RotatedKeys(
-                Recovery::begin(&self.manager).rotate_root_keys(keys.as_ref(), force)?,
-            )),
-            ControlRequest::AcceptStore(part) => {
-                Recovery::begin(&self.manager).accept_store(&part)?;
-                return self.handle(ControlRequest::Status);
+            Request::RemoveNode { cluster, node } => Response::Cluster(manager.remove_node(&cluster, node)?),
+            Request::Listen { cluster } => Response::Cluster(manager.listen(&cluster)?),
+            Request::Objects { cluster } => Response::Objects(manager.object_summaries(&cluster)?),
+            Request::Keys { cluster, by_label, begins } => {
+                Response::Objects(manager.keys_with_prefix(&cluster, by_label, &begins)?)
             }
-            ControlRequest::RetryUnserved => {
-                retry_unavailable(&self.manager);
-                return self.handle(ControlRequest::Status);
+
+            // Slots, and the files that commands write.
+            Request::Slots => Response::Slots(manager.record_slots(true)),
+            Request::SetHidden { cluster, is_hidden } => {
+                manager.set_hidden(&cluster, is_hidden)?;
+                Response::Done
             }
-            ControlRequest::ConfirmClock => {
-                self.manager.confirmed_time().confirm();
-                self.manager.finish_scheduled_work();
-                return self.handle(ControlRequest::Status);
+            Request::NoteWriting(file) => {
+                manager.record_pending_write(file);
+                Response::Done
             }
-            ControlRequest::AuditKey => Ok(ControlResponse::AuditKey(self.manager.audit_key().into_bytes())),
-            ControlRequest::Certificates { cluster } => {
-                self.manager.certificates(&cluster).map(ControlResponse::Certificates)
+
+            // Certificates.
+            Request::Certificates { cluster } => Response::Certificates(manager.certificates(&cluster)?),
+            Request::Initialize { cluster, signed_cert, trust_anchor } => {
+                Response::Certificates(manager.install_certificate(&cluster, &signed_cert, &trust_anchor)?)
             }
-            ControlRequest::Initialize { cluster, signed_cert, trust_anchor } => self
-                .manager
-                .install_certificate(&cluster, &signed_cert, &trust_anchor)
-                .map(ControlResponse::Certificates),
-            ControlRequest::RenewCertificate { cluster, renewal } => {
-                self.manager.renew_certificate(&cluster, renewal).map(ControlResponse::Certificates)
+            Request::RenewCertificate { cluster, renewal } => {
+                Response::Certificates(manager.renew_certificate(&cluster, renewal)?)
             }
-            ControlRequest::ResetPassword(reset) => {
-                self.manager.reset_password(&reset).map(ControlResponse::Cluster)
+
+            // Users and quorums.
+            Request::ResetPassword(reset) => Response::Cluster(manager.reset_password(&reset)?),
+            Request::HasPasswordReset { cluster } => {
+                Response::HasPasswordReset(manager.has_password_reset(&cluster)?)
             }
-            ControlRequest::HasPasswordReset { cluster } => {
-                self.manager.has_password_reset(&cluster).map(ControlResponse::HasPasswordReset)
+            Request::CheckPassword { cluster, role, user, password } => {
+                Response::PasswordCheck(manager.check_password(&cluster, role, &user, password.as_deref())?)
             }
-            ControlRequest::CheckPassword { cluster, role, user, password } => self
-                .manager
-                .check_password(&cluster, role, &user, password.as_deref())
-                .map(ControlResponse::PasswordCheck),
-            ControlRequest::QuorumSettings { cluster } => {
-                self.manager.quorum_settings(&cluster).map(ControlResponse::QuorumSettings)
+            Request::QuorumSettings { cluster } => {
+                Response::QuorumSettings(manager.quorum_settings(&cluster)?)
             }
-            ControlRequest::ApprovalKey { cluster, officer } => {
-                self.manager.approval_key(&cluster, &officer).map(ControlResponse::ApprovalKey)
+            Request::ApprovalKey { cluster, officer } => {
+                Response::ApprovalKey(manager.approval_key(&cluster, &officer)?)
             }
-            ControlRequest::NoteWriting(file) => {
-                self.manager.record_pending_write(file);
-                Ok(ControlResponse::Done)
+
+            // Backups, repairs and the rotation of keys.
+            Request::Backup(command) => backup_command(manager, command)?,
+            Request::RotateMaskingKey { cluster } => Response::Cluster(manager.rotate_masking_key(&cluster)?),
+            Request::RotateRootKeys { keys, force } => {
+                Response::RotatedKeys(Recovery::start(manager).rotate_root_keys(keys.as_ref(), force)?)
             }
-            ControlRequest::Slots => Ok(ControlResponse::Slots(self.manager.record_slots(true))),
-            ControlRequest::SetHidden { cluster, is_hidden } => {
-                self.manager.set_hidden(&cluster, is_hidden).map(|()| ControlResponse::Done)
+            Request::AcceptStore(part) => {
+                Recovery::start(manager).accept_store(&part)?;
+                self.status()
             }
-            ControlRequest::InactiveApis => Ok(ControlResponse::Apis(self.manager.inactive_apis())),
-            ControlRequest::RotateMaskingKey { cluster } => {
-                self.manager.rotate_masking_key(&cluster).map(ControlResponse::Cluster)
+            Request::RetryUnserved => {
+                retry_unavailable(manager);
+                self.status()
             }
-            ControlRequest::DeleteCluster { cluster } => {
-                self.manager.delete_cluster(&cluster).map(Box::new).map(ControlResponse::Backup)
+            Request::DeleteUnserved { cluster } => {
+                Response::SetAside(Recovery::start(manager).delete_unavailable(&cluster)?)
             }
-            ControlRequest::DeleteUnserved { cluster } => {
-                Ok(ControlResponse::SetAside(Recovery::begin(&self.manager).delete_unavailable(&cluster)?))
+            Request::ConfirmClock => {
+                manager.confirmed_time().confirm();
+                manager.finish_scheduled_work();
+                self.status()
             }
-            ControlRequest::Listen { cluster } => self.manager.listen(&cluster).map(ControlResponse::Cluster),
-            ControlRequest::FaultPlan { cluster, command } => {
+
+            // Faults.
+            Request::Fault { cluster, node, fault } => {
+                manager.create_service_cluster(&cluster);
+                Response::Cluster(manager.fault(&cluster, node, fault)?)
+            }
+            Request::FaultPlan { cluster, command } => {
                 if matches!(command, FaultPlanCommand::Load { .. } | FaultPlanCommand::LoadNested { .. }) {
-                    self.manager.create_service_cluster(&cluster);
+                    manager.create_service_cluster(&cluster);
                 }
-                self.manager.plan_command(&cluster, command, FaultScope::Daemon)
+                manager.plan_command(&cluster, command, FaultScope::Daemon)?
             }
-            ControlRequest::AllowRemoteFaults { cluster, port } => self
-                .manager
-                .allow_remote_faults(&cluster, port, FaultScope::Cluster)
-                .map(ControlResponse::FaultPort),
-            ControlRequest::AllowDaemonWideFaults { cluster, port } => self
-                .manager
-                .allow_remote_faults(&cluster, port, FaultScope::Daemon)
-                .map(ControlResponse::FaultPort),
-            ControlRequest::FailedCalls { cluster, limit } => self
-                .monitors
-                .failed_calls(&cluster, limit)
-                .map(|calls| ControlResponse::FailedCalls(calls.into_iter().map(|(call, _)| call).collect())),
-            ControlRequest::FailedCallsWithOrigins { cluster, limit } => {
-                self.monitors.failed_calls(&cluster, limit).map(ControlResponse::FailedCallsWithOrigins)
+            Request::AllowRemoteFaults { cluster, port } => {
+                Response::FaultPort(manager.allow_remote_faults(&cluster, port, FaultScope::Cluster)?)
             }
-            ControlRequest::ReportRefusals => return self.handle(ControlRequest::Status),
-            ControlRequest::LimitCapacity { cluster, hsm_type } => {
-                self.manager.limit_capacity(&cluster, hsm_type).map(ControlResponse::Cluster)
+            Request::AllowDaemonWideFaults { cluster, port } => {
+                Response::FaultPort(manager.allow_remote_faults(&cluster, port, FaultScope::Daemon)?)
             }
-            ControlRequest::Calls { cluster, from } => {
-                self.manager.recorded_calls(&cluster, from).map(ControlResponse::Calls)
+            Request::LimitCapacity { cluster, hsm_type } => {
+                Response::Cluster(manager.limit_capacity(&cluster, hsm_type)?)
             }
-            ControlRequest::Objects { cluster } => {
-                self.manager.object_summaries(&cluster).map(ControlResponse::Objects)
+            Request::UnfiredFaults => Response::UnfiredFaults(manager.unfired_faults()),
+
+            // The console, the metrics and recordings.
+            Request::Monitor { console, metrics } => {
+                Response::Monitor(self.monitors.start(console, metrics)?)
             }
-            ControlRequest::Monitor { console, metrics } => {
-                Ok(ControlResponse::Monitor(self.monitors.start(console, metrics)?))
+            Request::StopConsole => Response::Monitor(self.monitors.stop_console()?),
+            Request::Calls { cluster, from } => Response::Calls(manager.recorded_calls(&cluster, from)?),
+            Request::FailedCalls { cluster, limit } => {
+                let calls = self.monitors.failed_calls(&cluster, limit)?;
+                Response::FailedCalls(calls.into_iter().map(|(call, _origin)| call).collect())
             }
-            ControlRequest::RecordAwsCalls { file } => {
-                self.manager.record_aws_calls(file)?;
-                return self.handle(ControlRequest::Status);
+            Request::FailedCallsWithOrigins { cluster, limit } => {
+                Response::FailedCallsWithOrigins(self.monitors.failed_calls(&cluster, limit)?)
             }
-            ControlRequest::AwsResources => self.manager.aws_resources().map(ControlResponse::AwsResources),
-            ControlRequest::SeedKms(request) => {
-                let seeded =
-                    self.aws.as_ref().ok_or(SeedingError::NotServed).and_then(|aws| aws.seed_kms(&request));
-                return seeded
-                    .map(ControlResponse::SeededKms)
-                    .map_err(|error| RequestError::Failed(error.to_string()));
+
+            // The AWS APIs.
+            Request::ServesHttps => Response::ServesHttps(self.serves_https),
+            Request::InactiveApis => Response::Apis(manager.inactive_apis()),
+            Request::AwsResources => Response::AwsResources(manager.aws_resources()?),
+            Request::SeedKms(request) => self.seed_kms(&request)?,
+            Request::RecordAwsCalls { file } => {
+                manager.record_aws_calls(file)?;
+                self.status()
             }
-            ControlRequest::ServesHttps => Ok(ControlResponse::ServesHttps(self.serves_https)),
-            ControlRequest::UnfiredFaults => {
-                Ok(ControlResponse::UnfiredFaults(self.manager.unfired_faults()))
+
+            // Several machines.
+            Request::UseEtcd(settings) => {
+                manager.use_etcd(&settings)?;
+                self.status()
             }
-            ControlRequest::IsUsed => Ok(ControlResponse::IsUsed(
-                self.manager.shared_state().is_used.swap(false, Ordering::Relaxed),
-            )),
-            ControlRequest::StopConsole => Ok(ControlResponse::Monitor(self.monitors.stop_console()?)),
-            ControlRequest::Troubles => Ok(ControlResponse::Troubles(self.monitors.problems())),
-            ControlRequest::FastPasswordHashes => {
-                Ok(ControlResponse::FastPasswordHashes(self.manager.has_fast_password_hashes()))
+            Request::MoveStore { cluster, to_etcd } => {
+                Response::Cluster(manager.move_store(&cluster, to_etcd)?)
             }
-            ControlRequest::Keys { cluster, by_label, begins } => {
-                self.manager.keys_with_prefix(&cluster, by_label, &begins).map(ControlResponse::Objects)
-            }
-            ControlRequest::UseEtcd(settings) => {
-                self.manager.use_etcd(&settings)?;
-                return self.handle(ControlRequest::Status);
-            }
-            ControlRequest::MoveStore { cluster, to_etcd } => {
-                self.manager.move_store(&cluster, to_etcd).map(ControlResponse::Cluster)
-            }
-            ControlRequest::Invite => self.manager.invite().map(ControlResponse::Invited),
-            ControlRequest::Shutdown => {
-                // This fails only if the daemon is stopping already.
-                let _ = self.end.send(());
-                Ok(ControlResponse::Ending { pid: std::process::id() })
-            }
+            Request::Invite => Response::Invited(manager.invite()?),
+        })
+    }
+
+    fn status(&self) -> ControlResponse {
+        let aws = self.aws.as_ref().and_then(|aws| aws.address());
+        ControlResponse::Status(Status { aws, ..self.manager.status() })
+    }
+
+    fn seed_kms(&self, request: &SeedKms) -> Result<ControlResponse, RequestError> {
+        let seeded = match &self.aws {
+            Some(aws) => aws.seed_kms(request),
+            None => Err(SeedingError::NotServed),
         };
-        Ok(response?)
+        seeded.map(ControlResponse::SeededKms).map_err(|error| RequestError::Failed(error.to_string()))
+    }
+
+    /// Records the outcome of a request in the audit logs of the clusters that the request affects.
+    fn audit(&self, request: &AuditedRequest, has_succeeded: bool) {
+        let Some(action) = request.record(has_succeeded) else { return };
+
+        for service in self.manager.services() {
+            let name = service.cluster().name();
+            if request.cluster.as_ref().is_none_or(|cluster| cluster == name) {
+                self.manager.audit(name, &action);
+            }
+        }
     }
 }

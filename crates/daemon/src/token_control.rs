@@ -1,4 +1,4 @@
-//! The control requests that make sense for a token.
+//! Restricts the control socket of a token's daemon to the requests that make sense in SoftHSM mode.
 
 use std::sync::Arc;
 
@@ -7,8 +7,8 @@ use strongroom_daemon_control::{ControlRequest, ControlResponse, Handler, Reques
 use crate::monitoring::token_metrics::Exporter;
 use crate::requests::RequestHandler;
 
-/// Refuses what would be lost with the temporary home directory, or seal the token under that directory's
-/// key.
+/// A handler that rejects each request whose effect would be lost with the temporary home directory, or that
+/// would seal the token under that directory's root key.
 pub(crate) struct TokenControl {
     pub(crate) handler: RequestHandler,
     pub(crate) exporter: Arc<Exporter>,
@@ -16,25 +16,43 @@ pub(crate) struct TokenControl {
 
 impl Handler for TokenControl {
     fn handle(&self, request: ControlRequest) -> Result<ControlResponse, RequestError> {
-        use ControlRequest as R;
-
-        // The daemon of a run asks for the status before it reads the figures.
-        if matches!(request, R::Status) {
+        // The daemon of `strongroom run` requests the status before it reads the saved metrics.
+        if matches!(request, ControlRequest::Status) {
             self.exporter.save(&self.handler.manager);
         }
 
-        match request {
-            R::Status | R::Troubles | R::FastPasswordHashes | R::ServesHttps | R::Shutdown | R::Certificates { .. }
-            | R::Fault { .. } | R::FaultPlan { .. } | R::LimitCapacity { .. } | R::Calls { .. } | R::FailedCalls { .. }
-            | R::Monitor { .. } | R::StopConsole | R::Objects { .. } | R::Keys { .. } | R::AuditHeads | R::AuditKey
-            | R::Slots | R::FailedCallsWithOrigins { .. } => {
-                self.handler.handle(request)
-            }
-            _ => Err(RequestError::Failed(
-                "the daemon of a SoftHSM token has no backups, and its cluster has a fixed shape: copy or delete the \
-                 token's directory, or create a cluster with `strongroom up`"
-                    .to_owned(),
-            )),
+        if !is_allowed(&request) {
+            let message = "the daemon of a SoftHSM token has no backups, and its cluster has a fixed shape: copy or \
+                           delete the token's directory, or create a cluster with `strongroom up`";
+            return Err(RequestError::Failed(message.to_owned()));
         }
+        self.handler.handle(request)
     }
+}
+
+fn is_allowed(request: &ControlRequest) -> bool {
+    use ControlRequest as R;
+
+    matches!(
+        request,
+        R::Status
+            | R::Troubles
+            | R::FastPasswordHashes
+            | R::ServesHttps
+            | R::Shutdown
+            | R::Certificates { .. }
+            | R::Fault { .. }
+            | R::FaultPlan { .. }
+            | R::LimitCapacity { .. }
+            | R::Calls { .. }
+            | R::FailedCalls { .. }
+            | R::FailedCallsWithOrigins { .. }
+            | R::Monitor { .. }
+            | R::StopConsole
+            | R::Objects { .. }
+            | R::Keys { .. }
+            | R::AuditHeads
+            | R::AuditKey
+            | R::Slots
+    )
 }

@@ -1,5 +1,5 @@
-//! Serves one token in SoftHSM's place: a cluster whose users and objects are in the token's directory.
-//! Everything else is in a temporary home directory.
+//! Serves one token in SoftHSM mode, as a cluster whose users and objects are stored in the token's
+//! directory. Everything else is in a temporary home directory.
 
 use std::fs::File;
 use std::path::Path;
@@ -25,8 +25,8 @@ use crate::token::{Storage, TokenServiceError};
 use crate::token_control::TokenControl;
 use crate::{ClusterManager, Network, logging};
 
-/// The length at which the daemon's log starts over, in bytes.
-const MAX_LOG: u64 = 1024 * 1024;
+/// The size above which the daemon's log is truncated.
+const MAX_LOG_BYTES: u64 = 1024 * 1024;
 
 /// The running cluster of a token.
 pub struct TokenService {
@@ -37,27 +37,28 @@ pub struct TokenService {
     _control: ControlServer,
 }
 
-/// The part of the service that the nodes call.
+/// The part of the service that the nodes call back into.
 struct Host {
     manager: Weak<ClusterManager>,
     storage: Storage,
     has_twin: AtomicBool,
 }
 
-/// What keeps a token's daemon running.
+/// The reasons for a token's daemon to keep running.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TokenState {
     /// Whether a process is connected to a node.
     pub has_clients: bool,
-    /// Whether there is a fault, a plan, a recording or a console, which would end with the daemon.
+    /// Whether there is a fault, a fault plan, a recording or a console, which would be lost if the daemon
+    /// exited.
     pub is_observed: bool,
 }
 
 impl TokenService {
-    /// Serves a token. An empty directory gets a key and an uninitialized cluster. `strongroom down` sends
-    /// `end`.
+    /// Serves a token. An empty directory gets a root key and an uninitialized cluster. `strongroom down`
+    /// sends a message on `stop`.
     ///
-    /// This changes the whole process, as [`serve`](crate::serve) does.
+    /// This function changes settings of the whole process, as [`serve`](crate::serve) does.
     ///
     /// # Errors
     ///
@@ -65,13 +66,13 @@ impl TokenService {
     pub fn start(
         home: &Home,
         directory: &TokenDirectory,
-        end: Sender<()>,
+        stop: Sender<()>,
     ) -> Result<Self, TokenServiceError> {
         leniency::enable();
         files::skip_flushes();
         strongroom_crypto::enable_prepared_keys();
         process::keep_new_files_private();
-        // The usual limit is enough for hundreds of clients.
+        // A failure is harmless, because the default limit is enough for hundreds of clients.
         let _ = process::raise_limit_of_open_files();
         logging::start(home, true, None)?;
 
@@ -97,42 +98,48 @@ impl TokenService {
         let monitors = Arc::new(Monitors::new(&manager));
         let exporter = Arc::<Exporter>::default();
         let handler =
-            RequestHandler { manager: Arc::clone(&manager), aws: None, serves_https: false, monitors, end };
+            RequestHandler { manager: Arc::clone(&manager), aws: None, serves_https: false, monitors, stop };
         let control =
             ControlServer::start(home, Arc::new(TokenControl { handler, exporter: exporter.clone() }))?;
         Ok(Self { manager, host, is_writable, exporter, _control: control })
     }
 
-    /// Lets the processes of a user connect to the nodes.
+    /// Allows the processes of the system user with this ID to connect to the nodes.
     pub fn admit(&self, user: u32) {
         self.manager.shared_state().token_policy.wait().admit(user);
     }
 
-    /// Returns whether changes go to the token's directory.
+    /// Returns whether changes can be saved in the token's directory.
     pub const fn is_writable(&self) -> bool {
         self.is_writable
     }
 
-    /// Returns whether the token's files still have what this daemon serves.
+    /// Returns whether the token's files still have the content that this daemon serves.
     pub fn is_current(&self, directory: &TokenDirectory) -> bool {
         self.host.storage.is_current(directory)
     }
 
-    /// Does the repeated work, and returns the state; `None` if the home directory was deleted.
+    /// Does the periodic work, and returns the token's state. Returns `None` if the home directory was
+    /// deleted.
     pub fn poll(&self) -> Option<TokenState> {
         self.manager.end_idle_recording();
         update_timelines(&self.manager);
         self.exporter.save(&self.manager);
+
         let log = self.manager.home().log();
-        if files::status(&log).is_ok_and(|found| found.len > MAX_LOG) {
-            // The next call tries again.
+        if files::status(&log).is_ok_and(|status| status.len > MAX_LOG_BYTES) {
+            // If truncating fails, the next poll tries again.
             let _ = File::create(log);
         }
 
         let shared_state = self.manager.shared_state();
         let nodes = self.manager.service(CLUSTER).ok()?.status().nodes;
         let has_fault = nodes.iter().any(|node| node.state != NodeState::Running || !node.faults.is_empty());
-        self.manager.has_home().then(|| TokenState {
+
+        if !self.manager.has_home() {
+            return None;
+        }
+        Some(TokenState {
             has_clients: nodes.iter().any(|node| node.connections > 0),
             is_observed: has_fault || shared_state.is_measured() || shared_state.recorder.is_watching(),
         })
@@ -142,22 +149,23 @@ impl TokenService {
     ///
     /// # Errors
     ///
-    /// Its objects can't be loaded.
+    /// [`Error`] if the token's objects can't be loaded. A wrong PIN isn't an error.
     pub fn unlock(&self, role: Role, pin: &[u8]) -> Result<(), Error> {
         self.host.unlock(role, pin)
     }
 
-    /// Returns what each program must tell its user about the token.
+    /// Returns the warning that each program using the token must print, if there is one.
     pub fn warning(&self) -> Option<String> {
         self.host.storage.imported()?.warning()
     }
 
-    /// Applies the rules of `standard` from now on, which a twin builds on.
+    /// Makes the nodes apply the rules of the `standard` profile from now on, because a twin builds on those
+    /// rules.
     pub fn expect_twin(&self) {
         self.host.has_twin.store(true, Ordering::Relaxed);
     }
 
-    /// Makes the present fault plan count calls together with the other daemons that have this file.
+    /// Makes the active fault plan count calls together with the other daemons that use `file`.
     pub fn share_counts(&self, file: File) {
         if let Ok(service) = self.manager.service(CLUSTER)
             && let Some(plan) = &*service.interceptor().plan.read()
@@ -166,12 +174,12 @@ impl TokenService {
         }
     }
 
-    /// Keeps the token's figures in the folder of a run, for its metrics.
+    /// Saves the token's metrics in the directory of a `strongroom run` from now on.
     pub fn export_figures(&self, directory: &Path) {
         self.exporter.start(&self.manager, directory);
     }
 
-    /// Stops the nodes, and waits for the calls that they have accepted. The process must end afterwards.
+    /// Stops the nodes, and waits for their calls in progress. The process must exit afterward.
     pub fn stop(&self) {
         strongroom_crypto::stop_prime_searches();
         self.exporter.save(&self.manager);

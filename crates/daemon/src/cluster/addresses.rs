@@ -1,4 +1,4 @@
-//! The TCP addresses of nodes. A node keeps its address across restarts.
+//! Assigns TCP addresses to nodes, and saves them so that a node keeps its address across restarts.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -13,26 +13,26 @@ use strongroom_daemon_home::{Home, HomeError, files};
 use strongroom_model::{DEFAULT_PORT, NodeId, limits};
 use strongroom_os::socket::has_whole_loopback_network;
 
-/// The number of ports, from the configured one on, that nodes use if there are fewer addresses than nodes.
+/// How many consecutive ports, starting at the configured one, nodes may use when they share an IP address.
 const SHARED_PORTS: u16 = 1024;
-/// The extension of the file that stands in for a lost list.
-const COPY: &str = "copy";
-/// The number of loopback networks to try for a cluster.
-const NETWORKS: usize = 64;
-/// The last parts of nodes' addresses in a loopback network.
+/// The extension of the address file's copy, which is read if the file is lost.
+const COPY_EXTENSION: &str = "copy";
+/// The maximum number of random loopback networks to try for a cluster.
+const MAX_NETWORKS: usize = 64;
+/// The values for the last octet of a node's address in a loopback network.
 const HOSTS: std::ops::RangeInclusive<u8> = 10..=250;
 
 /// The section `[network]` of the daemon's configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Network {
-    /// Whether the nodes of all clusters have TCP addresses. Those of clusters from the AWS API always have.
+    /// Whether the nodes of all clusters have TCP addresses. Clusters of the CloudHSM API always have them.
     pub enabled: bool,
-    /// Addresses of this machine for nodes. If this is empty, each node gets its own in `127.0.0.0/8`, or
-    /// on macOS its own port of `127.0.0.1`.
+    /// The IP addresses of this machine that nodes may use. If the list is empty, each node gets its own
+    /// address in `127.0.0.0/8`, or on macOS its own port of `127.0.0.1`.
     pub addresses: Vec<Ipv4Addr>,
-    /// The port; 0 selects a free one, which the node keeps. If there are fewer addresses than nodes, the
-    /// next ports are used too.
+    /// The port that nodes listen on. 0 selects a free port, which the node then keeps. If there are fewer
+    /// addresses than nodes, the following ports are used too.
     pub port: u16,
     /// Whether clients can use TLS 1.2.
     pub tls12: bool,
@@ -45,10 +45,12 @@ impl Default for Network {
 }
 
 impl Network {
-    /// Checks the section.
+    /// Checks that each configured address can belong to a network interface.
     pub(crate) fn validate(&self) -> Result<(), InterfaceError> {
-        let wrong = self.addresses.iter().find(|address| address.is_multicast() || address.is_broadcast());
-        wrong.map_or(Ok(()), |wrong| Err(InterfaceError(*wrong)))
+        match self.addresses.iter().find(|address| address.is_multicast() || address.is_broadcast()) {
+            Some(invalid) => Err(InterfaceError(*invalid)),
+            None => Ok(()),
+        }
     }
 }
 
@@ -61,20 +63,20 @@ pub struct InterfaceError(Ipv4Addr);
 #[error(
     "it isn't a valid list of nodes' addresses ({0}): repair it, or remove it and addresses.copy to give the nodes new addresses"
 )]
-struct DamagedAddresses(serde_json::Error);
+struct CorruptFileError(serde_json::Error);
 
-/// The addresses of nodes.
+/// The TCP addresses of all nodes of a daemon.
 #[derive(Debug)]
 pub(crate) struct Addresses {
     network: Network,
     file: PathBuf,
-    /// The address at which other machines reach this one. Nodes get it if none is configured.
+    /// The IP address at which other machines reach this machine. Nodes use it if no address is configured.
     machine: OnceLock<Ipv4Addr>,
-    /// By cluster and node.
-    given: Mutex<Given>,
+    assigned: Mutex<Assignments>,
 }
 
-type Given = BTreeMap<String, BTreeMap<u16, SocketAddrV4>>;
+/// The address of each node, by cluster name and node number.
+type Assignments = BTreeMap<String, BTreeMap<u16, SocketAddrV4>>;
 
 /// Why a node gets no address.
 #[derive(Debug, thiserror::Error)]
@@ -99,35 +101,37 @@ pub enum AddressError {
 }
 
 impl Addresses {
-    /// Reads the addresses in a home directory.
+    /// Reads the saved addresses from a home directory.
     ///
     /// # Errors
     ///
-    /// [`HomeError::DamagedSettings`] for a damaged file, [`HomeError::Io`].
+    /// [`HomeError::DamagedSettings`] if the file is corrupt and has no usable copy, or [`HomeError::Io`].
     pub(crate) fn open(home: &Home, network: Network) -> Result<Self, HomeError> {
         let file = home.addresses();
-        let copy = std::fs::read(file.with_extension(COPY)).ok();
-        let copy: Option<Given> = copy.and_then(|text| serde_json::from_slice(&text).ok());
+        let copy = std::fs::read(file.with_extension(COPY_EXTENSION)).ok();
+        let copy: Option<Assignments> = copy.and_then(|text| serde_json::from_slice(&text).ok());
 
-        let mut given = match std::fs::read(&file) {
+        let mut assigned = match std::fs::read(&file) {
             Ok(text) => serde_json::from_slice(&text).or_else(|error| {
-                let error = HomeError::damaged(&file, DamagedAddresses(error));
-                let Some(given) = copy.clone() else { return Err(error) };
+                let error = HomeError::damaged(&file, CorruptFileError(error));
+                let Some(assigned) = copy.clone() else { return Err(error) };
                 tracing::warn!("{error}. Until then the nodes keep their last addresses");
-                Ok(given)
+                Ok(assigned)
             })?,
             Err(error) if error.kind() == ErrorKind::NotFound => copy.clone().unwrap_or_default(),
             Err(error) => return Err(HomeError::io("read", &file, error)),
         };
 
-        // An older file lacks the newer nodes. A cluster that it lacks may have been taken out on purpose.
+        // An outdated file is missing the newer nodes, so add them from the copy. Whole clusters aren't
+        // added, because a user may have removed them from the file on purpose.
         for (cluster, mut nodes) in copy.unwrap_or_default() {
-            if let Some(known) = given.get_mut(&cluster) {
+            if let Some(known) = assigned.get_mut(&cluster) {
                 nodes.append(known);
                 *known = nodes;
             }
         }
-        Ok(Self { network, file, machine: OnceLock::new(), given: Mutex::new(given) })
+
+        Ok(Self { network, file, machine: OnceLock::new(), assigned: Mutex::new(assigned) })
     }
 
     /// Returns the configuration.
@@ -135,115 +139,138 @@ impl Addresses {
         &self.network
     }
 
-    /// Sets the address at which other machines reach this one.
+    /// Sets the IP address at which other machines reach this machine.
     pub(crate) fn set_machine(&self, address: Ipv4Addr) {
         let _ = self.machine.set(address);
     }
 
     /// Returns the address of a node, if it has one.
     pub(crate) fn get(&self, cluster: &str, node: NodeId) -> Option<SocketAddrV4> {
-        self.given.lock().get(cluster)?.get(&node.0).copied()
+        self.assigned.lock().get(cluster)?.get(&node.0).copied()
     }
 
-    /// Returns the address that clients learn. They replace an unspecified one by the host that they have reached,
-    /// which is wrong for the nodes of another machine.
+    /// Returns the address of a node that is published to clients.
+    ///
+    /// A client replaces `0.0.0.0` with the host that it has connected to, which is wrong for a node on
+    /// another machine. So this machine's address is filled in, if it's known.
     pub(crate) fn advertised(&self, cluster: &str, node: NodeId) -> Option<SocketAddrV4> {
         let address = self.get(cluster, node)?;
-        let machine = self.machine.get().filter(|own| address.ip().is_unspecified() && !own.is_loopback());
-        Some(machine.map_or(address, |machine| SocketAddrV4::new(*machine, address.port())))
+        if address.ip().is_unspecified()
+            && let Some(machine) = self.machine.get()
+            && !machine.is_loopback()
+        {
+            return Some(SocketAddrV4::new(*machine, address.port()));
+        }
+        Some(address)
     }
 
-    /// Gives a node the requested address, or any. A node that has an address keeps it, unless another is
-    /// requested.
+    /// Assigns the requested address to a node, or else any free address. A node that already has an address
+    /// keeps it, unless another one is requested.
     pub(crate) fn assign(
         &self,
         cluster: &str,
         node: NodeId,
         requested: Option<Ipv4Addr>,
     ) -> Result<SocketAddrV4, AddressError> {
-        let mut given = self.given.lock();
-        let has = given.get(cluster).and_then(|nodes| nodes.get(&node.0)).copied();
-        if let Some(has) = has.filter(|has| requested.is_none_or(|requested| requested == *has.ip())) {
-            return Ok(has);
+        let mut assigned = self.assigned.lock();
+        if let Some(&current) = assigned.get(cluster).and_then(|nodes| nodes.get(&node.0))
+            && requested.is_none_or(|requested| requested == *current.ip())
+        {
+            return Ok(current);
         }
-        let address = self.choose(&given, cluster, requested)?;
-        self.give(&mut given, cluster, node, address)
+
+        let address = self.choose(&assigned, cluster, requested)?;
+        self.insert(&mut assigned, cluster, node, address)
     }
 
-    /// Gives a restored node its former address, or another one if that isn't free on this machine.
+    /// Assigns a restored node its previous address, or another one if that address isn't free on this
+    /// machine.
     pub(crate) fn reclaim(
         &self,
         cluster: &str,
         node: NodeId,
-        former: SocketAddrV4,
+        previous: SocketAddrV4,
     ) -> Result<SocketAddrV4, AddressError> {
-        let mut given = self.given.lock();
-        if holder(&given, former).is_none() && free_port(former).is_ok() {
-            return self.give(&mut given, cluster, node, former);
+        let mut assigned = self.assigned.lock();
+        if holder(&assigned, previous).is_none() && probe(previous).is_ok() {
+            return self.insert(&mut assigned, cluster, node, previous);
         }
-        drop(given);
+
+        drop(assigned);
         self.assign(cluster, node, None)
     }
 
-    fn give(
+    /// Adds an assignment. The file is written first, so that a failure leaves `assigned` unchanged.
+    fn insert(
         &self,
-        given: &mut Given,
+        assigned: &mut Assignments,
         cluster: &str,
         node: NodeId,
         address: SocketAddrV4,
     ) -> Result<SocketAddrV4, AddressError> {
-        let mut more = given.clone();
-        more.entry(cluster.to_owned()).or_default().insert(node.0, address);
-        self.store(&more)?;
-        *given = more;
+        let mut updated = assigned.clone();
+        updated.entry(cluster.to_owned()).or_default().insert(node.0, address);
+        self.save(&updated)?;
+        *assigned = updated;
         Ok(address)
     }
 
-    /// Returns an address for a further node of a cluster, without giving it out. `promised` are the
-    /// addresses that this returned for nodes that are still to be made.
+    /// Returns an address for another node of a cluster, without assigning it. `promised` has the addresses
+    /// that earlier calls have returned for nodes that don't exist yet.
     pub(crate) fn find(
         &self,
         cluster: &str,
         requested: Option<Ipv4Addr>,
         promised: &[Ipv4Addr],
     ) -> Result<Ipv4Addr, AddressError> {
-        let mut given = self.given.lock().clone();
+        let mut assigned = self.assigned.lock().clone();
         if !promised.is_empty() {
-            // No node has the highest numbers.
+            // Treat the promised addresses as taken, under node numbers that are too high for any real node.
             let nodes = (0..=u16::MAX).rev();
             let addresses = promised.iter().map(|ip| SocketAddrV4::new(*ip, self.network.port));
-            given.entry(cluster.to_owned()).or_default().extend(nodes.zip(addresses));
+            assigned.entry(cluster.to_owned()).or_default().extend(nodes.zip(addresses));
         }
-        self.choose(&given, cluster, requested).map(|address| *address.ip())
+
+        self.choose(&assigned, cluster, requested).map(|address| *address.ip())
     }
 
+    /// Chooses a free socket address, on the `requested` IP address if there is one.
     fn choose(
         &self,
-        given: &Given,
+        assigned: &Assignments,
         cluster: &str,
         requested: Option<Ipv4Addr>,
     ) -> Result<SocketAddrV4, AddressError> {
-        let shared = self.machine.get().or((!has_whole_loopback_network()).then_some(&Ipv4Addr::LOCALHOST));
+        let shared = self.shared_ip();
         match requested {
-            // Nodes share the configured addresses, and that of the machine.
+            // Several nodes can use a configured address or the machine's address, each with its own port.
             Some(requested) if self.network.addresses.contains(&requested) || shared == Some(&requested) => {
-                self.on_interfaces(given, &[requested])
+                self.choose_on_interfaces(assigned, &[requested])
             }
-            Some(requested) => self.at(given, requested),
+            Some(requested) => self.check_requested(assigned, requested),
             None if self.network.addresses.is_empty() => match shared {
-                Some(shared) => self.on_interfaces(given, &[*shared]),
-                None => self.on_loopback(given, cluster),
+                Some(shared) => self.choose_on_interfaces(assigned, &[*shared]),
+                None => self.choose_on_loopback(assigned, cluster),
             },
-            None => self.on_interfaces(given, &self.network.addresses),
+            None => self.choose_on_interfaces(assigned, &self.network.addresses),
         }
     }
 
-    /// Takes a node's address back.
+    /// Returns the IP address that all nodes share if none is configured. Returns `None` if each node can
+    /// have a loopback address of its own.
+    fn shared_ip(&self) -> Option<&Ipv4Addr> {
+        match self.machine.get() {
+            None if !has_whole_loopback_network() => Some(&Ipv4Addr::LOCALHOST),
+            machine => machine,
+        }
+    }
+
+    /// Frees the address of a node.
     pub(crate) fn free(&self, cluster: &str, node: NodeId) {
-        let mut given = self.given.lock();
-        if given.get_mut(cluster).is_some_and(|nodes| nodes.remove(&node.0).is_some()) {
-            given.retain(|_, nodes| !nodes.is_empty());
-            if let Err(problem) = self.store(&given) {
+        let mut assigned = self.assigned.lock();
+        if assigned.get_mut(cluster).is_some_and(|nodes| nodes.remove(&node.0).is_some()) {
+            assigned.retain(|_, nodes| !nodes.is_empty());
+            if let Err(problem) = self.save(&assigned) {
                 tracing::warn!("{problem}");
             }
         }
@@ -251,40 +278,58 @@ impl Addresses {
 
     /// Frees the addresses of all nodes of a cluster.
     pub(crate) fn free_all(&self, cluster: &str) {
-        let nodes = self.given.lock().get(cluster).cloned().unwrap_or_default();
-        nodes.into_keys().for_each(|node| self.free(cluster, NodeId(node)));
+        let nodes = self.assigned.lock().get(cluster).cloned().unwrap_or_default();
+        for node in nodes.into_keys() {
+            self.free(cluster, NodeId(node));
+        }
     }
 
-    fn store(&self, given: &Given) -> Result<(), AddressError> {
-        let failed = |error| AddressError::NotStored { file: self.file.clone(), error };
-        let text = serde_json::to_vec_pretty(given).map_err(|error| failed(error.into()))?;
-        let paths = [&self.file.with_extension(COPY), &self.file];
-        paths.into_iter().try_for_each(|path| files::replace(path, &text, files::PRIVATE)).map_err(failed)
+    /// Writes the copy, and then the address file.
+    fn save(&self, assigned: &Assignments) -> Result<(), AddressError> {
+        self.write_files(assigned).map_err(|error| AddressError::NotStored { file: self.file.clone(), error })
     }
 
-    fn at(&self, given: &Given, requested: Ipv4Addr) -> Result<SocketAddrV4, AddressError> {
+    fn write_files(&self, assigned: &Assignments) -> io::Result<()> {
+        let text = serde_json::to_vec_pretty(assigned)?;
+        files::replace(&self.file.with_extension(COPY_EXTENSION), &text, files::PRIVATE)?;
+        files::replace(&self.file, &text, files::PRIVATE)
+    }
+
+    /// Returns the configured port of the `requested` IP address, if neither a node nor a program uses it.
+    fn check_requested(
+        &self,
+        assigned: &Assignments,
+        requested: Ipv4Addr,
+    ) -> Result<SocketAddrV4, AddressError> {
         let address = SocketAddrV4::new(requested, self.network.port);
-        if let Some((cluster, node)) = holder(given, address) {
+        if let Some((cluster, node)) = holder(assigned, address) {
             return Err(AddressError::Taken { address: requested, cluster: cluster.to_owned(), node });
         }
-        free_port(address).map_err(|error| AddressError::NotFree { address, error })
+        probe(address).map_err(|error| AddressError::NotFree { address, error })
     }
 
-    /// Chooses an address in the loopback network of the cluster's other nodes, or in a random one. Random
-    /// networks keep the daemons of a machine apart.
-    fn on_loopback(&self, given: &Given, cluster: &str) -> Result<SocketAddrV4, AddressError> {
-        let own =
-            given.get(cluster).and_then(|nodes| nodes.values().next()).map(|address| address.ip().octets());
-        let own = own.filter(|[first, ..]| *first == 127).map(|[_, a, b, _]| [a, b]);
-        let random = (0..NETWORKS).map(|_| {
+    /// Chooses an address in the loopback network of the cluster's other nodes, or else in a random network.
+    /// Random networks keep several daemons on one machine from choosing the same addresses.
+    fn choose_on_loopback(
+        &self,
+        assigned: &Assignments,
+        cluster: &str,
+    ) -> Result<SocketAddrV4, AddressError> {
+        let first_node = assigned.get(cluster).and_then(|nodes| nodes.values().next());
+        let cluster_network = match first_node.map(|address| address.ip().octets()) {
+            Some([127, a, b, _]) => Some([a, b]),
+            _ => None,
+        };
+        let random_networks = (0..MAX_NETWORKS).map(|_| {
             let [a, b] = random::bytes();
             [64 + a % 180, b]
         });
-        for [a, b] in own.into_iter().chain(random) {
+
+        for [a, b] in cluster_network.into_iter().chain(random_networks) {
             for host in HOSTS {
                 let address = SocketAddrV4::new(Ipv4Addr::new(127, a, b, host), self.network.port);
-                if holder(given, address).is_none()
-                    && let Ok(address) = free_port(address)
+                if holder(assigned, address).is_none()
+                    && let Ok(address) = probe(address)
                 {
                     return Ok(address);
                 }
@@ -293,43 +338,56 @@ impl Addresses {
         Err(AddressError::NoLoopback { port: self.network.port })
     }
 
-    fn on_interfaces(&self, given: &Given, addresses: &[Ipv4Addr]) -> Result<SocketAddrV4, AddressError> {
-        let mut last = None;
-        for more in 0..SHARED_PORTS {
+    /// Chooses the lowest port that is free on any of `addresses`.
+    fn choose_on_interfaces(
+        &self,
+        assigned: &Assignments,
+        addresses: &[Ipv4Addr],
+    ) -> Result<SocketAddrV4, AddressError> {
+        let mut last_error = None;
+        for offset in 0..SHARED_PORTS {
             let port = match self.network.port {
                 0 => 0,
-                port => port.saturating_add(more),
+                port => port.saturating_add(offset),
             };
+
             for ip in addresses {
                 let address = SocketAddrV4::new(*ip, port);
-                if holder(given, address).is_some() {
+                if holder(assigned, address).is_some() {
                     continue;
                 }
-                match free_port(address) {
+
+                match probe(address) {
                     Ok(address) => return Ok(address),
                     Err(error) if error.kind() == ErrorKind::AddrInUse => {}
-                    Err(error) => last = Some((*ip, error)),
+                    Err(error) => last_error = Some((*ip, error)),
                 }
             }
         }
-        Err(AddressError::NoPort { first: self.network.port, last_error: last })
+        Err(AddressError::NoPort { first: self.network.port, last_error })
     }
 }
 
-/// Returns the cluster and the node that have an address.
-fn holder(given: &Given, address: SocketAddrV4) -> Option<(&str, u16)> {
-    let nodes = given.iter().flat_map(|(name, nodes)| nodes.iter().map(move |(node, at)| (name, *node, *at)));
-    let mut same = nodes.filter(|(_, _, at)| *at == address && address.port() != 0);
-    same.next().map(|(name, node, _)| (name.as_str(), node))
+/// Returns the cluster and the node to which an address is assigned. Port 0 is never taken.
+fn holder(assigned: &Assignments, address: SocketAddrV4) -> Option<(&str, u16)> {
+    if address.port() == 0 {
+        return None;
+    }
+
+    assigned.iter().find_map(|(cluster, nodes)| {
+        let (node, _) = nodes.iter().find(|(_, node_address)| **node_address == address)?;
+        Some((cluster.as_str(), *node))
+    })
 }
 
-/// Checks that no program listens at an address. Replaces port 0 by a free one.
-fn free_port(address: SocketAddrV4) -> io::Result<SocketAddrV4> {
+/// Checks that no program listens on an address, and returns the address. Port 0 is replaced with a free
+/// port.
+fn probe(address: SocketAddrV4) -> io::Result<SocketAddrV4> {
     let port = TcpListener::bind(address)?.local_addr()?.port();
     Ok(SocketAddrV4::new(*address.ip(), port))
 }
 
-// A cluster's nodes fit into one loopback network.
+// The nodes of a cluster must fit into one loopback network.
 const _: () = assert!(limits::MAX_NODES < *HOSTS.end() as usize - *HOSTS.start() as usize);
 
 #[cfg(test)]
@@ -423,7 +481,7 @@ mod tests {
         std::fs::write(home.addresses(), "{\"a\": 3").unwrap();
         assert!(matches!(
             Addresses::open(&home, Network::default()),
-            Err(HomeError::DamagedSettings { file, problem }) if problem.is::<DamagedAddresses>() && file == home.addresses()
+            Err(HomeError::DamagedSettings { file, problem }) if problem.is::<CorruptFileError>() && file == home.addresses()
         ));
     }
 }

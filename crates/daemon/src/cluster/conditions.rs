@@ -1,100 +1,127 @@
-//! Follows the condition of each node, and marks its changes in the timeline.
+//! Tracks the condition of each node, and marks its changes in the console's timeline.
 
 use std::collections::BTreeMap;
 
+use strongroom_cluster::SlowCommit;
 use strongroom_daemon_control::{Fault, NodeState, NodeStatus};
 use strongroom_model::NodeId;
 use strongroom_monitor::{Mark, MarkKind, Moment};
 
 use super::ClusterService;
 
-/// The condition of a node.
+/// The descriptions that a node's status has among its faults while the node is stopped or disconnected.
+pub(super) const STOPPED: &str = "is stopped";
+pub(super) const DISCONNECTED: &str = "is disconnected from its cluster";
+
+/// The thresholds by which slow commits are described, in seconds. Using few different texts lets the
+/// timeline merge the marks that a slow disk causes.
+const SLOW_COMMIT_THRESHOLDS: [f64; 7] = [0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0];
+
+/// The health of a node, with the time and the cause of its last change.
 #[derive(Clone, Debug)]
 pub(crate) struct Condition {
-    /// Unlike the state in its status, this is `Disconnected` while its machine doesn't reach etcd.
+    /// Unlike the state in [`NodeStatus`], this state is `Disconnected` while the machine can't reach etcd.
     pub(crate) state: NodeState,
-    /// Whether that is why it's disconnected, so that no command can reconnect it.
+    /// Whether the node is disconnected because of etcd, in which case no command can reconnect it.
     pub(crate) has_lost_etcd: bool,
-    /// Its other faults. Each text continues a sentence that begins with the node.
+    /// The node's other faults, each as a phrase that completes a sentence like "Node 1 …".
     pub(crate) faults: Vec<String>,
-    /// Whether it's on this machine and answers requests, so that the daemon can count its errors.
+    /// Whether the node is on this machine and responds to requests, so that the daemon can count its errors.
     pub(crate) is_counted: bool,
-    /// When it got into this condition; `None` if it has had it since the cluster started.
+    /// When the condition started, or `None` if it hasn't changed since the cluster started.
     pub(crate) since: Option<Moment>,
-    /// A sentence that says why.
+    /// A sentence that names the condition's cause.
     pub(crate) cause: Option<String>,
 }
 
 impl Condition {
-    fn is_like(&self, other: &Self) -> bool {
-        (self.state, self.has_lost_etcd, &self.faults) == (other.state, other.has_lost_etcd, &other.faults)
+    /// Compares two conditions, ignoring their times and causes.
+    fn is_same(&self, other: &Self) -> bool {
+        self.state == other.state && self.has_lost_etcd == other.has_lost_etcd && self.faults == other.faults
     }
 }
 
 impl ClusterService {
-    /// Returns the condition of each node, also of those on other machines.
+    /// Returns the condition of each node, including the nodes on other machines.
     pub(crate) fn conditions(&self) -> BTreeMap<NodeId, Condition> {
-        if let Some(_change_guard) = self.injecting.try_lock() {
+        // A thread that is injecting a fault updates the conditions itself, and knows the cause.
+        if let Some(_injecting) = self.injecting.try_lock() {
             self.update_conditions(None);
         }
         self.conditions.lock().clone()
     }
 
-    /// Marks what has happened to nodes and commits, unless somebody has done that.
-    pub(crate) fn follow(&self) {
+    /// Adds marks to the timeline for the changes of nodes and the slow commits that aren't marked yet.
+    pub(crate) fn update_timeline(&self) {
         self.conditions();
         self.interceptor.forget_lost(Moment::now());
+
         for commit in self.cluster.take_slow_commits() {
-            let seconds = (commit.for_store + commit.for_nodes).as_secs_f64();
-            // Few different texts, so that the marks of a slow disk are joined.
-            let at_least = [0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0].into_iter().rfind(|least| *least <= seconds);
-            let text = format!("A commit waited for more than {} s", at_least.unwrap_or(0.0));
-            let cause = match (commit.for_nodes > commit.for_store, self.cluster.is_shared()) {
-                (true, true) => "Another machine didn't confirm it in time",
-                (false, true) => "etcd was slow",
-                (_, false) => "The disk was slow, or many commits were queued",
-            };
-            let mark = Mark::new(MarkKind::Commit, text).because(cause);
-            self.interceptor.timeline.mark_again(mark, Moment::of(commit.begun));
+            self.mark_slow_commit(&commit);
         }
     }
 
-    /// Compares the nodes with what is known of them. `cause` says who has just changed them.
-    pub(super) fn update_conditions(&self, cause: Option<&str>) {
-        let mut known = self.conditions.lock();
-        let (now, is_first) = (Moment::now(), known.is_empty());
-        let mark = |node: NodeId, kind, what: &str, cause: Option<String>| {
-            let mark = Mark { kind, text: format!("Node {} {what}", node.0), cause, node: Some(node) };
-            self.interceptor.timeline.mark(mark, now);
+    fn mark_slow_commit(&self, commit: &SlowCommit) {
+        let seconds = (commit.for_store + commit.for_nodes).as_secs_f64();
+        let threshold = SLOW_COMMIT_THRESHOLDS.into_iter().rfind(|threshold| *threshold <= seconds);
+        let text = format!("A commit waited for more than {} s", threshold.unwrap_or(0.0));
+
+        let cause = if !self.cluster.is_shared() {
+            "The disk was slow, or many commits were queued"
+        } else if commit.for_nodes > commit.for_store {
+            "Another machine didn't confirm it in time"
+        } else {
+            "etcd was slow"
         };
-        let mut before = std::mem::take(&mut *known);
-        let statuses = self.node_statuses();
-        let has_news = !statuses.iter().any(|status| self.has_lost_etcd(status));
-        for status in statuses {
-            let (node, present) = (status.node, self.condition_of(status, cause, has_news));
-            let condition = match before.remove(&node) {
-                Some(old) if old.is_like(&present) => old,
-                Some(old) => {
-                    for (kind, what) in changes(&old, &present) {
-                        mark(node, kind, &what, present.cause.clone());
-                    }
-                    Condition { since: Some(now), ..present }
-                }
-                None if is_first => present,
-                None => {
-                    mark(node, MarkKind::Start, "was added", None);
-                    Condition { since: Some(now), ..present }
-                }
-            };
-            known.insert(node, condition);
-        }
-        before.into_keys().for_each(|node| mark(node, MarkKind::Stop, "was removed", None));
 
-        self.interceptor.timeline.note_answering(known.values().any(|node| node.is_counted), now);
+        let mark = Mark::new(MarkKind::Commit, text).because(cause);
+        self.interceptor.timeline.mark_again(mark, Moment::of(commit.begun));
     }
 
-    /// `has_news` says whether this machine still learns what happens on the others.
-    fn condition_of(&self, status: NodeStatus, cause: Option<&str>, has_news: bool) -> Condition {
+    /// Compares the nodes with their recorded conditions, and marks each change in the timeline. `cause`
+    /// names the command or the plan that has just changed the nodes.
+    pub(super) fn update_conditions(&self, cause: Option<&str>) {
+        let mut conditions = self.conditions.lock();
+        let now = Moment::now();
+        let is_first_update = conditions.is_empty();
+        let mut previous = std::mem::take(&mut *conditions);
+
+        let statuses = self.node_statuses();
+        let reaches_etcd = !statuses.iter().any(|status| self.has_lost_etcd(status));
+        for status in statuses {
+            let node = status.node;
+            let current = self.condition_of(status, cause, reaches_etcd);
+            let condition = match previous.remove(&node) {
+                Some(old) if old.is_same(&current) => old,
+                Some(old) => {
+                    for (kind, change) in changes(&old, &current) {
+                        self.mark_node(node, kind, &change, current.cause.clone(), now);
+                    }
+                    Condition { since: Some(now), ..current }
+                }
+                None if is_first_update => current,
+                None => {
+                    self.mark_node(node, MarkKind::Start, "was added", None, now);
+                    Condition { since: Some(now), ..current }
+                }
+            };
+            conditions.insert(node, condition);
+        }
+
+        for node in previous.into_keys() {
+            self.mark_node(node, MarkKind::Stop, "was removed", None, now);
+        }
+        self.interceptor.timeline.note_answering(conditions.values().any(|node| node.is_counted), now);
+    }
+
+    fn mark_node(&self, node: NodeId, kind: MarkKind, change: &str, cause: Option<String>, now: Moment) {
+        let mark = Mark { kind, text: format!("Node {} {change}", node.0), cause, node: Some(node) };
+        self.interceptor.timeline.mark(mark, now);
+    }
+
+    /// Derives a node's condition from its status. Unless `reaches_etcd` is set, the state of nodes on other
+    /// machines may be outdated.
+    fn condition_of(&self, status: NodeStatus, cause: Option<&str>, reaches_etcd: bool) -> Condition {
         let has_lost_etcd = self.has_lost_etcd(&status);
         let is_counted =
             status.machine.is_none() && status.state != NodeState::Stopped && !self.hangs(status.node);
@@ -105,7 +132,7 @@ impl ClusterService {
             Some(machine) if state != NodeState::Running => {
                 Some(format!("Its machine {machine} has stopped it, or can't reach etcd"))
             }
-            Some(_) if has_news => None,
+            Some(_) if reaches_etcd => None,
             Some(machine) => {
                 faults.push("may be down".to_owned());
                 Some(format!("Without etcd, this machine learns nothing of the machine {machine}"))
@@ -120,6 +147,7 @@ impl ClusterService {
             }
             None => cause.map(str::to_owned),
         };
+
         Condition { state, has_lost_etcd, faults, is_counted, since: None, cause }
     }
 
@@ -133,17 +161,15 @@ impl ClusterService {
         if self.cluster.stopped().is_some() {
             return status.machine.is_none();
         }
+
         status.state == NodeState::Running
             && self.cluster.is_shared()
             && self.cluster.nodes().iter().any(|own| own.id() == status.node && !own.is_connected())
     }
 }
 
-/// How a node's status says that it's stopped, or disconnected.
-pub(super) const STOPPED: &str = "is stopped";
-pub(super) const DISCONNECTED: &str = "is disconnected from its cluster";
-
-/// Returns the command that causes a fault. It lacks the arguments, so that several nodes can have one cause.
+/// Returns the command that causes a fault. The arguments are left out, so that several nodes can have the
+/// same cause.
 pub(crate) fn fault_command(fault: Fault) -> String {
     let subcommand = match fault {
         Fault::Stop => "stop",
@@ -159,18 +185,25 @@ pub(crate) fn fault_command(fault: Fault) -> String {
     format!("`fault node {subcommand}`")
 }
 
-/// Describes what has happened to a node. Each text continues a sentence that begins with it.
+/// Describes how a node's condition has changed. Each phrase completes a sentence like "Node 1 …".
 fn changes(old: &Condition, new: &Condition) -> Vec<(MarkKind, String)> {
-    let of_state = match (old.state, new.state) {
-        (old, new) if old == new => None,
-        (_, NodeState::Stopped) => Some((MarkKind::Stop, "stopped")),
-        (NodeState::Stopped, _) => Some((MarkKind::Recovery, "started")),
-        (_, NodeState::Disconnected) => Some((MarkKind::Stop, "was disconnected")),
-        (_, NodeState::Running) => Some((MarkKind::Recovery, "was reconnected")),
-    };
-    let of_faults = (old.faults != new.faults).then(|| match new.faults.as_slice() {
-        [] => (MarkKind::Recovery, "answers normally again".to_owned()),
-        faults => (MarkKind::Fault, faults.join(", and ")),
-    });
-    of_state.map(|(kind, what)| (kind, what.to_owned())).into_iter().chain(of_faults).collect()
+    let mut changes = Vec::new();
+
+    if old.state != new.state {
+        let (kind, change) = match (old.state, new.state) {
+            (_, NodeState::Stopped) => (MarkKind::Stop, "stopped"),
+            (NodeState::Stopped, _) => (MarkKind::Recovery, "started"),
+            (_, NodeState::Disconnected) => (MarkKind::Stop, "was disconnected"),
+            (_, NodeState::Running) => (MarkKind::Recovery, "was reconnected"),
+        };
+        changes.push((kind, change.to_owned()));
+    }
+
+    if old.faults != new.faults {
+        changes.push(match new.faults.as_slice() {
+            [] => (MarkKind::Recovery, "answers normally again".to_owned()),
+            faults => (MarkKind::Fault, faults.join(", and ")),
+        });
+    }
+    changes
 }

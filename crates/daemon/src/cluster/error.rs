@@ -1,4 +1,4 @@
-//! The errors of a cluster that the daemon serves.
+//! Errors from starting or changing a cluster that the daemon serves.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,7 @@ use strongroom_daemon_home::HomeError;
 use strongroom_daemon_listener::MAX_DELAY_MS;
 use strongroom_model::NodeId;
 
-use super::free_the_port;
+use super::port_in_use_hint;
 use crate::cluster::addresses::AddressError;
 
 /// Why a cluster or one of its nodes can't be changed.
@@ -16,7 +16,7 @@ use crate::cluster::addresses::AddressError;
 pub enum ServiceError {
     #[error("cluster {cluster} was removed meanwhile")]
     Removed { cluster: String },
-    #[error("cluster {cluster} has no node {}; its nodes are {}", node.0, numbers(nodes))]
+    #[error("cluster {cluster} has no node {}; its nodes are {}", node.0, format_numbers(nodes))]
     NoNode { cluster: String, node: NodeId, nodes: Vec<NodeId> },
     #[error(
         "cluster {cluster} was created by an earlier version and has no key for TLS: create a new cluster for clients that connect \
@@ -31,7 +31,7 @@ pub enum ServiceError {
     #[error(
         "node {} is the only working node of cluster {cluster} ({}), so it can't be removed: run `strongroom fault node clear {}` first",
         node.0,
-        states(others),
+        format_states(others),
         others.first().map_or(0, |other| other.node.0)
     )]
     OnlyWorkingNode { cluster: String, node: NodeId, others: Vec<FaultyNode> },
@@ -56,7 +56,7 @@ pub enum ServiceError {
     DelayTooLong { ms: u32 },
     #[error("{percent} % is more than all calls: give 0 to 100")]
     PercentTooHigh { percent: u8 },
-    #[error("{error}: {}", free_the_port(*node))]
+    #[error("{error}: {}", port_in_use_hint(*node))]
     PortTaken { node: NodeId, error: Box<HomeError> },
     /// A node can't listen, or can't open its audit log.
     #[error(transparent)]
@@ -71,7 +71,7 @@ pub enum ServiceError {
     Cluster(#[from] ClusterError),
 }
 
-/// A cluster can't be served.
+/// An error that keeps a cluster from being served, with the cluster's name and directory.
 #[derive(Debug, thiserror::Error)]
 #[error("cluster {name} in {}: {problem}", path.display())]
 pub struct NotServedError {
@@ -80,20 +80,24 @@ pub struct NotServedError {
     pub(crate) problem: Box<ServiceError>,
 }
 
-/// A node that is stopped, or else disconnected.
+/// A node that isn't working, because it's either stopped or disconnected.
 #[derive(Debug)]
 pub struct FaultyNode {
     pub(super) node: NodeId,
     pub(super) is_stopped: bool,
 }
 
-fn numbers(nodes: &[NodeId]) -> String {
+impl FaultyNode {
+    fn describe(&self) -> String {
+        let state = if self.is_stopped { "stopped" } else { "disconnected" };
+        format!("node {} is {state}", self.node.0)
+    }
+}
+
+fn format_numbers(nodes: &[NodeId]) -> String {
     nodes.iter().map(|node| node.0.to_string()).collect::<Vec<_>>().join(", ")
 }
 
-fn states(nodes: &[FaultyNode]) -> String {
-    let state = |FaultyNode { node, is_stopped }: &FaultyNode| {
-        format!("node {} is {}", node.0, if *is_stopped { "stopped" } else { "disconnected" })
-    };
-    nodes.iter().map(state).collect::<Vec<_>>().join(", ")
+fn format_states(nodes: &[FaultyNode]) -> String {
+    nodes.iter().map(FaultyNode::describe).collect::<Vec<_>>().join(", ")
 }

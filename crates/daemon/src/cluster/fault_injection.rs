@@ -1,4 +1,4 @@
-//! Injects faults into nodes, and ends them.
+//! Injects faults into a cluster's nodes, clears them, and reports the active faults and fault plans.
 
 use std::collections::BTreeMap;
 
@@ -13,11 +13,12 @@ use super::conditions::{DISCONNECTED, STOPPED};
 use super::{ClusterService, NodeEntry, ServiceError};
 
 impl ClusterService {
-    /// Injects a fault into a node, or ends one. `cause` says who wants that, for the console.
+    /// Injects a fault into a node, or clears one. `cause` tells the console's user who requested the fault.
     pub(crate) fn fault(&self, id: NodeId, fault: Fault, cause: &str) -> Result<(), ServiceError> {
         let _change_guard = self.change_lock()?;
         let _injecting = self.injecting.lock();
-        // What has happened before has another cause.
+
+        // Record earlier changes first, so that they aren't attributed to `cause`.
         self.update_conditions(None);
         let injected = self.inject(id, fault);
         self.update_conditions(Some(cause));
@@ -25,10 +26,10 @@ impl ClusterService {
     }
 
     fn inject(&self, id: NodeId, fault: Fault) -> Result<(), ServiceError> {
-        let name = self.name_of(id);
-        if !self.has(id) {
-            return Err(self.no_such(id));
+        if !self.has_node(id) {
+            return Err(self.no_such_node(id));
         }
+
         match fault {
             Fault::Stop => self.stop_node(id)?,
             Fault::Start => {
@@ -43,30 +44,42 @@ impl ClusterService {
             Fault::Drop { percent } | Fault::Throttle { percent } if percent > 100 => {
                 return Err(ServiceError::PercentTooHigh { percent });
             }
-            Fault::Delay { ms } => self.change(id, |injected| injected.delay_ms = ms),
-            Fault::Drop { percent } => self.change(id, |injected| injected.drop_percent = percent),
-            Fault::Throttle { percent } => self.change(id, |injected| injected.throttle_percent = percent),
-            Fault::Hang => self.change(id, |injected| injected.hangs = true),
-            Fault::Clear => {
-                self.change(id, |injected| {
-                    *injected =
-                        InjectedFaults { is_watched: injected.is_watched, ..InjectedFaults::default() };
-                });
-                self.start_node(id)?;
-                self.set_disconnected(id, false)?;
-                // Another program uses the port. `strongroom status` shows that.
-                if let Err(problem) = self.listen_for_tls(id) {
-                    tracing::warn!("{name}: {problem}");
-                }
+            Fault::Delay { ms } => self.update_faults(id, |injected| injected.delay_ms = ms),
+            Fault::Drop { percent } => self.update_faults(id, |injected| injected.drop_percent = percent),
+            Fault::Throttle { percent } => {
+                self.update_faults(id, |injected| injected.throttle_percent = percent)
             }
+            Fault::Hang => self.update_faults(id, |injected| injected.hangs = true),
+            Fault::Clear => self.clear_faults(id)?,
         }
-        let what = self.node_entries.lock().get(&id).map(NodeEntry::fault_descriptions).unwrap_or_default();
-        if what.is_empty() {
-            tracing::info!("{name} has no faults");
-        } else {
-            tracing::warn!("{name} has injected faults: it {}", what.join(", "));
+
+        self.log_faults(id);
+        Ok(())
+    }
+
+    /// Clears all faults of a node, which includes starting and reconnecting it.
+    fn clear_faults(&self, id: NodeId) -> Result<(), ServiceError> {
+        self.update_faults(id, |injected| {
+            *injected = InjectedFaults { is_watched: injected.is_watched, ..InjectedFaults::default() };
+        });
+        self.start_node(id)?;
+        self.set_disconnected(id, false)?;
+
+        // This fails if another program uses the port, which `strongroom status` reports.
+        if let Err(error) = self.listen_for_tls(id) {
+            tracing::warn!("{}: {error}", self.describe_node(id));
         }
         Ok(())
+    }
+
+    fn log_faults(&self, id: NodeId) {
+        let name = self.describe_node(id);
+        let faults = self.node_entries.lock().get(&id).map(NodeEntry::fault_descriptions).unwrap_or_default();
+        if faults.is_empty() {
+            tracing::info!("{name} has no faults");
+        } else {
+            tracing::warn!("{name} has injected faults: it {}", faults.join(", "));
+        }
     }
 
     fn stop_node(&self, id: NodeId) -> Result<(), ServiceError> {
@@ -83,52 +96,53 @@ impl ClusterService {
         if self.node_entries.lock().get(&id).is_some_and(|node_entry| node_entry.running.is_some()) {
             return Ok(());
         }
+
         let node = self.cluster.start_node(id)?;
         let started =
             self.logs.attach(self.cluster.name(), &node, false).and_then(|()| self.start_listening(node));
-        started.map_err(|error| {
-            self.give_up(id);
-            error.into()
-        })
+        if let Err(error) = started {
+            self.stop_unreachable_node(id);
+            return Err(error.into());
+        }
+        Ok(())
     }
 
-    /// Starts listening at a node's TCP address, if it has one and doesn't listen there yet.
+    /// Starts listening on a node's TCP address, if the node has one and doesn't listen there yet.
     fn listen_for_tls(&self, id: NodeId) -> Result<(), ServiceError> {
         let Some(address) = self.address(id) else { return Ok(()) };
         let mut node_entries = self.node_entries.lock();
-        match node_entries.get_mut(&id).and_then(|node_entry| node_entry.running.as_mut()) {
-            Some(running) => running
-                .listener
-                .start_tls(address, &self.tls_policy)
-                .map_err(|error| ServiceError::PortTaken { node: id, error: Box::new(error) }),
-            None => Ok(()),
-        }
+        let Some(running) = node_entries.get_mut(&id).and_then(|entry| entry.running.as_mut()) else {
+            return Ok(());
+        };
+
+        let started = running.listener.start_tls(address, &self.tls_policy);
+        started.map_err(|error| ServiceError::PortTaken { node: id, error: Box::new(error) })
     }
 
-    /// Stops a node that can't listen. Otherwise the cluster would count it as running and never start it
-    /// again.
-    pub(super) fn give_up(&self, id: NodeId) {
+    /// Stops a node that can't listen. Otherwise the cluster would count the node as running, and would never
+    /// start it again.
+    pub(super) fn stop_unreachable_node(&self, id: NodeId) {
         if let Err(problem) = self.cluster.stop_node(id) {
-            tracing::error!("{} can't listen and can't be stopped: {problem}", self.name_of(id));
+            tracing::error!("{} can't listen and can't be stopped: {problem}", self.describe_node(id));
         }
     }
 
     fn set_disconnected(&self, id: NodeId, disconnected: bool) -> Result<(), ServiceError> {
-        match self
-            .node_entries
-            .lock()
-            .get_mut(&id)
-            .filter(|node_entry| node_entry.is_disconnected != disconnected)
-        {
-            Some(node_entry) => node_entry.is_disconnected = disconnected,
-            None => return Ok(()),
+        match self.node_entries.lock().get_mut(&id) {
+            Some(entry) if entry.is_disconnected != disconnected => entry.is_disconnected = disconnected,
+            _ => return Ok(()),
         }
-        let done = if disconnected { self.cluster.cut(id) } else { self.cluster.heal(id) };
-        Ok(done?)
+
+        if disconnected {
+            self.cluster.cut(id)?;
+        } else {
+            self.cluster.heal(id)?;
+        }
+        Ok(())
     }
 
-    /// Removes the token from its slot. That ends the sessions of all processes, and with them all session
-    /// keys and multi-part operations.
+    /// Removes the token from its slot. This closes the sessions of all processes, which destroys their
+    /// session keys and multi-part operations.
     pub(crate) fn remove_token(&self) {
         self.interceptor.token.remove();
         self.watch_requests();
@@ -139,12 +153,13 @@ impl ClusterService {
         }
     }
 
-    /// Returns what the nodes share about intercepted requests.
+    /// Returns the fault plan, the timeline and the other interception state that all nodes share.
     pub(crate) fn interceptor(&self) -> &ClusterInterceptor {
         &self.interceptor
     }
 
-    /// Makes the nodes look at each request if something needs that.
+    /// Turns the nodes' interception of requests on or off, depending on whether a fault plan, a capacity
+    /// limit or a recording needs it.
     pub(crate) fn watch_requests(&self) {
         let node_entries = self.node_entries.lock();
         for node_entry in node_entries.values() {
@@ -160,7 +175,7 @@ impl ClusterService {
         interceptor.faults.change(|injected| injected.is_watched = is_watched);
     }
 
-    /// Returns the statistics of a node, by the names of the operations.
+    /// Returns the statistics of a node, keyed by operation name.
     pub(crate) fn statistics(&self, id: NodeId) -> BTreeMap<&'static str, OperationFigures> {
         let node_entries = self.node_entries.lock();
         let statistics = node_entries.get(&id).map(|node_entry| node_entry.interceptor.statistics.read());
@@ -172,26 +187,26 @@ impl ClusterService {
         self.interceptor.faults_happened()
     }
 
-    /// Returns the number of faults that its nodes and its plan have.
+    /// Returns the number of faults in the cluster's nodes and in its fault plan.
     pub(crate) fn active_faults(&self) -> u64 {
-        let of_nodes: usize =
+        let in_nodes: usize =
             self.node_entries.lock().values().map(|entry| entry.fault_descriptions().len()).sum();
-        let of_plan = self.interceptor.plan.read().as_ref().map_or(0, |plan| plan.judge.plan().faults.len());
-        (of_nodes + of_plan) as u64
+        let in_plan = self.interceptor.plan.read().as_ref().map_or(0, |plan| plan.judge.plan().faults.len());
+        (in_nodes + in_plan) as u64
     }
 
-    /// Returns by how many milliseconds a node delays its answers.
+    /// Returns the injected delay of a node's responses, in milliseconds.
     pub(crate) fn delay_ms(&self, id: NodeId) -> u32 {
         let injected = self.node_entries.lock().get(&id).and_then(|entry| entry.interceptor.faults.now());
         injected.map_or(0, |injected| injected.delay_ms)
     }
 
-    /// Returns the type of HSM whose capacity each node has; `None` without a limit.
+    /// Returns the HSM type to whose capacity each node is limited, or `None` if there is no limit.
     pub(crate) fn capacity(&self) -> Option<HsmType> {
         self.interceptor.capacity.read().map(|capacity| capacity.0)
     }
 
-    /// Returns the numbers of its nodes, also of those that are stopped.
+    /// Returns the IDs of the cluster's nodes on this machine, including stopped nodes.
     pub(crate) fn node_ids(&self) -> Vec<NodeId> {
         self.node_entries.lock().keys().copied().collect()
     }
@@ -202,13 +217,13 @@ impl ClusterService {
         self.status_of_plan(&plan)
     }
 
-    /// Returns the states of the plans that nested ones have suspended.
+    /// Returns the states of the plans that are suspended by nested plans.
     pub(crate) fn suspended_plans(&self) -> Vec<FaultPlanStatus> {
         let plans = self.interceptor.suspended_plans.lock().clone();
         plans.iter().flatten().map(|plan| self.status_of_plan(plan)).collect()
     }
 
-    /// Returns the state of a plan that is in force, is suspended, or has ended.
+    /// Returns the state of a plan, whether the plan is active, suspended or over.
     pub(crate) fn status_of_plan(&self, plan: &RunningPlan) -> FaultPlanStatus {
         let mut problems = plan.judge.problems();
         if strongroom_model::is_service_cluster(self.cluster.name()) {
@@ -219,6 +234,7 @@ impl ClusterService {
                 )
             }));
         }
+
         FaultPlanStatus {
             source: Some(plan.source.clone()),
             age_ms: u64::try_from(plan.now().as_millis()).unwrap_or(u64::MAX),
@@ -227,19 +243,26 @@ impl ClusterService {
         }
     }
 
-    fn change(&self, id: NodeId, change: impl FnOnce(&mut InjectedFaults)) {
+    fn update_faults(&self, id: NodeId, update: impl FnOnce(&mut InjectedFaults)) {
         if let Some(node_entry) = self.node_entries.lock().get(&id) {
-            node_entry.interceptor.faults.change(change);
+            node_entry.interceptor.faults.change(update);
         }
     }
 }
 
 impl NodeEntry {
-    /// Describes the node's faults. Each text continues a sentence that begins with "it".
+    /// Describes the node's faults, each as a phrase that completes a sentence like "Node 1 …".
     pub(super) fn fault_descriptions(&self) -> Vec<String> {
-        let stopped = self.running.is_none().then(|| STOPPED.to_owned());
-        let disconnected = self.is_disconnected.then(|| DISCONNECTED.to_owned());
-        let injected = self.interceptor.faults.now().map(InjectedFaults::describe).unwrap_or_default();
-        stopped.into_iter().chain(disconnected).chain(injected).collect()
+        let mut descriptions = Vec::new();
+        if self.running.is_none() {
+            descriptions.push(STOPPED.to_owned());
+        }
+        if self.is_disconnected {
+            descriptions.push(DISCONNECTED.to_owned());
+        }
+        if let Some(injected) = self.interceptor.faults.now() {
+            descriptions.extend(injected.describe());
+        }
+        descriptions
     }
 }

@@ -1,5 +1,6 @@
-//! Accepts requests for a cluster's faults from all who can reach its nodes: at a socket beside theirs, and
-//! over TLS at their addresses. It doesn't depend on a node, so it can start the last one again.
+//! Accepts fault requests from any client that can reach a cluster's nodes: on a socket beside the nodes'
+//! sockets, and over TLS on the nodes' IP addresses. The server is independent of the nodes, so a client can
+//! use it to start a node after all nodes have stopped.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -15,25 +16,28 @@ use strongroom_os::socket::{Access, Listener, Listening, Stream};
 
 use super::ClusterService;
 
-/// The most connections of one listener. It closes others at once.
+/// The maximum number of connections to one listener. Further connections are closed immediately.
 const MAX_CONNECTIONS: usize = 32;
+/// How long a listener waits after it has failed to accept a connection.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Carries out a request.
+/// Executes a client's fault request.
 pub(crate) type Handler = dyn Fn(FaultRequest) -> Result<ControlResponse, RequestError> + Send + Sync;
 
-/// The listeners of one cluster. Dropping this closes them.
+/// The listeners of one cluster. Dropping the server closes them.
 pub(super) struct FaultServer {
     listeners: Vec<Listening>,
     is_daemon_wide: bool,
 }
 
 impl ClusterService {
-    /// Reports whether its clients may cause faults that reach beyond it.
+    /// Returns whether the cluster's clients may cause faults that affect the whole daemon.
     pub(crate) fn allows_daemon_wide_faults(&self) -> bool {
         self.fault_server.lock().as_ref().is_some_and(|server| server.is_daemon_wide)
     }
 
-    /// Starts the listeners, in place of earlier ones. Returns the port, if the nodes have addresses.
+    /// Starts the fault server, replacing any earlier one. Returns the TCP port, or `None` if the nodes have
+    /// no TCP addresses.
     pub(crate) fn allow_remote_faults(
         &self,
         socket: &Path,
@@ -44,11 +48,15 @@ impl ClusterService {
         let name = self.cluster.name();
         let hosts: BTreeSet<Ipv4Addr> =
             self.node_ids().into_iter().filter_map(|id| Some(*self.address(id)?.ip())).collect();
+
         let mut running = self.fault_server.lock();
-        running.take();
+        // Close the earlier server first, because the new one may need the same socket and port.
+        *running = None;
         let local = Listener::local(socket, Access::Everybody)
             .map_err(|error| io::Error::other(HomeError::io("listen on", socket, error)))?;
         let mut server = FaultServer { listeners: Vec::new(), is_daemon_wide };
+
+        // If `port` is 0, the first listener picks a free port, and the others use the same one.
         for host in &hosts {
             let listener;
             (listener, port) = Listener::tcp(SocketAddrV4::new(*host, port)).map_err(|error| {
@@ -59,9 +67,10 @@ impl ClusterService {
             server.serve(name, listener, Some(Arc::downgrade(&self.tls_policy)), handler)?;
         }
         server.serve(name, local, None, handler)?;
+
         *running = Some(server);
         tracing::warn!("all clients of cluster {name} can cause its faults");
-        Ok((!hosts.is_empty()).then_some(port))
+        Ok(if hosts.is_empty() { None } else { Some(port) })
     }
 }
 
@@ -75,41 +84,47 @@ impl FaultServer {
     ) -> io::Result<()> {
         let responder =
             Arc::new(Responder { cluster: cluster.to_owned(), tls, handler: Arc::clone(handler) });
-        self.listeners.push(listener.spawn("faults".to_owned(), move |client| responder.take_in(client))?);
+        self.listeners.push(listener.spawn("faults".to_owned(), move |client| responder.accept(client))?);
         Ok(())
     }
 }
 
-/// What the connections of a listener share. Each has a reference, which counts them.
+/// The state that the connections of one listener share. Each connection holds an `Arc` of it, so the
+/// reference count limits the number of connections.
 struct Responder {
     cluster: String,
-    /// A strong reference would keep the store of a deleted cluster open.
+    /// The cluster's TLS policy. A strong reference would keep the store of a deleted cluster open.
     tls: Option<Weak<TlsPolicy>>,
     handler: Arc<Handler>,
 }
 
 impl Responder {
-    fn take_in(self: &Arc<Self>, client: io::Result<Stream>) {
-        match client {
-            Ok(_) if Arc::strong_count(self) > MAX_CONNECTIONS => {}
-            Ok(stream) => {
-                let responder = Arc::clone(self);
-                // Without a thread the connection closes, which the client reports.
-                let _ = thread::Builder::new().name("fault".to_owned()).spawn(move || {
-                    if let Err(error) = responder.answer(stream) {
-                        tracing::debug!("a request for a fault failed: {error}");
-                    }
-                });
-            }
-            Err(_) => thread::sleep(Duration::from_millis(100)),
+    /// Handles a new connection in a thread of its own, unless there are too many connections.
+    fn accept(self: &Arc<Self>, client: io::Result<Stream>) {
+        let Ok(stream) = client else {
+            thread::sleep(ACCEPT_RETRY_DELAY);
+            return;
+        };
+        if Arc::strong_count(self) > MAX_CONNECTIONS {
+            return;
         }
+
+        // If the thread can't start, the connection is closed, and the client reports the failure.
+        let responder = Arc::clone(self);
+        let _ = thread::Builder::new().name("fault".to_owned()).spawn(move || {
+            if let Err(error) = responder.respond(stream) {
+                tracing::debug!("a request for a fault failed: {error}");
+            }
+        });
     }
 
-    fn answer(&self, stream: Stream) -> io::Result<()> {
+    fn respond(&self, stream: Stream) -> io::Result<()> {
         let connection = match &self.tls {
             Some(policy) => {
-                let tls = policy.upgrade().ok_or(io::ErrorKind::NotConnected)?();
-                let session = tls.map_err(io::Error::other)?.session().map_err(io::Error::other)?;
+                // The strong reference must be gone before the handshake, which can take long.
+                let tls = policy.upgrade().map(|current_tls| current_tls());
+                let tls = tls.ok_or(io::ErrorKind::NotConnected)?.map_err(io::Error::other)?;
+                let session = tls.session().map_err(io::Error::other)?;
                 FaultConnection::open(stream, Some(session))
             }
             None => FaultConnection::open(stream, None),

@@ -38,13 +38,13 @@ use crate::cluster::addresses::Addresses;
 pub(crate) use conditions::{Condition, fault_command};
 pub(crate) use error::{NotServedError, ServiceError};
 
-/// How long a removed node may take to finish the calls that it has.
+/// How long a node that is being removed may take to finish its calls in progress.
 const REMOVAL_GRACE: Duration = Duration::from_secs(30);
 
-/// The seconds for which other machines leave a due backup to the machine that has claimed it.
+/// How long other machines leave a scheduled backup to the machine that has claimed it.
 pub(crate) const BACKUP_CLAIM_SECONDS: u64 = 60;
 
-/// A cluster with the sockets of its nodes.
+/// A running cluster, together with the listeners through which clients reach its nodes.
 pub(crate) struct ClusterService {
     home: Home,
     shared_state: Arc<SharedState>,
@@ -53,29 +53,29 @@ pub(crate) struct ClusterService {
     cluster: Arc<Cluster>,
     tls_policy: Arc<TlsPolicy>,
     fault_server: Mutex<Option<fault_server::FaultServer>>,
-    /// The last plan of a client whose faults must stay in this cluster.
+    /// The last fault plan that came from a remote client whose faults must stay within this cluster.
     pub(crate) confined_plan: Mutex<std::sync::Weak<strongroom_daemon_listener::RunningPlan>>,
     interceptor: Arc<ClusterInterceptor>,
     node_entries: Mutex<BTreeMap<NodeId, NodeEntry>>,
-    /// What the timeline knows of the nodes. Taken before `node_entries`.
+    /// The nodes' conditions as last marked in the timeline. Locked before `node_entries`.
     conditions: Mutex<BTreeMap<NodeId, Condition>>,
-    /// Held while a fault is injected, so that nobody notes the change without its cause. Taken before
-    /// `conditions`.
+    /// Held while a fault is injected, so that no other thread records the change without its cause. Locked
+    /// before `conditions`.
     injecting: Mutex<()>,
-    /// Held while nodes are added or removed, or a backup is made. That can take half a minute, and reading
-    /// the status doesn't wait for it. Taken before `node_entries`.
+    /// Held while nodes are added or removed, or a backup is created. These changes can take half a minute,
+    /// so reading the status doesn't take this lock. Locked before `node_entries`.
     change_lock: Mutex<ChangeLock>,
     /// True during `strongroom cluster delete`.
     is_being_deleted: AtomicBool,
 }
 
-/// The state that a change checks first.
+/// The state behind the change lock, which each change checks first.
 #[derive(Default)]
 struct ChangeLock {
     is_removed: bool,
 }
 
-/// A node and its socket.
+/// A node on this machine, whether it's running or stopped.
 struct NodeEntry {
     /// `None` while the node is stopped.
     running: Option<RunningNode>,
@@ -89,7 +89,7 @@ struct RunningNode {
 }
 
 impl ClusterService {
-    /// Starts listening on all nodes. `is_restored` says whether the cluster was just created from a backup.
+    /// Starts the listeners of all nodes. `is_restored` is set if the cluster was just created from a backup.
     pub(crate) fn start(
         home: &Home,
         cluster: Cluster,
@@ -98,7 +98,7 @@ impl ClusterService {
         logs: &Arc<Logs>,
         addresses: &Arc<Addresses>,
     ) -> Result<Self, ServiceError> {
-        // Clients of other machines must reach the nodes here, too.
+        // The nodes of a cluster in etcd always need addresses, so that clients on other machines reach them.
         if (addresses.network().enabled || cluster.is_shared()) && cluster.certificates().is_some() {
             for node in cluster.own_nodes() {
                 addresses.assign(cluster.name(), node, None).map_err(|error| NotServedError {
@@ -108,19 +108,22 @@ impl ClusterService {
                 })?;
             }
         }
+
+        // Start all audit logs before any node serves, because the other nodes also log an action on one
+        // node.
         let nodes = cluster.nodes();
-        let (home, shared_state, logs) = (home.clone(), Arc::clone(shared_state), Arc::clone(logs));
-        let (addresses, cluster) = (Arc::clone(addresses), Arc::new(cluster));
-        // All audit logs start before any node serves, because an action on one node is logged by the others
-        // too.
-        nodes.iter().try_for_each(|node| logs.attach(cluster.name(), node, is_restored))?;
-        let tls_policy = tls_policy::of(&cluster, addresses.network().tls12);
+        for node in &nodes {
+            logs.attach(cluster.name(), node, is_restored)?;
+        }
+
+        let cluster = Arc::new(cluster);
+        let tls_policy = tls_policy::for_cluster(&cluster, addresses.network().tls12);
         let interceptor = Arc::new(ClusterInterceptor::new(cluster.name()));
         let service = Self {
-            home,
-            shared_state,
-            logs,
-            addresses,
+            home: home.clone(),
+            shared_state: Arc::clone(shared_state),
+            logs: Arc::clone(logs),
+            addresses: Arc::clone(addresses),
             cluster,
             tls_policy,
             fault_server: Mutex::default(),
@@ -132,42 +135,52 @@ impl ClusterService {
             change_lock: Mutex::default(),
             is_being_deleted: AtomicBool::default(),
         };
-        service.publish();
+
+        service.publish_addresses();
         service.publish_quirks(true);
         for node in nodes {
             service.start_listening(node)?;
         }
+
         service.interceptor.timeline.mark(Mark::new(MarkKind::Start, "The cluster started"), Moment::now());
         service.update_conditions(None);
         Ok(service)
     }
 
     /// Publishes the nodes' addresses for clients.
-    fn publish(&self) {
-        let (home, name) = (self.home.clone(), self.cluster.name().to_owned());
+    fn publish_addresses(&self) {
+        let home = self.home.clone();
+        let name = self.name();
         let addresses = Arc::clone(&self.addresses);
+
         let published = self.cluster.set_sockets(move |node| Member {
             node,
             socket: home.socket(&name, node).to_string_lossy().into_owned(),
             address: addresses.advertised(&name, node).map(|address| address.to_string()),
         });
+
         if let Err(error) = published {
             tracing::warn!("other machines don't know the addresses of the nodes here: {error}");
         }
     }
 
-    /// Writes the quirks for modules that haven't reached a node yet. Removes them if the cluster has none,
-    /// or `exists` no more. They stay while the daemon is down, because a module must then fail as the
-    /// profile says.
+    /// Writes the cluster's quirks to a file, for modules that haven't reached a node yet. Removes the file
+    /// if the cluster's profile has no quirks, or if `exists` is false.
+    ///
+    /// The file stays while the daemon is down, because a module must then fail in the way that the profile
+    /// prescribes.
     fn publish_quirks(&self, exists: bool) {
         let info = self.cluster.info();
         let path = quirks_file::path(&self.home.sockets(), &info.name);
-        let wanted = (exists && info.profile == Profile::CloudHsm)
-            .then(|| quirks_file::content(info.cloudhsm_options.quirks));
-        if fs::read_to_string(&path).ok() == wanted {
+
+        let has_quirks = exists && info.profile == Profile::CloudHsm;
+        let content =
+            if has_quirks { Some(quirks_file::content(info.cloudhsm_options.quirks)) } else { None };
+        if fs::read_to_string(&path).ok() == content {
             return;
         }
-        let changed = match wanted {
+
+        let changed = match content {
             Some(content) => files::replace(&path, content.as_bytes(), files::PUBLIC),
             None => files::remove(&path),
         };
@@ -179,12 +192,12 @@ impl ClusterService {
         }
     }
 
-    /// Returns the cluster.
+    /// Returns the cluster's replicated state and its nodes.
     pub(crate) fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// Returns the cluster's serial number, and its nodes on this machine.
+    /// Returns the cluster's entry for the inventory: its serial number, and its nodes on this machine.
     pub(crate) fn listing(&self) -> ListedCluster {
         let nodes = self.cluster.own_nodes().into_iter().map(|node| node.0).collect();
         ListedCluster {
@@ -205,42 +218,44 @@ impl ClusterService {
         Ok(self.cluster.initialize(signed_cert, trust_anchor)?)
     }
 
-    /// Makes a backup.
+    /// Creates a backup, after waiting for any change in progress.
     pub(crate) fn back_up(
         &self,
         backups: &Backups,
         reason: BackupReason,
     ) -> Result<BackupInfo, ServiceError> {
         let _change_guard = self.change_lock()?;
-        self.make_backup(backups, reason)
+        self.create_backup(backups, reason)
     }
 
-    /// Makes a backup unless there is one for the same reason, which it returns then.
+    /// Returns the cluster's existing backup with this reason, or creates one if there is none.
     pub(crate) fn back_up_once(
         &self,
         backups: &Backups,
         reason: BackupReason,
     ) -> Result<BackupInfo, ServiceError> {
         let _change_guard = self.change_lock()?;
+
         let serial = self.cluster.info().serial;
-        let same = |info: &Arc<BackupInfo>| info.reason == reason && info.serial == serial;
-        match backups.list(Some(self.cluster.name())).into_iter().find(same) {
+        let existing = backups.list(Some(self.cluster.name()));
+        match existing.into_iter().find(|info| info.reason == reason && info.serial == serial) {
             Some(info) => Ok(Arc::unwrap_or_clone(info)),
-            None => self.make_backup(backups, reason),
+            None => self.create_backup(backups, reason),
         }
     }
 
-    /// Makes a backup if one is due. Does nothing while the cluster is being changed.
+    /// Creates a backup if the schedule calls for one. Does nothing while the cluster is being changed.
     pub(crate) fn back_up_if_due(&self, backups: &Backups, now: u64) -> Result<(), ServiceError> {
-        let Some(_change_guard) = self.change_lock.try_lock().filter(|change_lock| !change_lock.is_removed)
-        else {
+        let Some(change_guard) = self.change_lock.try_lock() else { return Ok(()) };
+        if change_guard.is_removed {
             return Ok(());
-        };
-        // One machine makes the backup for all.
+        }
+
+        // Of the machines that share the cluster, only the one that claims the backup creates it.
         if let Some(reason) = backups.due(&self.cluster, now)
             && self.cluster.claim_backup(now, BACKUP_CLAIM_SECONDS)?
         {
-            self.make_backup(backups, reason)?;
+            self.create_backup(backups, reason)?;
         }
         Ok(())
     }
@@ -262,9 +277,10 @@ impl ClusterService {
         }
     }
 
+    /// Returns the status of each node, including the nodes on other machines.
     fn node_statuses(&self) -> Vec<NodeStatus> {
-        let own = |(id, node_entry): (&NodeId, &NodeEntry)| self.node_status(*id, node_entry);
-        let mut nodes: Vec<_> = self.node_entries.lock().iter().map(own).collect();
+        let mut nodes: Vec<_> =
+            self.node_entries.lock().iter().map(|(id, entry)| self.node_status(*id, entry)).collect();
         if self.cluster.stopped().is_some() {
             for node in nodes.iter_mut().filter(|node| node.state == NodeState::Running) {
                 node.state = NodeState::Disconnected;
@@ -287,26 +303,26 @@ impl ClusterService {
         nodes
     }
 
-    /// Stops accepting calls. [`Self::wait`] waits for those that were accepted.
+    /// Stops accepting calls. Use [`Self::wait`] to wait for the calls in progress.
     pub(crate) fn stop(&self) {
         self.fault_server.lock().take();
-        let mut node_entries = self.node_entries.lock();
-        node_entries
-            .values_mut()
-            .filter_map(|node_entry| node_entry.running.as_mut())
-            .for_each(|running| running.listener.stop());
+
+        for running in self.node_entries.lock().values_mut().filter_map(|entry| entry.running.as_mut()) {
+            running.listener.stop();
+        }
     }
 
-    /// Waits until all connections have ended, or for the deadline. Returns how many are left.
+    /// Waits until all connections have closed, or until the deadline. Returns the number still open.
     pub(crate) fn wait(&self, deadline: Instant) -> usize {
         let node_entries = self.node_entries.lock();
         let running = node_entries.values().filter_map(|node_entry| node_entry.running.as_ref());
-        let leaving: Vec<_> = running.map(|running| running.listener.connections()).collect();
+        let open_connections: Vec<_> = running.map(|running| running.listener.connections()).collect();
         drop(node_entries);
-        leaving.iter().map(|connections| connections.wait(deadline)).sum()
+
+        open_connections.iter().map(|connections| connections.wait(deadline)).sum()
     }
 
-    /// Waits until no other thread changes the cluster, and locks it.
+    /// Waits until no other thread is changing the cluster, and locks it. Fails if the cluster was removed.
     fn change_lock(&self) -> Result<MutexGuard<'_, ChangeLock>, ServiceError> {
         let change_lock = self.change_lock.lock();
         if change_lock.is_removed {
@@ -315,8 +331,10 @@ impl ClusterService {
         Ok(change_lock)
     }
 
-    fn make_backup(&self, backups: &Backups, reason: BackupReason) -> Result<BackupInfo, ServiceError> {
-        Ok(backups.make(&self.cluster, reason).inspect(|backup| self.mark_backup(backup))?)
+    fn create_backup(&self, backups: &Backups, reason: BackupReason) -> Result<BackupInfo, ServiceError> {
+        let backup = backups.make(&self.cluster, reason)?;
+        self.mark_backup(&backup);
+        Ok(backup)
     }
 
     /// Shows a backup in the console's timeline.
@@ -332,24 +350,32 @@ impl ClusterService {
         self.interceptor.timeline.mark(mark.because(cause), Moment::now());
     }
 
-    /// Starts listening on a node.
+    /// Starts a node's listener, and marks the node as running.
     fn start_listening(&self, node: Arc<Node>) -> Result<(), HomeError> {
         let id = node.id();
         let path = self.socket(id);
         check_socket_path(&path)?;
-        let known = self.node_entries.lock().get(&id).map(|node_entry| Arc::clone(&node_entry.interceptor));
-        let interceptor = known.unwrap_or_else(|| Arc::new(Interceptor::new(&self.interceptor)));
+
+        // A restarted node keeps its interceptor, and with it its injected faults and statistics.
+        let existing = self.node_entries.lock().get(&id).map(|entry| Arc::clone(&entry.interceptor));
+        let interceptor = existing.unwrap_or_else(|| Arc::new(Interceptor::new(&self.interceptor)));
         self.watch_requests_of(&interceptor);
         node.set_limited(self.capacity().is_some());
+
         let mut listener =
             Listener::start(self.cluster.name(), &node, &path, &interceptor, &self.shared_state)?;
-        // Another program may have taken the port while the daemon was down. The node's socket and the other
-        // nodes still work.
+        // Another program may have taken the port while the daemon was down. That isn't fatal, because the
+        // node's socket and the other nodes still work.
         if let Some(address) = self.address(id)
             && let Err(error) = listener.start_tls(address, &self.tls_policy)
         {
-            tracing::error!("{} can't be reached over TCP: {error}; {}", self.name_of(id), free_the_port(id));
+            tracing::error!(
+                "{} can't be reached over TCP: {error}; {}",
+                self.describe_node(id),
+                port_in_use_hint(id)
+            );
         }
+
         let mut node_entries = self.node_entries.lock();
         let node_entry = node_entries.entry(id).or_insert(NodeEntry {
             running: None,
@@ -367,14 +393,20 @@ impl ClusterService {
             Some(_) if node_entry.is_disconnected => NodeState::Disconnected,
             Some(_) => NodeState::Running,
         };
+
         let address = self.address(id);
-        let tls_fault = address.filter(|_| running.is_some_and(|running| running.listener.lacks_tls()));
-        let tls_fault = tls_fault.map(|address| format!("can't listen on {address}: {}", free_the_port(id)));
+        let mut faults = node_entry.fault_descriptions();
+        if let Some(address) = address
+            && running.is_some_and(|running| running.listener.lacks_tls())
+        {
+            faults.push(format!("can't listen on {address}: {}", port_in_use_hint(id)));
+        }
+
         NodeStatus {
             node: id,
             socket: self.socket(id),
             state,
-            faults: node_entry.fault_descriptions().into_iter().chain(tls_fault).collect(),
+            faults,
             revision: running.map_or(0, |running| running.node.revision()),
             connections: running.map_or(0, |running| running.listener.connection_count() as u64),
             requests: running.map_or(0, |running| running.listener.request_count()),
@@ -393,7 +425,7 @@ impl ClusterService {
         self.addresses.get(self.cluster.name(), id)
     }
 
-    fn has(&self, id: NodeId) -> bool {
+    fn has_node(&self, id: NodeId) -> bool {
         self.node_entries.lock().contains_key(&id)
     }
 
@@ -401,16 +433,16 @@ impl ClusterService {
         self.cluster.name().to_owned()
     }
 
-    fn name_of(&self, id: NodeId) -> String {
+    fn describe_node(&self, id: NodeId) -> String {
         format!("node {} of cluster {}", id.0, self.cluster.name())
     }
 
-    fn no_such(&self, id: NodeId) -> ServiceError {
+    fn no_such_node(&self, id: NodeId) -> ServiceError {
         ServiceError::NoNode { cluster: self.name(), node: id, nodes: self.node_ids() }
     }
 }
 
-/// Returns the advice for a node whose port another program uses.
-fn free_the_port(id: NodeId) -> String {
+/// Returns the hint for a node whose port is used by another program.
+fn port_in_use_hint(id: NodeId) -> String {
     format!("stop the program that uses the port, then run `strongroom fault node start {}`", id.0)
 }

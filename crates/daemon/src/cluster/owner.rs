@@ -1,4 +1,5 @@
-//! What the daemon's owner does to a cluster without a login. The audit logs record all of it.
+//! Actions that the daemon's owner can perform on a cluster without logging in. The audit logs record each
+//! one.
 
 use parking_lot::MutexGuard;
 use strongroom_cluster::{Cluster, ClusterError};
@@ -15,6 +16,7 @@ impl ClusterService {
         if is_service_cluster(self.cluster.name()) {
             return Err(ServiceError::ServiceUsers { cluster: self.name() });
         }
+
         let action = OwnerAction::ResetPassword {
             role: reset.role,
             user: reset.user.clone(),
@@ -25,9 +27,10 @@ impl ClusterService {
         })
     }
 
-    /// Gives a service's crypto user and the officer this password, and exempts both from locks.
+    /// Sets the password of a service's crypto user and of the officer, and exempts both from lockouts.
     pub(crate) fn set_service_passwords(&self, user: UserName, password: &[u8]) -> Result<(), ServiceError> {
-        // A cluster without the crypto user isn't the service's, and its officer must stay as it is.
+        // The crypto user comes first: a cluster without that user isn't the service's, so the call must fail
+        // before the officer is changed.
         for (role, user) in [(Role::CryptoUser, user), (Role::Admin, UserName::first_officer())] {
             if self.cluster.set_service_password(role, &user, password)? {
                 self.record(&OwnerAction::ResetPassword { role, user, removed_mfa: false });
@@ -36,13 +39,14 @@ impl ClusterService {
         Ok(())
     }
 
-    /// Replaces the masking key. The record comes early, because a later start may complete the work.
+    /// Replaces the masking key. The audit record is written before the replacement is complete, because
+    /// after a crash the next start finishes the replacement.
     pub(crate) fn replace_masking_key(&self, root: &SealingKey) -> Result<(), ServiceError> {
-        let _change_guard = self.begin_action()?;
+        let _change_guard = self.start_action()?;
         Ok(self.cluster.replace_masking_key(root, || self.record(&OwnerAction::ReplaceMaskingKey))?)
     }
 
-    /// Fails if the records of an AWS API refer to the cluster.
+    /// Fails if the cluster belongs to an AWS API, whose records refer to it.
     pub(crate) fn check_deletable(&self) -> Result<(), ServiceError> {
         let cluster = self.name();
         let hint = if is_service_cluster(&cluster) {
@@ -55,26 +59,28 @@ impl ClusterService {
         Err(ServiceError::OwnedByApi { cluster, hint })
     }
 
-    /// Carries out an action and records it. Does nothing if the audit logs can't take the record.
+    /// Performs an action and records it. Fails without acting if the audit logs have no space for the
+    /// record.
     pub(crate) fn audited(
         &self,
         action: &OwnerAction,
         act: impl FnOnce(&Cluster) -> Result<(), ClusterError>,
     ) -> Result<(), ServiceError> {
-        let _change_guard = self.begin_action()?;
+        let _change_guard = self.start_action()?;
         act(&self.cluster)?;
         self.record(action);
         Ok(())
     }
 
-    fn begin_action(&self) -> Result<MutexGuard<'_, ChangeLock>, ServiceError> {
-        // The last backup of a cluster that is being deleted would lack the change.
-        let turn = self.change_lock()?;
+    /// Locks the cluster against other changes, and reserves space in the audit logs.
+    fn start_action(&self) -> Result<MutexGuard<'_, ChangeLock>, ServiceError> {
+        // Without the lock, the last backup of a cluster that is being deleted could miss the action.
+        let change_guard = self.change_lock()?;
         self.logs.reserve(self.cluster.name()).map_err(ClusterError::from)?;
-        Ok(turn)
+        Ok(change_guard)
     }
 
-    /// Records an action that has happened.
+    /// Records a completed action in the audit logs. If writing fails, the logs write the record later.
     pub(super) fn record(&self, action: &OwnerAction) {
         if let Err(error) = self.logs.record_owner(self.cluster.name(), action) {
             tracing::warn!("cluster {}: an audit record is written later: {error}", self.cluster.name());

@@ -1,4 +1,4 @@
-//! Stopping a cluster that is being removed.
+//! Shuts down a cluster that is being removed.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,29 +11,32 @@ use strongroom_daemon_control::BackupReason;
 use super::{ClusterService, REMOVAL_GRACE, RunningNode, ServiceError};
 
 impl ClusterService {
-    /// Stops accepting calls, waits for those that were accepted, calls `last`, and removes the nodes with
-    /// their addresses. If `last` fails, the cluster serves as before.
+    /// Stops accepting calls, waits for the calls in progress, runs `last_step`, and then removes the nodes
+    /// and frees their addresses. If `last_step` fails, the cluster serves its clients again.
     pub(crate) fn shut_down<E: From<ServiceError>>(
         &self,
-        last: impl FnOnce() -> Result<(), E>,
+        last_step: impl FnOnce() -> Result<(), E>,
     ) -> Result<(), E> {
-        self.shut_down_within(REMOVAL_GRACE, last)
+        self.shut_down_within(REMOVAL_GRACE, last_step)
     }
 
-    /// Calls `end`. If that ends the cluster, the audit logs say that the daemon's owner has deleted it.
-    pub(crate) fn deleting<T>(self: Arc<Self>, end: impl FnOnce() -> T) -> T {
+    /// Runs `remove`. If `remove` shuts the cluster down, the audit logs record a deletion by the daemon's
+    /// owner.
+    pub(crate) fn audit_as_deletion<T>(self: Arc<Self>, remove: impl FnOnce() -> T) -> T {
         self.is_being_deleted.store(true, Ordering::Release);
-        // The store must be closed when `end` deletes its files.
+
+        // Keep only a weak reference, because the store must be closed when `remove` deletes its files.
         let service = Arc::downgrade(&self);
         drop(self);
-        let outcome = end();
+        let outcome = remove();
+
         if let Some(service) = service.upgrade() {
             service.is_being_deleted.store(false, Ordering::Release);
         }
         outcome
     }
 
-    /// Ends the cluster here, because another machine has removed it.
+    /// Shuts the cluster down without waiting for calls, because another machine has removed it.
     pub(crate) fn shut_down_now(&self) -> Result<(), ServiceError> {
         self.shut_down_within(Duration::ZERO, || Ok(()))
     }
@@ -41,29 +44,22 @@ impl ClusterService {
     fn shut_down_within<E: From<ServiceError>>(
         &self,
         grace: Duration,
-        last: impl FnOnce() -> Result<(), E>,
+        last_step: impl FnOnce() -> Result<(), E>,
     ) -> Result<(), E> {
         let mut change_lock = self.change_lock()?;
-        self.stop();
-        let left = self.wait(Instant::now() + grace);
-        if left > 0 {
-            // The last backup may lack what these calls still change, so no client may see them acknowledged.
-            self.sever();
-            tracing::warn!(
-                "cluster {}: {left} connections were still busy after {} s and were closed",
-                self.cluster.name(),
-                grace.as_secs()
-            );
-        }
-        if let Err(error) = last() {
-            self.open_again();
+
+        self.drain(grace);
+        if let Err(error) = last_step() {
+            self.resume_listening();
             return Err(error);
         }
+
         change_lock.is_removed = true;
         self.publish_quirks(false);
         if self.is_being_deleted.load(Ordering::Acquire) {
             self.record(&OwnerAction::DeleteCluster);
         }
+
         let node_entries = std::mem::take(&mut *self.node_entries.lock());
         for (id, node_entry) in node_entries {
             if let Some(RunningNode { node, .. }) = node_entry.running {
@@ -71,30 +67,48 @@ impl ClusterService {
             }
             self.addresses.free(self.cluster.name(), id);
         }
-        // The logs of stopped nodes are still open, and Windows moves no folder with an open file.
+
+        // The logs of stopped nodes are still open, and Windows can't move a directory with an open file.
         self.logs.settle();
         self.logs.forget(self.cluster.name(), false);
         Ok(())
     }
 
-    /// Makes the last backup, for the `last` of [`Self::shut_down`].
-    pub(crate) fn back_up_last(&self, backups: &Backups) -> Result<(), ServiceError> {
-        self.make_backup(backups, BackupReason::NodeRemoved).map(drop)
+    /// Stops accepting calls, waits up to `grace` for the calls in progress, and closes what is still open.
+    fn drain(&self, grace: Duration) {
+        self.stop();
+
+        let busy = self.wait(Instant::now() + grace);
+        if busy > 0 {
+            // The last backup may miss the changes of these calls, so no client may receive a response to
+            // them.
+            self.close_connections();
+            tracing::warn!(
+                "cluster {}: {busy} connections were still busy after {} s and were closed",
+                self.cluster.name(),
+                grace.as_secs()
+            );
+        }
     }
 
-    /// Closes all connections. Calls that aren't answered yet never will be.
-    fn sever(&self) {
-        let node_entries = self.node_entries.lock();
-        let running = node_entries.values().filter_map(|node_entry| node_entry.running.as_ref());
-        running.for_each(|running| running.listener.connections().sever());
+    /// Creates the cluster's last backup. Only for the `last_step` of [`Self::shut_down`], which holds the
+    /// change lock.
+    pub(crate) fn create_last_backup(&self, backups: &Backups) -> Result<(), ServiceError> {
+        self.create_backup(backups, BackupReason::NodeRemoved).map(drop)
     }
 
-    /// Starts listening on all nodes again.
-    fn open_again(&self) {
-        let ids: Vec<_> = self.node_entries.lock().keys().copied().collect();
-        for id in ids {
+    /// Closes all connections. Calls in progress never get a response.
+    fn close_connections(&self) {
+        for running in self.node_entries.lock().values().filter_map(|entry| entry.running.as_ref()) {
+            running.listener.connections().sever();
+        }
+    }
+
+    /// Restarts the listeners of all nodes after a failed removal.
+    fn resume_listening(&self) {
+        for id in self.node_ids() {
             if let Err(problem) = self.listen_again(id) {
-                tracing::error!("{} can't listen any more: {problem}", self.name_of(id));
+                tracing::error!("{} can't listen any more: {problem}", self.describe_node(id));
             }
         }
     }
@@ -190,12 +204,12 @@ mod tests {
         while service.status().nodes[0].requests == 0 {
             thread::sleep(Duration::from_millis(1));
         }
-        let last = || {
+        let last_step = || {
             drop(closed);
             let answer = asking.join().unwrap();
             assert!(answer.is_none(), "what the last backup may lack was acknowledged: {answer:?}");
             Ok(())
         };
-        service.shut_down_within::<ServiceError>(Duration::ZERO, last).unwrap();
+        service.shut_down_within::<ServiceError>(Duration::ZERO, last_step).unwrap();
     }
 }

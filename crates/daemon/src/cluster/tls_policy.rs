@@ -1,4 +1,4 @@
-//! The certificate that a cluster's nodes use for TLS, and the clients that they accept.
+//! Builds the TLS configuration of a cluster's nodes: their certificate, and the clients that they accept.
 
 use std::sync::Arc;
 
@@ -12,8 +12,8 @@ use strongroom_tls::pki_types::{
 };
 use strongroom_tls::{ClientTrust, Pair, ServerTls};
 
-/// ECDSA with each curve and hash that a trust anchor may use. *ring* has neither P-521 nor SHA-512, and
-/// reads no compressed points.
+/// ECDSA with each curve and hash that a trust anchor may use. The verifiers in *ring* cover neither P-521
+/// nor SHA-512, and don't accept compressed points.
 static ECDSA: [&dyn SignatureVerificationAlgorithm; 9] = {
     use alg_id::{ECDSA_P256, ECDSA_P384, ECDSA_P521, ECDSA_SHA256, ECDSA_SHA384, ECDSA_SHA512};
     [
@@ -29,38 +29,55 @@ static ECDSA: [&dyn SignatureVerificationAlgorithm; 9] = {
     ]
 };
 
-/// Verifies the signatures of clients' certificates with the code that has checked their trust anchor.
+/// Verifies the signatures in client certificates with the same code that has checked their trust anchor.
 #[derive(Debug)]
 struct Ecdsa {
     curve: AlgorithmIdentifier,
     hash: AlgorithmIdentifier,
 }
 
-/// Returns the policy of a cluster. Each handshake calls it, because its certificate and the trusted ones can
-/// change, also on another machine.
-pub(crate) fn of(cluster: &Arc<Cluster>, tls12: bool) -> Arc<TlsPolicy> {
+/// A TLS configuration, along with the state from which it was built.
+struct CachedTls {
+    identity_version: Option<Revision>,
+    trust: TrustedClients,
+    tls: ServerTls,
+}
+
+/// Returns a function that yields the cluster's current TLS configuration.
+///
+/// Each handshake calls the function, because the cluster's certificate and its trust anchors can change,
+/// even from another machine. The configuration is rebuilt only after such a change.
+pub(crate) fn for_cluster(cluster: &Arc<Cluster>, tls12: bool) -> Arc<TlsPolicy> {
     let cluster = Arc::clone(cluster);
-    let last: Mutex<Option<(Option<Revision>, TrustedClients, ServerTls)>> = Mutex::default();
+    let cache: Mutex<Option<CachedTls>> = Mutex::default();
+
     Arc::new(move || {
         let trust = cluster.client_trust();
-        let version = cluster.read(|state| state.version(&RecordKey::Identity));
-        let mut last = last.lock();
-        if let Some((.., tls)) = last.as_ref().filter(|(of, known, _)| *of == version && *known == trust) {
-            return Ok(tls.clone());
+        let identity_version = cluster.read(|state| state.version(&RecordKey::Identity));
+
+        let mut cache = cache.lock();
+        if let Some(cached) = &*cache
+            && cached.identity_version == identity_version
+            && cached.trust == trust
+        {
+            return Ok(cached.tls.clone());
         }
-        let tls = make(&cluster, &trust, tls12)?;
-        *last = Some((version, trust, tls.clone()));
+
+        let tls = build(&cluster, &trust, tls12)?;
+        *cache = Some(CachedTls { identity_version, trust, tls: tls.clone() });
         Ok(tls)
     })
 }
 
-fn make(cluster: &Cluster, trust: &TrustedClients, tls12: bool) -> Result<ServerTls, AcceptError> {
-    let name = || cluster.name().to_owned();
-    let identity = cluster.tls_identity().ok_or_else(|| AcceptError::NoCertificate { cluster: name() })?;
-    let failed = |error| AcceptError::UnusableCertificate { cluster: name(), error };
-    let pair = Pair::new(identity.chain, identity.key.as_ref()).map_err(failed)?;
+fn build(cluster: &Cluster, trust: &TrustedClients, tls12: bool) -> Result<ServerTls, AcceptError> {
+    let Some(identity) = cluster.tls_identity() else {
+        return Err(AcceptError::NoCertificate { cluster: cluster.name().to_owned() });
+    };
+
     let trust = ClientTrust { anchors: trust.anchors.clone(), enforced: trust.enforced, algorithms: &ECDSA };
-    ServerTls::new(pair, &trust, tls12).map_err(failed)
+    Pair::new(identity.chain, identity.key.as_ref())
+        .and_then(|pair| ServerTls::new(pair, &trust, tls12))
+        .map_err(|error| AcceptError::UnusableCertificate { cluster: cluster.name().to_owned(), error })
 }
 
 impl SignatureVerificationAlgorithm for Ecdsa {

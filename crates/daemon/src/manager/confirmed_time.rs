@@ -1,5 +1,7 @@
-//! The time by which things are deleted for good. It follows a jump of the system's clock only after the
-//! daemon has run for a day with the new time, or after an operator has confirmed it.
+//! The confirmed time, which decides when keys and backups are permanently deleted.
+//!
+//! This time follows a forward jump of the system clock only after the daemon has run for a day with the new
+//! time, or after an operator has confirmed the jump. A wrong clock therefore can't cause an early deletion.
 
 use std::fs;
 use std::path::PathBuf;
@@ -12,24 +14,26 @@ use strongroom_daemon_home::{Home, files};
 use strongroom_model::SECONDS_PER_DAY;
 use strongroom_node::Clock;
 
-/// The longest step of the clock that isn't a jump, in seconds. No waiting period is shorter than a week.
+/// The largest step of the clock that doesn't count as a jump, in seconds. A step of this size is harmless,
+/// because no waiting period for a deletion is shorter than a week.
 const MAX_STEP: u64 = SECONDS_PER_DAY;
-/// How long the daemon must run after a jump, in seconds.
+/// How long the daemon must run after a jump before it trusts the new time, in seconds.
 const PROBATION: u64 = SECONDS_PER_DAY;
-const SAVE_EVERY: Duration = Duration::from_secs(600);
+const SAVE_INTERVAL: Duration = Duration::from_secs(600);
 
-/// The system's time, without its recent jumps.
+/// The system time, without its recent jumps.
 pub(crate) struct ConfirmedTime {
     file: PathBuf,
-    /// The state, and when it was observed.
+    /// The state, and when it was last updated.
     state: Mutex<(State, Instant)>,
+    /// When the file was last written, or `None` if it must be written at the next opportunity.
     saved: Mutex<Option<Instant>>,
 }
 
 /// The content of `clock.json`, in seconds.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct State {
-    /// The system's time at the last look.
+    /// The system time at the last update.
     seen: u64,
     confirmed: u64,
     /// How long the daemon has run since the last jump.
@@ -37,11 +41,13 @@ struct State {
 }
 
 impl ConfirmedTime {
-    /// Reads the state. Without a valid file, it begins at `last_backup`, or now.
+    /// Reads the saved state. If the file is missing or invalid, starts at the time of the last backup, or
+    /// else at the system time.
     pub(crate) fn open(home: &Home, last_backup: Option<u64>) -> Self {
         let file = home.clock();
         let stored = fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
         let state = stored.unwrap_or_else(|| State::at(last_backup.unwrap_or_else(|| SystemClock.now())));
+
         let time = Self { file, state: Mutex::new((state, Instant::now())), saved: Mutex::default() };
         if stored.is_none() {
             time.save_if_due();
@@ -51,50 +57,53 @@ impl ConfirmedTime {
 
     /// Returns the confirmed time, in seconds since 1970.
     pub(crate) fn now(&self) -> u64 {
-        self.observe().confirmed
+        self.update().confirmed
     }
 
-    /// Returns by how many seconds the confirmed time is behind the system's.
+    /// Returns by how many seconds the confirmed time is behind the system time.
     pub(crate) fn lag(&self) -> u64 {
-        let state = self.observe();
+        let state = self.update();
         state.seen - state.confirmed
     }
 
-    /// Trusts the system's time.
+    /// Accepts the system time as correct.
     pub(crate) fn confirm(&self) {
         self.set(SystemClock.now());
     }
 
-    /// Goes on from a time, such as that of a restored backup.
+    /// Continues from `time`, such as the creation time of a restored backup.
     pub(crate) fn set(&self, time: u64) {
         *self.state.lock() = (State::at(time), Instant::now());
         *self.saved.lock() = None;
         self.save_if_due();
     }
 
+    /// Saves the state, unless it was saved within the last [`SAVE_INTERVAL`].
     pub(crate) fn save_if_due(&self) {
         let mut saved = self.saved.lock();
-        if saved.is_some_and(|saved| saved.elapsed() < SAVE_EVERY) {
+        if saved.is_some_and(|saved| saved.elapsed() < SAVE_INTERVAL) {
             return;
         }
+
         *saved = Some(Instant::now());
-        let text = serde_json::to_vec(&self.observe()).expect("it has only numbers");
-        // An older file only makes the next start more cautious.
+        let text = serde_json::to_vec(&self.update()).expect("it has only numbers");
+        // A failure is harmless, because an outdated file only makes the next start more cautious.
         if let Err(error) = files::replace(&self.file, &text, files::PRIVATE) {
             tracing::info!("{} can't be written: {error}", self.file.display());
         }
     }
 
-    fn observe(&self) -> State {
-        let (state, at) = &mut *self.state.lock();
-        let elapsed = at.elapsed().as_secs();
-        *at += Duration::from_secs(elapsed);
+    /// Advances the state to the present, and returns it.
+    fn update(&self) -> State {
+        let (state, updated) = &mut *self.state.lock();
+        let elapsed = updated.elapsed().as_secs();
+        *updated += Duration::from_secs(elapsed);
         *state = state.after(elapsed, SystemClock.now());
         *state
     }
 }
 
-/// Returns whether the system's time is so far ahead of a confirmed one that deletions wait.
+/// Returns whether the system time `now` is so far ahead of the confirmed time that deletions must wait.
 pub(crate) const fn is_jump(confirmed: u64, now: u64) -> bool {
     now > confirmed.saturating_add(MAX_STEP)
 }
@@ -104,7 +113,8 @@ impl State {
         Self { seen: time, confirmed: time, since_jump: 0 }
     }
 
-    /// Returns the state after the daemon has run for `elapsed` seconds, and the system's clock shows `now`.
+    /// Returns the state after the daemon has run for `elapsed` more seconds, when the system clock shows
+    /// `now`.
     fn after(self, elapsed: u64, now: u64) -> Self {
         let has_jumped = now.abs_diff(self.seen.saturating_add(elapsed)) > MAX_STEP;
         let since_jump = if has_jumped { 0 } else { self.since_jump.saturating_add(elapsed) };
@@ -112,6 +122,7 @@ impl State {
         if !is_jump(confirmed, now) || since_jump >= PROBATION {
             return Self::at(now);
         }
+
         if has_jumped {
             let days = (now - confirmed) / SECONDS_PER_DAY;
             tracing::info!(

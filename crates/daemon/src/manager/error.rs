@@ -1,4 +1,4 @@
-//! The errors of the manager of clusters.
+//! The errors of the cluster manager: those of requests, and those of the start.
 
 use std::io;
 use std::path::PathBuf;
@@ -19,75 +19,75 @@ use crate::manager::machines::MoveError;
 use crate::manager::restore_marker::RestoreMarker;
 use crate::manager::unavailable::UnavailableError;
 
-/// Why the daemon didn't carry out a request. Each message says what failed, why, and what to do.
+/// Why a request to the manager has failed. Each message says what failed, why, and what to do.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ManagerError {
-    /// A cluster with this name exists. It wasn't changed.
+    /// A cluster with the requested name already exists, and wasn't changed.
     #[error("a cluster with this name already exists")]
     Exists,
     /// A restore is unfinished.
     #[error("no cluster can be created now, because {0}")]
     Restoring(RestoreMarker),
-    /// The name differs only in case from that of this cluster, and the system's file names ignore case.
+    /// The name differs only in case from that of the given cluster, and the system's file names ignore case.
     #[error("cluster {0} exists, and this system's file names ignore case: choose another name")]
     SimilarName(String),
-    /// No folder can have this name.
+    /// The system reserves the name for a device, so no directory can have it.
     #[error("{0} is the name of a device on this system: choose another name for the cluster")]
     DeviceName(String),
-    /// No cluster has this name.
+    /// No cluster has the requested name.
     #[error(
         "there is no cluster {name}; the clusters are: {}",
         if served.is_empty() { "none".to_owned() } else { served.join(", ") }
     )]
     NoCluster {
-        /// The name.
+        /// The requested name.
         name: String,
         /// The names of the clusters that are served.
         served: Vec<String>,
     },
-    /// The cluster with this name can't be served.
+    /// The cluster exists, but can't be served.
     #[error(transparent)]
     Unavailable(Arc<UnavailableError>),
-    /// The daemon accepts no new clusters.
+    /// The daemon is stopping, and accepts no new clusters.
     #[error("the daemon is stopping: start it again with `strongroom up`")]
     Stopping,
-    /// The options of a new cluster have both users and the customer's authority.
+    /// A new cluster was requested with users, although it must first be certified by the customer's CA.
     #[error(
         "a cluster that needs its customer's certificate can't have users yet: leave their passwords out"
     )]
     UsersBeforeCertificate,
-    /// The cluster with this name has no certificates.
+    /// The given cluster has no certificates.
     #[error("cluster {0} was created by an earlier version and has no key for TLS: create a new cluster")]
     NoCertificates(String),
-    /// The files of a removed cluster are where a new one belongs.
+    /// A removed cluster has left files at the path of a new cluster, and they can't be deleted.
     #[error(
         "the files of a removed cluster {name} can't be deleted from {}: {error}; repair the disk, and try again",
         path.display()
     )]
     LeftOver {
-        /// The name of both clusters.
+        /// The name of both the removed and the new cluster.
         name: String,
-        /// The directory.
+        /// The directory with the remaining files.
         path: PathBuf,
         /// The system's error.
         error: io::Error,
     },
-    /// The cluster with this name stays, because its last backup failed.
+    /// The given cluster wasn't removed, because its last backup failed.
     #[error("cluster {0} wasn't removed: can't make its last backup: {1}")]
     NoLastBackup(String, Box<ServiceError>),
-    /// The cluster with this name stays, because the file that marks it as removed can't be written.
+    /// The given cluster wasn't removed, because the file that marks it as removed can't be written.
     #[error("cluster {0} wasn't removed: can't mark its directory as removed: {1}")]
     NotMarked(String, io::Error),
-    /// The cluster with this name stays in its store.
+    /// The given cluster couldn't be moved, and stays in its current store.
     #[error("cluster {0} wasn't moved: {1}")]
     NotMoved(String, Box<MoveError>),
-    /// The request needs etcd, and the daemon uses none.
+    /// The request needs etcd, which the daemon doesn't use.
     #[error(
         "the clusters here aren't in etcd, so no other machine can serve them: start with `strongroom up --store etcd://HOST:PORT`"
     )]
     NoEtcd,
-    /// Other machines need the records of the AWS APIs, which are in this home directory.
+    /// Other machines need the records of the AWS APIs, which are still in the given home directory.
     #[error(
         "the records of the AWS APIs are still in {}: run `strongroom down` and `strongroom up`, which moves them to etcd, and \
          then this command again",
@@ -97,7 +97,7 @@ pub enum ManagerError {
     /// Another machine has rotated the root keys.
     #[error(transparent)]
     OutdatedKeys(#[from] OutdatedKeysError),
-    /// A node gets no TCP address.
+    /// No TCP address can be assigned to a node.
     #[error(transparent)]
     Address(#[from] AddressError),
     /// A backup can't be read or changed.
@@ -106,10 +106,10 @@ pub enum ManagerError {
     /// A cluster can't be created or changed.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    /// What the machines share can't be used.
+    /// The state that the machines share in etcd can't be used.
     #[error(transparent)]
     Machines(#[from] MachinesError),
-    /// Other root keys can't be used.
+    /// Root keys other than the daemon's own can't be used.
     #[error(transparent)]
     OtherKeys(#[from] OtherKeysError),
     /// A fault plan can't be loaded.
@@ -121,7 +121,7 @@ pub enum ManagerError {
     /// A certificate authority in the home directory can't be used.
     #[error(transparent)]
     Authority(#[from] AuthorityError),
-    /// A cluster that is served, or one of its nodes, can't be changed.
+    /// A running cluster, or one of its nodes, can't be changed.
     #[error(transparent)]
     Service(#[from] ServiceError),
     /// The store of a new cluster can't be opened.

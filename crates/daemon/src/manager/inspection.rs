@@ -1,4 +1,4 @@
-//! What fault plans, recordings, completion and the console need to know about the daemon and its clusters.
+//! Lets fault plans, recordings, shell completion and the console inspect the daemon and its clusters.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,29 +14,32 @@ use crate::cluster::ClusterService;
 use crate::manager::faults::plans::PlanError;
 use crate::manager::{ClusterManager, ManagerError};
 
-/// The most calls in a response about a recording.
+/// The maximum number of recorded calls in one response.
 const MAX_CALLS: usize = 10_000;
-/// The most characters of a label in a list of objects.
+/// The maximum length of a label in a list of objects, in characters.
 const MAX_LABEL: usize = 256;
-/// Enough bytes for one character more.
+/// How many bytes of a label are read. They hold at least one character more than [`MAX_LABEL`], which shows
+/// whether the label is too long.
 const LABEL_BYTES: usize = 4 * (MAX_LABEL + 1);
-/// The most keys that completion offers.
+/// The maximum number of keys that shell completion offers.
 const MAX_KEYS: usize = 200;
 
 impl ClusterManager {
-    /// Sets whether fault plans may be loaded, and the capacity of nodes limited. At first they may.
+    /// Sets whether fault plans may be loaded, and the capacity of nodes limited. Both are allowed by
+    /// default.
     pub fn allow_plans(&self, allowed: bool) {
         self.allows_plans.store(allowed, Ordering::Relaxed);
     }
 
-    /// Returns calls of PKCS#11 functions from a number on, or from the next call. Calls are recorded as long
-    /// as this is called every few seconds.
+    /// Returns the recorded PKCS#11 calls starting at number `from`, or else starting at the next call.
+    /// Recording continues as long as this method is called every few seconds.
     ///
     /// # Errors
     ///
     /// [`ManagerError`] if there is no such cluster.
     pub fn recorded_calls(&self, cluster: &str, from: Option<u64>) -> Result<RecordedCalls, ManagerError> {
         self.clusters.get(cluster)?;
+
         let was_on = self.shared_state.recorder.is_on();
         let recorded = self.shared_state.recorder.follow(cluster, from, MAX_CALLS);
         if !was_on {
@@ -45,7 +48,7 @@ impl ClusterManager {
         Ok(RecordedCalls { lines: recorded.lines, next: recorded.next, lost: recorded.lost })
     }
 
-    /// Appends all AWS calls to a file from now on.
+    /// Starts appending all AWS calls to a file.
     pub(crate) fn record_aws_calls(&self, file: PathBuf) -> Result<(), ManagerError> {
         self.check_allows_plans()?;
         *self.aws_recording.write() = Some(file);
@@ -67,7 +70,8 @@ impl ClusterManager {
     pub fn object_summaries(&self, cluster: &str) -> Result<Vec<ObjectSummary>, ManagerError> {
         self.check_allows_plans()?;
         let nodes = self.clusters.get(cluster)?.cluster().nodes();
-        // A disconnected node may have missed changes.
+
+        // Read from the most up-to-date node, because a disconnected node may have missed changes.
         let newest = nodes.iter().max_by_key(|node| node.revision());
         let newest = newest.ok_or_else(|| PlanError::NoNode { cluster: cluster.to_owned() })?;
         Ok(newest.read(|state| {
@@ -75,7 +79,8 @@ impl ClusterManager {
         }))
     }
 
-    /// Returns the first token keys whose labels or references begin with a text, and the last one.
+    /// Returns the token keys whose labels (with `by_label`) or references start with `prefix`, for shell
+    /// completion. If too many keys match, returns the first ones and the very last one.
     ///
     /// # Errors
     ///
@@ -84,25 +89,19 @@ impl ClusterManager {
         &self,
         cluster: &str,
         by_label: bool,
-        begins: &str,
+        prefix: &str,
     ) -> Result<Vec<ObjectSummary>, ManagerError> {
-        let fits = |(handle, object): &(Handle, &Arc<StoredObject>)| {
-            let label = object.label(LABEL_BYTES);
-            // Nobody could use a label that was cut.
-            let fits_label = || label.starts_with(begins) && label.chars().nth(MAX_LABEL).is_none();
-            object.kind().1.is_some()
-                && if by_label { fits_label() } else { handle.reference().starts_with(begins) }
-        };
         let mut keys: Vec<_> = self.clusters.get(cluster)?.cluster().read(|state| {
             state
                 .objects_after(None)
-                .filter(fits)
+                .filter(|(handle, object)| is_key_with_prefix(*handle, object, by_label, prefix))
                 .map(|(handle, object)| object_summary(handle, object))
                 .collect()
         });
+
         if by_label {
-            keys.sort_unstable_by(|one, other| one.label.cmp(&other.label));
-            keys.dedup_by(|one, other| one.label == other.label);
+            keys.sort_unstable_by(|a, b| a.label.cmp(&b.label));
+            keys.dedup_by(|a, b| a.label == b.label);
         }
         if keys.len() > MAX_KEYS {
             keys.drain(MAX_KEYS - 1..keys.len() - 1);
@@ -110,7 +109,7 @@ impl ClusterManager {
         Ok(keys)
     }
 
-    /// Ends the recording if nobody wants it any more.
+    /// Ends the recording if no client has fetched calls recently.
     pub(crate) fn end_idle_recording(&self) {
         if self.shared_state.recorder.is_on() {
             self.shared_state.recorder.end_if_idle();
@@ -122,10 +121,12 @@ impl ClusterManager {
         if self.allows_plans.load(Ordering::Relaxed) { Ok(()) } else { Err(PlanError::NotAllowed) }
     }
 
+    /// Returns a served cluster. Waits while the cluster is being created or removed.
     pub(crate) fn service(&self, name: &str) -> Result<Arc<ClusterService>, ManagerError> {
         self.clusters.get(name)
     }
 
+    /// Returns all served clusters.
     pub(crate) fn services(&self) -> Vec<Arc<ClusterService>> {
         self.clusters.all()
     }
@@ -134,6 +135,7 @@ impl ClusterManager {
         self.clusters.unavailable_clusters()
     }
 
+    /// Returns the state that the listeners of all clusters share.
     pub(crate) fn shared_state(&self) -> &SharedState {
         &self.shared_state
     }
@@ -146,19 +148,34 @@ impl ClusterManager {
         self.backups.list(Some(cluster))
     }
 
-    /// Returns the seconds between scheduled backups; 0 if there are none.
+    /// Returns the interval of scheduled backups in seconds, or 0 if they are turned off.
     pub(crate) fn backup_interval(&self) -> u64 {
         self.backups.interval()
     }
 
-    /// Returns the file of a cluster's newest backup.
+    /// Returns the path of the archive of a cluster's newest backup.
     pub(crate) fn newest_archive(&self, cluster: &str) -> Option<PathBuf> {
         let newest = self.backups.list(Some(cluster)).pop()?;
         Some(self.home.backups().join(&newest.id).with_extension("image"))
     }
 }
 
+/// Returns an object's handle, class and shortened label.
 pub(crate) fn object_summary(handle: Handle, object: &StoredObject) -> ObjectSummary {
     let label = object.label(LABEL_BYTES).chars().take(MAX_LABEL).collect();
     ObjectSummary { handle: handle.0, class: object.kind().0, label }
+}
+
+fn is_key_with_prefix(handle: Handle, object: &StoredObject, by_label: bool, prefix: &str) -> bool {
+    let (_, key_type, _) = object.kind();
+    if key_type.is_none() {
+        return false;
+    }
+    if !by_label {
+        return handle.reference().starts_with(prefix);
+    }
+
+    // A label that would be truncated is useless as a completion.
+    let label = object.label(LABEL_BYTES);
+    label.starts_with(prefix) && label.chars().nth(MAX_LABEL).is_none()
 }

@@ -1,4 +1,7 @@
-//! All clusters of a home directory: opens, creates, deletes and moves them.
+//! [`ClusterManager`] owns all clusters of a home directory: it opens, creates, deletes and moves them.
+//!
+//! This file has the manager's state, and the steps that all new clusters share. Each submodule adds the
+//! methods for one subject.
 
 pub(crate) mod apis;
 pub(crate) mod certificates;
@@ -55,19 +58,20 @@ use crate::manager::startup::opening;
 pub use error::{ManagerError, StartError};
 pub(crate) use machines::following::FollowerState;
 
-/// How long calls may take when the daemon stops.
-const GRACE: Duration = Duration::from_secs(2);
+/// How long calls in progress may take to finish when the daemon stops.
+const STOP_GRACE: Duration = Duration::from_secs(2);
 
-/// What the daemon's configuration relies on besides the home directory.
+/// The files and the login that the daemon's configuration depends on, which backups and checks need to know.
 #[derive(Default)]
 pub(crate) struct ConfiguredResources {
-    /// The files that it names, such as certificates.
+    /// The files that the configuration names, such as certificates.
     pub(crate) files: Vec<PathBuf>,
     /// The cluster, the crypto user and the password of the XKS proxy.
     pub(crate) xks_login: Option<(String, UserName, Blob)>,
 }
 
-/// Why scheduled backups fail.
+/// The latest error of a periodic backup task, with the start of its failures and the time of its next
+/// attempt.
 #[derive(Clone, Debug)]
 pub(crate) struct ScheduleError {
     pub(crate) message: String,
@@ -87,7 +91,7 @@ pub struct ClusterManager {
     pub(crate) addresses: Arc<Addresses>,
     pub(crate) clusters: Registry,
     backups: Arc<Backups>,
-    /// The thread that follows the list of backups of all machines.
+    /// The thread that follows other machines' changes to the list of backups.
     backup_follower: Mutex<Option<StoreFollower>>,
     disk_space: Arc<DiskSpace>,
     pub(crate) local_stores: LocalStores,
@@ -98,23 +102,23 @@ pub struct ClusterManager {
     pub(crate) aws_recording: RwLock<Option<PathBuf>>,
     confirmed_time: ConfirmedTime,
     pub(crate) hash_cost: HashCost,
-    /// The stores in etcd, if new clusters are there.
+    /// The stores in etcd, or `None` if the daemon doesn't use etcd.
     stores: RwLock<Option<Arc<SharedStores>>>,
     /// Whether fault plans may be loaded.
     allows_plans: AtomicBool,
     /// Why scheduled backups fail, if they do.
     pub(crate) backup_problem: Mutex<Option<ScheduleError>>,
-    /// Why images can't be uploaded, checked or deleted, if they can't.
+    /// Why archives can't be uploaded, checked or deleted, if they can't.
     pub(crate) archive_problem: Mutex<Option<ScheduleError>>,
     pub(crate) early_stores: EarlyStores,
     apis: OnceLock<Weak<dyn ApiHost>>,
-    /// The file that the daemon reads its configuration from, if it exists.
+    /// The path of the daemon's configuration file, which may not exist.
     pub(crate) config_file: PathBuf,
     pub(crate) configured: OnceLock<ConfiguredResources>,
-    /// The lock of the layer `recovery`. The threads of the AWS APIs never take it, because a restore waits
-    /// for them.
+    /// Held during backups, restores, repairs and rotations of the root keys (see `recovery`). The threads of
+    /// the AWS APIs must never take this lock, because a restore holds it while waiting for them.
     pub(crate) maintenance: Mutex<()>,
-    // Fields are dropped in order, so the lock is released last.
+    /// The lock on the home directory. Fields are dropped in order, so this lock is released last.
     lock: File,
 }
 
@@ -124,20 +128,25 @@ impl ClusterManager {
         options.check()?;
         let reservation = self.clusters.reserve(&options.name)?;
         let name = &options.name;
-        // It gets the slot of a deleted cluster, whose applications may still have handles.
-        let has_namesake = AwsApi::of_cluster(name).is_none()
+
+        // The new cluster takes the slot of a deleted cluster with the same name. Applications may still have
+        // that cluster's handles, so the new cluster must not reuse them.
+        let is_name_reused = AwsApi::of_cluster(name).is_none()
             && (self.home.audit_of(name).exists() || !self.backups.list(Some(name)).is_empty());
-        self.create_and_serve(reservation, options.first_node + options.nodes - 1, false, |store| {
+
+        let last_node = options.first_node + options.nodes - 1;
+        self.create_and_serve(reservation, last_node, false, |store| {
             let cluster =
                 Cluster::create(store, &options, &self.keys().root, self.clocks.get(name), self.hash_cost)?;
-            if has_namesake {
+            if is_name_reused {
                 cluster.skip_handles(SystemClock::since_epoch())?;
             }
             Ok(cluster)
         })
     }
 
-    /// Creates a cluster in a new store by `create`, and serves it.
+    /// Opens a new store, lets `create` build a cluster in it, and serves the cluster. If the cluster can't
+    /// be served, removes it again.
     fn create_and_serve(
         &self,
         reservation: NameReservation<'_>,
@@ -147,8 +156,9 @@ impl ClusterManager {
     ) -> Result<ClusterStatus, ManagerError> {
         let name = reservation.name();
         self.check_sealing()?;
-        // A plan may have moved the clock of a former cluster with this name.
-        self.clocks.move_by(name, false, 0);
+
+        // A plan may have shifted the clock of an earlier cluster with this name.
+        self.clocks.set_offset(name, false, 0);
         self.protect_new_cluster(name);
 
         let stores = self.stores();
@@ -159,22 +169,24 @@ impl ClusterManager {
             error,
         })?;
 
-        let (was_there, had_logs) = (self.home.cluster(name).exists(), self.home.audit_of(name).exists());
+        let had_files = self.home.cluster(name).exists();
+        let had_logs = self.home.audit_of(name).exists();
         let store = match &stores {
             Some(stores) => stores.store(name, true),
             None => self.new_store(name),
         };
-        let cluster = create(store?).map_err(|error| match error {
-            ClusterError::Exists => ManagerError::Exists,
-            error => {
-                // The error may have come after the cluster was written. In etcd, another machine may have
-                // written it.
-                if !was_there && stores.is_none() {
+        let cluster = match create(store?) {
+            Ok(cluster) => cluster,
+            Err(ClusterError::Exists) => return Err(ManagerError::Exists),
+            Err(error) => {
+                // The error may have occurred after the cluster was written, so clean up. Not in etcd,
+                // though, where another machine may have written the cluster.
+                if !had_files && stores.is_none() {
                     self.remove_failed_cluster(name, last_node, had_logs);
                 }
-                error.into()
+                return Err(error.into());
             }
-        })?;
+        };
 
         let service = ClusterService::start(
             &self.home,
@@ -185,6 +197,7 @@ impl ClusterManager {
             &self.addresses,
         );
         let service = service.inspect_err(|_| self.remove_failed_cluster(name, last_node, had_logs))?;
+
         let status = service.status();
         tracing::info!("created cluster {name}: {} nodes, profile {}", status.nodes.len(), status.profile);
         self.add_cluster_to_inventory(&service);
@@ -192,7 +205,7 @@ impl ClusterManager {
         Ok(status)
     }
 
-    /// Opens the store in the home directory for a cluster that is created, restored or moved there.
+    /// Opens a store in the home directory for a cluster that is being created, restored or moved there.
     fn new_store(&self, name: &str) -> Result<Arc<dyn Store>, StoreError> {
         let path = self.home.cluster(name);
         let store = SledStore::open(&path)?;
@@ -200,11 +213,11 @@ impl ClusterManager {
         Ok(self.disk_space.limit(Arc::new(store), &path))
     }
 
-    /// Creates the cluster at `index` of an image in a new store, and serves it.
+    /// Restores the cluster at `index` of an archive into a new store, and serves it.
     pub(crate) fn restore_and_serve(
         &self,
         reservation: NameReservation<'_>,
-        image: &mut Image,
+        archive: &mut Image,
         index: usize,
         options: &RestoreOptions,
     ) -> Result<ClusterStatus, ManagerError> {
@@ -215,11 +228,11 @@ impl ClusterManager {
 
         let served = self.create_and_serve(reservation, options.last_node(), true, |store| {
             wiping_stack(|| {
-                Cluster::restore(store, image, index, options, &self.keys().root, clock, self.hash_cost)
+                Cluster::restore(store, archive, index, options, &self.keys().root, clock, self.hash_cost)
             })
         });
 
-        // Otherwise the next start removes it.
+        // If the marker can't be removed, the next start removes it.
         let _ = files::remove(&marker);
         served
     }
@@ -232,21 +245,22 @@ impl ClusterManager {
             .unwrap_or_else(|| "default".to_owned())
     }
 
-    /// Returns the clusters of `client.toml`; none if it can't be read.
+    /// Returns the clusters in `client.toml`, or none if the file can't be read.
     pub(crate) fn configured_clusters(&self) -> impl Iterator<Item = ClusterConfig> {
         Config::from_file(&self.home.client_config()).into_iter().flat_map(|config| config.clusters)
     }
 
-    /// Injects a fault into a node, or ends one. Returns the cluster's new status.
+    /// Injects a fault into a node, or clears one. Returns the cluster's new status.
     ///
     /// # Errors
     ///
-    /// [`ManagerError`]. Then nothing has changed.
+    /// [`ManagerError`] if the cluster or the node doesn't exist, a value is out of range, or the node can't
+    /// start.
     pub fn fault(&self, cluster: &str, node: NodeId, fault: Fault) -> Result<ClusterStatus, ManagerError> {
         self.cause_fault(cluster, node, fault, &format!("The daemon's owner ran {}", fault_command(fault)))
     }
 
-    /// Does the same as [`Self::fault`]. `cause` says who wants it, for the console.
+    /// Like [`Self::fault`], with a `cause` that tells the console's user who requested the fault.
     pub(crate) fn cause_fault(
         &self,
         cluster: &str,
@@ -257,7 +271,8 @@ impl ClusterManager {
         self.with_cluster(cluster, |service| {
             service.fault(node, fault, cause)?;
             self.audit(cluster, &OwnerAction::InjectFault(format!("{cause}: {fault:?} for node {}", node.0)));
-            // The other faults count for each call that meets them.
+
+            // The other kinds of faults are counted each time they hit a call.
             match fault {
                 Fault::Stop => service.interceptor().count_fault("stop"),
                 Fault::Cut => service.interceptor().count_fault("disconnect"),
@@ -272,16 +287,17 @@ impl ClusterManager {
         Arc::clone(&self.keys.read())
     }
 
-    /// Calls `act` with a cluster.
+    /// Looks up a served cluster, and calls `act` with it.
     pub(crate) fn with_cluster<T>(
         &self,
         cluster: &str,
         act: impl FnOnce(&ClusterService) -> Result<T, ServiceError>,
     ) -> Result<T, ManagerError> {
-        Ok(act(&*self.clusters.get(cluster)?)?)
+        let service = self.clusters.get(cluster)?;
+        Ok(act(&service)?)
     }
 
-    /// Returns whether the home directory is still there, and still this daemon's.
+    /// Returns whether the home directory still exists, and is still the one that this daemon has locked.
     pub(crate) fn has_home(&self) -> bool {
         self.home.is_still(&self.lock)
     }
@@ -291,14 +307,14 @@ impl ClusterManager {
         self.hash_cost == HashCost::Fast
     }
 
-    /// Returns whether a backup is being made or restored, or the root keys are changing.
+    /// Returns whether a backup, a restore, a repair or a rotation of the root keys is in progress.
     pub(crate) fn is_in_maintenance(&self) -> bool {
         self.maintenance.is_locked()
     }
 
     /// Returns why a CA of the home directory can't be used.
     pub(crate) fn authority_error(&self) -> Option<AuthorityError> {
-        self.authorities.damage()
+        self.authorities.first_error()
     }
 
     /// Returns the audit logs.
@@ -306,14 +322,15 @@ impl ClusterManager {
         &self.logs
     }
 
-    /// Records an action of the daemon's owner. A full disk must not stop a rescue, so the record may wait.
+    /// Records an action of the daemon's owner in a cluster's audit logs. If writing fails, the logs write
+    /// the record later, because a full disk must not block a recovery.
     pub(crate) fn audit(&self, cluster: &str, action: &OwnerAction) {
         if let Err(error) = self.logs.record_owner(cluster, action) {
             tracing::warn!("the audit log of cluster {cluster} gets a record later: {error}");
         }
     }
 
-    /// Returns the key that checks the audit logs.
+    /// Returns the key that verifies the audit logs.
     pub(crate) fn audit_key(&self) -> ChainKey {
         ChainKey::of(self.keys().first_root())
     }
@@ -336,16 +353,23 @@ impl ClusterManager {
         }
     }
 
-    /// Stops accepting calls, waits up to two seconds for those that were accepted, and closes the stores.
+    /// Stops accepting calls, waits up to two seconds for the calls in progress, and closes the stores.
     pub fn stop(&self) {
         let clusters = self.clusters.close();
-        clusters.iter().for_each(|service| service.stop());
-        let deadline = Instant::now() + GRACE;
-        let left: usize = clusters.iter().map(|service| service.wait(deadline)).sum();
-        if left > 0 {
-            tracing::warn!("{left} connections were still busy after {} s and were closed", GRACE.as_secs());
+        for service in &clusters {
+            service.stop();
         }
-        // Other machines needn't wait for this one any more.
+
+        let deadline = Instant::now() + STOP_GRACE;
+        let busy: usize = clusters.iter().map(|service| service.wait(deadline)).sum();
+        if busy > 0 {
+            tracing::warn!(
+                "{busy} connections were still busy after {} s and were closed",
+                STOP_GRACE.as_secs()
+            );
+        }
+
+        // Stop following the list of backups, so that other machines no longer wait for this machine.
         drop(self.backup_follower.lock().take());
         self.logs.settle();
         self.update_inventory();

@@ -1,4 +1,5 @@
-//! Keeps what a restore replaces. Files are moved away, never deleted.
+//! Preserves the files that a restore or a repair replaces. They are moved to `replaced/` in the home
+//! directory, and never deleted.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -9,49 +10,47 @@ use strongroom_daemon_home::{AwsApi, Home, HomeError, KeyRing, RootKeys, files};
 use strongroom_node::Clock;
 use strongroom_os::files::{PRIVATE_FOLDER, create_folder, create_folders, remove_tree, rename};
 
-/// Files that were moved out of the way. Their folder has the layout of a home directory, with the root keys
-/// that they need, unless those are kept elsewhere.
+/// A directory for files that were moved out of the way. It has the layout of a home directory, and contains
+/// the root keys that the files need, unless those keys are stored outside the home directory.
 pub(crate) struct Quarantine {
     home: Home,
     directory: Home,
+    /// The paths of the moved files, relative to both directories.
     moved: Vec<PathBuf>,
-    /// Whether the folder has something that can't be moved back.
-    is_kept: bool,
+    /// Whether the directory has a file that can't be moved back, so that the directory must not be deleted.
+    must_keep: bool,
 }
 
 impl Quarantine {
-    /// Creates the folder, in `replaced/` in the home directory.
+    /// Creates a new directory in `replaced/`, and saves the root keys in it.
     pub(crate) fn create(home: &Home, keys: &KeyRing) -> io::Result<Self> {
-        let create = |path: &Path| create_folder(path, PRIVATE_FOLDER);
-        let all = home.replaced();
-        create(&all)
-            .or_else(|error| if error.kind() == ErrorKind::AlreadyExists { Ok(()) } else { Err(error) })?;
-        let mut number = SystemClock.now();
-        let directory = loop {
-            let directory = all.join(number.to_string());
-            match create(&directory) {
-                Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
-                created => break created.map(|()| Home::new(&directory))?,
-            }
-        };
-        if are_keys_linked(home, keys) { keys.save(&directory) } else { keys.install(&directory) }?;
-        Ok(Self { home: home.clone(), directory, moved: Vec::new(), is_kept: false })
+        let directory = Home::new(create_numbered_directory(&home.replaced())?);
+
+        if are_keys_linked(home, keys) {
+            keys.save(&directory)?;
+        } else {
+            keys.install(&directory)?;
+        }
+        Ok(Self { home: home.clone(), directory, moved: Vec::new(), must_keep: false })
     }
 
-    /// Moves a file or directory of the home directory, if it exists.
+    /// Moves a file or directory from the home directory into the quarantine. Does nothing if it doesn't
+    /// exist.
     pub(crate) fn move_in(&mut self, path: PathBuf) -> io::Result<()> {
-        let Ok(place) = path.strip_prefix(self.home.path()).map(Path::to_owned) else {
+        let Ok(relative) = path.strip_prefix(self.home.path()).map(Path::to_owned) else {
             return Err(ErrorKind::InvalidInput.into());
         };
-        let target = self.directory.path().join(&place);
+
+        let target = self.directory.path().join(&relative);
         let parent = target.parent().expect("the target is in the folder");
         create_folders(parent, PRIVATE_FOLDER)?;
+
         match files::rename(&path, &target) {
-            Ok(()) => self.moved.push(place),
+            Ok(()) => self.moved.push(relative),
             Err(error) if error.kind() == ErrorKind::NotFound => {}
-            // The move has failed in its last steps, so the target may be the only whole copy.
+            // The move has failed in its last steps, so the target may be the only complete copy.
             Err(error) if target.exists() => {
-                self.is_kept = true;
+                self.must_keep = true;
                 return Err(error);
             }
             Err(error) => return Err(error),
@@ -59,53 +58,55 @@ impl Quarantine {
         Ok(())
     }
 
-    /// Writes a file that stays, also if the others are moved back.
+    /// Writes a new file into the quarantine. The file stays even after [`Self::undo`].
     pub(crate) fn write_file(&mut self, name: &str, content: &str) -> Result<(), FileError> {
         files::write_new(&self.directory.path().join(name), content.as_bytes())?;
-        self.is_kept = true;
+        self.must_keep = true;
         Ok(())
     }
 
-    /// Moves the files of a cluster.
+    /// Moves a cluster's store, commit marker and audit logs into the quarantine.
     pub(crate) fn move_cluster(&mut self, name: &str) -> io::Result<()> {
         self.move_in(self.home.cluster(name))?;
         self.move_in(self.home.commit_marker(name))?;
-        // The nodes of the new cluster begin logs of their own.
+        // The logs move too, because the nodes of the replacing cluster start new logs.
         self.move_in(self.home.audit_of(name))
     }
 
-    /// Moves the store of an AWS API.
+    /// Moves the store of an AWS API, with its commit marker, into the quarantine.
     pub(crate) fn move_records(&mut self, api: AwsApi) -> io::Result<()> {
         let store = self.home.records_of(api);
         let marker = store.with_extension("witness");
-        self.move_in(store).and_then(|()| self.move_in(marker))
+        self.move_in(store)?;
+        self.move_in(marker)
     }
 
-    /// Returns the folder, or deletes it if nothing was moved there.
+    /// Returns the quarantine's path. If nothing was moved there, deletes the directory and returns `None`.
     pub(crate) fn finish(self) -> Option<PathBuf> {
-        if self.is_kept || !self.moved.is_empty() {
+        if self.must_keep || !self.moved.is_empty() {
             return Some(self.path().to_owned());
         }
         self.undo();
         None
     }
 
-    /// Moves everything back.
+    /// Moves everything back into the home directory, and deletes the quarantine unless it has files to keep.
     pub(crate) fn undo(self) {
-        for place in self.moved.iter().rev() {
-            let from = self.directory.path().join(place);
-            let to = self.home.path().join(place);
+        for relative in self.moved.iter().rev() {
+            let from = self.directory.path().join(relative);
+            let to = self.home.path().join(relative);
             if let Err(error) = rename(&from, &to) {
                 tracing::error!("{} can't be moved back to {}: {error}", from.display(), to.display());
                 return;
             }
         }
-        if !self.is_kept {
+
+        if !self.must_keep {
             let _ = remove_tree(self.directory.path());
         }
     }
 
-    /// Describes an error of moving files here.
+    /// Adds context to an error from moving files into the quarantine.
     pub(crate) fn move_error(&self, error: io::Error) -> HomeError {
         HomeError::io("move files to", &self.home.replaced(), error)
     }
@@ -115,7 +116,27 @@ impl Quarantine {
     }
 }
 
-/// Returns whether the home directory has only symbolic links to these keys. Then they must stay outside it.
+/// Creates a directory in `parent` that is named after the current time, or else after the next free number.
+fn create_numbered_directory(parent: &Path) -> io::Result<PathBuf> {
+    if let Err(error) = create_folder(parent, PRIVATE_FOLDER)
+        && error.kind() != ErrorKind::AlreadyExists
+    {
+        return Err(error);
+    }
+
+    let mut number = SystemClock.now();
+    loop {
+        let directory = parent.join(number.to_string());
+        match create_folder(&directory, PRIVATE_FOLDER) {
+            Ok(()) => return Ok(directory),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Returns whether the home directory refers to `keys` through symbolic links. Such keys are stored elsewhere
+/// on purpose, and must not be copied into the home directory.
 pub(crate) fn are_keys_linked(home: &Home, keys: &KeyRing) -> bool {
     (home.root_key().is_symlink() || home.maker_key().is_symlink())
         && RootKeys::load(home).is_ok_and(|found| found.is_same(keys))

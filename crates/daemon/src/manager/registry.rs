@@ -1,5 +1,5 @@
-//! The clusters that the daemon serves, by name. Creating or removing one takes seconds. Meanwhile its name
-//! is reserved, and only callers that need this cluster wait.
+//! The daemon's clusters, by name. Creating or removing a cluster takes seconds. During that time its name is
+//! reserved, and only the callers that need this cluster have to wait.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::cluster::ClusterService;
 use crate::manager::ManagerError;
 use crate::manager::unavailable::UnavailableError;
 
-/// The clusters of a daemon.
+/// Maps the name of each cluster to its state: served, unavailable, or being created or removed.
 pub(crate) struct Registry {
     list: Mutex<List>,
     /// Signals that a cluster was created or removed.
@@ -26,20 +26,21 @@ struct List {
 }
 
 enum Entry {
-    /// It has the problem of the cluster that had the name, which `status` shows until another is served.
+    /// The cluster is being created. If it replaces an unavailable cluster, this variant holds that cluster's
+    /// error, which `strongroom status` shows until the new cluster is served.
     Creating(Option<Arc<UnavailableError>>),
     Served(Arc<ClusterService>),
-    /// It can't be served, for this reason. Its name stays taken.
+    /// The cluster can't be served, but its name stays taken.
     Unavailable(Arc<UnavailableError>),
     Removing,
 }
 
-/// The name of a cluster that is being created. Dropping it frees the name, or returns it to the cluster that
-/// had it.
+/// Reserves the name of a cluster that is being created. If the reservation is dropped without
+/// [`register`](Self::register), the name is freed, or goes back to the unavailable cluster that had it.
 pub(crate) struct NameReservation<'a> {
     clusters: &'a Registry,
     name: &'a str,
-    /// Why the cluster that had the name can't be served.
+    /// The error of the unavailable cluster that keeps the name if no new cluster is registered.
     unavailable: Option<Arc<UnavailableError>>,
 }
 
@@ -57,7 +58,7 @@ impl Registry {
 
     /// Returns all clusters that are served.
     pub(crate) fn all(&self) -> Vec<Arc<ClusterService>> {
-        self.list.lock().service().map(|(_, service)| Arc::clone(service)).collect()
+        self.list.lock().served().map(|(_, service)| Arc::clone(service)).collect()
     }
 
     /// Returns the clusters that can't be served.
@@ -66,7 +67,7 @@ impl Registry {
         problems.map(|(name, problem)| UnservedCluster { name, problem: problem.to_string() }).collect()
     }
 
-    /// Returns why clusters can't be served, by their names.
+    /// Returns the error of each unavailable cluster, by name.
     pub(crate) fn problems(&self) -> BTreeMap<String, Arc<UnavailableError>> {
         let list = self.list.lock();
         let problems = list.entries.iter().filter_map(|(name, entry)| match entry {
@@ -78,8 +79,8 @@ impl Registry {
         problems.collect()
     }
 
-    /// Takes those of the names that are free for clusters that can't be served. `names` is called under the
-    /// lock, so that no deletion can end in between.
+    /// Registers each of `names` that isn't taken yet as an unavailable cluster. `names` is called under the
+    /// lock, so that a deletion can't finish between listing a name and registering it.
     pub(crate) fn add_unavailable(
         &self,
         names: impl FnOnce() -> Vec<String>,
@@ -91,7 +92,7 @@ impl Registry {
         }
     }
 
-    /// Returns whether there is a cluster that works.
+    /// Returns whether any cluster is served, or is being created or removed.
     pub(crate) fn has_any_served(&self) -> bool {
         self.list.lock().entries.values().any(|entry| !matches!(entry, Entry::Unavailable(_)))
     }
@@ -106,25 +107,25 @@ impl Registry {
         self.list.lock().entries.is_empty()
     }
 
-    /// Returns a cluster, without waiting for one that is being created or removed.
+    /// Returns a served cluster, without waiting for one that is being created or removed.
     pub(crate) fn served(&self, name: &str) -> Option<Arc<ClusterService>> {
         self.list.lock().find(name)
     }
 
-    /// Returns a cluster. Waits while it's being created or removed.
+    /// Returns a served cluster. Waits while the cluster is being created or removed.
     pub(crate) fn find(&self, name: &str) -> Option<Arc<ClusterService>> {
         self.wait_for(name).find(name)
     }
 
-    /// Returns a cluster as [`Self::find`] does, or an error that says why it can't be served, or lists the
-    /// clusters.
+    /// Like [`Self::find`], but returns an error that says why the cluster is unavailable, or which clusters
+    /// exist.
     pub(crate) fn get(&self, name: &str) -> Result<Arc<ClusterService>, ManagerError> {
         let list = self.wait_for(name);
         match list.entries.get(name) {
             Some(Entry::Served(service)) => Ok(Arc::clone(service)),
             Some(Entry::Unavailable(problem)) => Err(ManagerError::Unavailable(Arc::clone(problem))),
             _ => {
-                let served = list.service().map(|(name, _)| name.clone()).collect();
+                let served = list.served().map(|(name, _)| name.clone()).collect();
                 Err(ManagerError::NoCluster { name: name.to_owned(), served })
             }
         }
@@ -139,7 +140,7 @@ impl Registry {
         }
     }
 
-    /// Reserves the name of a new cluster, also if it belongs to one that can't be served.
+    /// Reserves the name of a new cluster, even if the name belongs to an unavailable cluster.
     pub(crate) fn reserve_or_take_over<'a>(
         &'a self,
         name: &'a str,
@@ -148,43 +149,43 @@ impl Registry {
         if list.is_closed {
             return Err(ManagerError::Stopping);
         }
-        if let Some(Entry::Served(_)) = list.entries.get(name) {
-            return Err(ManagerError::Exists);
-        }
+
         let unavailable = match list.entries.get(name) {
+            Some(Entry::Served(_)) => return Err(ManagerError::Exists),
             Some(Entry::Unavailable(problem)) => Some(Arc::clone(problem)),
-            _ if is_device_name(name) => return Err(ManagerError::DeviceName(name.to_owned())),
-            // Both would have the same files, which a failed creation deletes.
-            _ => match list.entries.keys().find(|other| *other != name && is_same_name(other, name)) {
-                Some(other) => return Err(ManagerError::SimilarName(other.clone())),
-                None => None,
-            },
+            _ => {
+                list.check_new_name(name)?;
+                None
+            }
         };
+
         list.entries.insert(name.to_owned(), Entry::Creating(unavailable.clone()));
         Ok(NameReservation { clusters: self, name, unavailable })
     }
 
-    /// Takes a cluster that has ended off the list, and reserves its name for another.
+    /// Unregisters a cluster that was shut down, and reserves its name for a replacement. If no replacement
+    /// is registered, the name becomes unavailable with the error `on_failure`.
     pub(crate) fn replace<'a>(&'a self, name: &'a str, on_failure: UnavailableError) -> NameReservation<'a> {
-        // Closing its store takes time, so it's done without the lock.
-        let ended = self.list.lock().entries.insert(name.to_owned(), Entry::Creating(None));
-        drop(ended);
+        // Drop the cluster after releasing the lock, because closing its store takes time.
+        let previous = self.list.lock().entries.insert(name.to_owned(), Entry::Creating(None));
+        drop(previous);
+
         let unavailable = Some(Arc::new(on_failure));
         NameReservation { clusters: self, name, unavailable }
     }
 
-    /// Takes a cluster off the list, and calls `clear` to delete its files. Its name stays reserved until
-    /// then.
-    pub(crate) fn remove_with<T>(&self, name: &str, clear: impl FnOnce() -> T) -> T {
-        // Closing its store takes time, so it's done without the lock.
-        let ended = self.list.lock().entries.insert(name.to_owned(), Entry::Removing);
-        drop(ended);
-        let cleared = clear();
-        self.forget(name);
-        cleared
+    /// Unregisters a cluster, and calls `delete_files`. The name stays reserved until that call returns.
+    pub(crate) fn remove_with(&self, name: &str, delete_files: impl FnOnce()) {
+        // Drop the cluster after releasing the lock, because closing its store takes time.
+        let previous = self.list.lock().entries.insert(name.to_owned(), Entry::Removing);
+        drop(previous);
+
+        delete_files();
+        self.list.lock().entries.remove(name);
+        self.changed.notify_all();
     }
 
-    /// Takes all clusters off the list, and accepts no more.
+    /// Unregisters all clusters, and rejects new ones. Returns the clusters that were served.
     pub(crate) fn close(&self) -> Vec<Arc<ClusterService>> {
         let mut list = self.list.lock();
         list.is_closed = true;
@@ -197,18 +198,13 @@ impl Registry {
             .collect()
     }
 
-    /// Locks the list when nobody is creating or removing this cluster.
+    /// Waits until no thread is creating or removing the cluster `name`, and returns the locked list.
     fn wait_for(&self, name: &str) -> MutexGuard<'_, List> {
         let mut list = self.list.lock();
         while matches!(list.entries.get(name), Some(Entry::Creating(_) | Entry::Removing)) {
             self.changed.wait(&mut list);
         }
         list
-    }
-
-    fn forget(&self, name: &str) {
-        self.list.lock().entries.remove(name);
-        self.changed.notify_all();
     }
 }
 
@@ -220,7 +216,20 @@ impl List {
         }
     }
 
-    fn service(&self) -> impl Iterator<Item = (&String, &Arc<ClusterService>)> {
+    /// Checks that the file system can keep the files of a new cluster `name` apart from everything else.
+    fn check_new_name(&self, name: &str) -> Result<(), ManagerError> {
+        if is_device_name(name) {
+            return Err(ManagerError::DeviceName(name.to_owned()));
+        }
+
+        // Clusters whose names differ only in case would share their files, which a failed creation deletes.
+        match self.entries.keys().find(|other| *other != name && is_same_name(other, name)) {
+            Some(other) => Err(ManagerError::SimilarName(other.clone())),
+            None => Ok(()),
+        }
+    }
+
+    fn served(&self) -> impl Iterator<Item = (&String, &Arc<ClusterService>)> {
         self.entries.iter().filter_map(|(name, entry)| match entry {
             Entry::Served(service) => Some((name, service)),
             Entry::Creating(_) | Entry::Unavailable(_) | Entry::Removing => None,
@@ -229,28 +238,28 @@ impl List {
 }
 
 impl<'a> NameReservation<'a> {
-    /// Returns the name.
+    /// Returns the reserved name.
     pub(crate) const fn name(&self) -> &'a str {
         self.name
     }
 
-    /// Returns whether the name belongs to a cluster that can't be served, whose files are still there.
+    /// Returns whether the name belongs to an unavailable cluster whose files still exist.
     pub(crate) const fn replaces_unavailable(&self) -> bool {
         self.unavailable.is_some()
     }
 
-    /// Frees the name when this is dropped, because the files of the cluster that had it are gone.
+    /// Makes dropping the reservation free the name, because the files of the unavailable cluster are gone.
     pub(crate) fn clear_unavailable(&mut self) {
         self.unavailable = None;
     }
 
-    /// Keeps the name when this is dropped, for a cluster that can't be served.
+    /// Makes dropping the reservation leave the name to an unavailable cluster with this error.
     pub(crate) fn set_unavailable(&mut self, problem: UnavailableError) {
         self.unavailable = Some(Arc::new(problem));
     }
 
-    /// Puts the cluster on the list. If the daemon has stopped meanwhile, the cluster is dropped, which stops
-    /// its nodes.
+    /// Registers the new cluster under the reserved name. If the daemon has stopped in the meantime, drops
+    /// the cluster instead, which stops its nodes.
     pub(crate) fn register(&self, service: ClusterService) {
         let mut list = self.clusters.list.lock();
         if !list.is_closed {
@@ -268,6 +277,7 @@ impl Drop for NameReservation<'_> {
                 None => list.entries.remove(self.name),
             };
         }
+
         drop(list);
         self.clusters.changed.notify_all();
     }

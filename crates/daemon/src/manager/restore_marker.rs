@@ -1,4 +1,5 @@
-//! `restoring.json`. While it exists, the parts that it names may be incomplete.
+//! The file `restoring.json`, which exists while a restore is unfinished. The parts that it names may be
+//! incomplete, so the daemon must not rely on them.
 
 use std::path::PathBuf;
 use std::{fmt, fs};
@@ -7,42 +8,51 @@ use serde::{Deserialize, Serialize};
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::{Home, HomeError, files};
 
-/// A restore that has begun and not ended.
+/// A restore that has started but not finished. It's also the error for operations that must wait for the
+/// restore.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RestoreMarker {
+    /// The ID of the backup that is being restored.
     pub(crate) id: String,
     pub(crate) parts: Vec<Part>,
-    /// The file, if it can't be parsed.
+    /// The path of the marker file, if the file can't be parsed.
     #[serde(skip)]
-    damaged: Option<PathBuf>,
+    corrupt_file: Option<PathBuf>,
 }
 
 impl RestoreMarker {
     pub(crate) const fn new(id: String) -> Self {
-        Self { id, parts: Vec::new(), damaged: None }
+        Self { id, parts: Vec::new(), corrupt_file: None }
     }
 
+    /// Reads the marker, or returns `None` if there is none. A corrupt file still counts as a marker, without
+    /// parts.
     pub(crate) fn read(home: &Home) -> Option<Self> {
         let text = fs::read(home.restoring()).ok()?;
         match serde_json::from_slice(&text) {
             Ok(marker) => Some(marker),
-            Err(_) => Some(Self { damaged: Some(home.restoring()), ..Self::new("a backup".to_owned()) }),
+            Err(_) => Some(Self { corrupt_file: Some(home.restoring()), ..Self::new("a backup".to_owned()) }),
         }
     }
 
-    /// Fails while a restore is unfinished: any restore, or that of one part.
+    /// Fails while the restore of `part` is unfinished. Without a part, fails while any restore is
+    /// unfinished.
     pub(crate) fn check(home: &Home, part: Option<&Part>) -> Result<(), Self> {
-        let marker = Self::read(home).filter(|marker| part.is_none_or(|part| marker.parts.contains(part)));
-        marker.map_or(Ok(()), Err)
+        match Self::read(home) {
+            Some(marker) if part.is_none_or(|part| marker.parts.contains(part)) => Err(marker),
+            _ => Ok(()),
+        }
     }
 
     /// Writes the file, or removes it if no part is left.
     pub(crate) fn save(&self, home: &Home) -> Result<(), HomeError> {
         let path = home.restoring();
         let text = serde_json::to_vec(self).expect("it has only texts");
-        let saved = match self.parts[..] {
-            [] => files::remove(&path),
-            _ => files::replace(&path, &text, files::PRIVATE),
+
+        let saved = if self.parts.is_empty() {
+            files::remove(&path)
+        } else {
+            files::replace(&path, &text, files::PRIVATE)
         };
         saved.map_err(|error| HomeError::io("write", &path, error))
     }
@@ -50,7 +60,7 @@ impl RestoreMarker {
 
 impl fmt::Display for RestoreMarker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.damaged {
+        match &self.corrupt_file {
             None => write!(
                 f,
                 "the restore of {} was interrupted: run the same `strongroom backup restore` again, which continues it",

@@ -1,5 +1,6 @@
-//! The files of the root keys while the daemon runs. Somebody who restores a backup may copy other keys over
-//! them.
+//! Loads the root keys, and watches their files while the daemon runs. A user who is restoring a backup may
+//! copy other keys over the files, and the daemon must then neither lose its own keys nor seal data with
+//! wrong ones.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,14 +16,14 @@ use strongroom_daemon_machines::published_keys;
 use crate::manager::quarantine::Quarantine;
 use crate::manager::{ClusterManager, ManagerError};
 
-/// What the daemon knows of the files.
+/// What the daemon has observed about the files `root.key` and `maker.key`.
 #[derive(Default)]
 pub(crate) struct KeyFiles {
-    /// Whether the last look found other keys. Somebody may not have copied both yet.
+    /// Whether the last check found other keys. The user may have copied only one of the two files so far.
     have_changed: bool,
-    /// The keys that somebody copied into the home directory although it needs its own.
+    /// The keys that a user has copied into the home directory, although the directory still needs its own.
     copied: Option<Arc<RootKeys>>,
-    /// Where the daemon has saved its own keys, because nobody knows whether they are still needed.
+    /// Where the daemon has saved its own keys, because it can't tell whether they are still needed.
     saved: Option<PathBuf>,
 }
 
@@ -32,38 +33,41 @@ pub(super) fn open(home: &Home, source: &KeySource) -> Result<KeyRing, HomeError
     if keys.changed() != Some(KeyFile::Root) || !home.store_settings().exists() {
         return Ok(keys);
     }
-    // Without the first key, nothing else in etcd can even be found.
+
+    // The daemon can't use etcd with a changed root key, because finding anything there takes the first key.
+    // The change is valid only if another machine has rotated the keys, and has published the key ring.
     let rotated = published_keys(home).and_then(|published| keys.rotated_elsewhere(home, &published));
-    let rotated = rotated.ok_or_else(|| changed(home, &keys, KeyFile::Root))?;
+    let rotated = rotated.ok_or_else(|| changed_key_error(home, &keys, KeyFile::Root))?;
     tracing::info!("the root keys are those of another machine's rotation");
     Ok(rotated)
 }
 
-/// Returns the keys with the former ones from etcd or from a backup, if both files of the key ring are lost.
-/// Without the first key, the daemon would take its audit logs for altered.
-pub(super) fn with_lost_ring(home: &Home, keys: &KeyRing, backups: &Backups) -> Option<KeyRing> {
+/// If both files of the key ring are lost, returns `keys` together with the previous keys from etcd or from a
+/// backup. Without the first key, the daemon would treat its audit logs as tampered with.
+pub(super) fn recover_lost_ring(home: &Home, keys: &KeyRing, backups: &Backups) -> Option<KeyRing> {
     if KeyRing::is_saved(home) {
         return None;
     }
-    let present = keys.pairs().next()?;
-    let published = published_keys(home).and_then(|ring| KeyRing::published(present, &ring, keys.source()));
+
+    let current = keys.pairs().next()?;
+    let published = published_keys(home).and_then(|ring| KeyRing::published(current, &ring, keys.source()));
     published.or_else(|| backups.newest_key_ring()).map(|ring| keys.merged(&ring))
 }
 
-/// Stores the ids of the keys, unless the keys are wrong. In a home directory without ids, only its data can
-/// tell that.
-pub(super) fn remember(home: &Home, keys: &KeyRing, needs_others: impl FnOnce() -> bool) {
+/// Saves the IDs of the root keys in the home directory, unless the keys are wrong. If the directory has no
+/// IDs yet, only its data can show that they are wrong, which `needs_other_keys` checks.
+pub(super) fn save_key_ids(home: &Home, keys: &KeyRing, needs_other_keys: impl FnOnce() -> bool) {
     if let Some(file) = keys.changed() {
-        tracing::error!("{}", changed(home, keys, file));
-    } else if (KeyRing::is_saved(home) || !needs_others())
+        tracing::error!("{}", changed_key_error(home, keys, file));
+    } else if (KeyRing::is_saved(home) || !needs_other_keys())
         && let Err(error) = keys.save(home)
     {
         tracing::warn!("the key ring can't be written, and the next start retries: {error}");
     }
 }
 
-/// Returns the error for a key that isn't the one that the home directory was used with.
-fn changed(home: &Home, keys: &KeyRing, file: KeyFile) -> HomeError {
+/// Returns the error for a key that differs from the one that the home directory was used with.
+fn changed_key_error(home: &Home, keys: &KeyRing, file: KeyFile) -> HomeError {
     let path = file.path(home);
     match keys.source() {
         KeySource::Files => HomeError::RootKey { path, problem: KeyFileError::Changed },
@@ -74,6 +78,7 @@ fn changed(home: &Home, keys: &KeyRing, file: KeyFile) -> HomeError {
     }
 }
 
+/// Parses the root keys that a command has sent with its request.
 pub(crate) fn parse_key_copies(keys: &KeyCopies) -> Result<RootKeys, OtherKeysError> {
     RootKeys::from_copies(&keys.root, &keys.maker)
 }
@@ -84,27 +89,29 @@ impl ClusterManager {
         self.keys().source().clone()
     }
 
-    /// Returns the key that isn't the one that the home directory was used with, and its error.
+    /// Returns the key that differs from the one that the home directory was used with, if any, and its
+    /// error.
     pub(crate) fn changed_key(&self) -> Option<(KeyFile, HomeError)> {
         let keys = self.keys();
-        keys.changed().map(|file| (file, changed(&self.home, &keys, file)))
+        keys.changed().map(|file| (file, changed_key_error(&self.home, &keys, file)))
     }
 
-    /// Fails if `root.key` was changed, because nothing may be sealed under it.
+    /// Fails if `root.key` was changed, because nothing may be sealed under a wrong key.
     pub(crate) fn check_root_key(&self) -> Result<(), HomeError> {
         let keys = self.keys();
         match keys.changed() {
-            Some(KeyFile::Root) => Err(changed(&self.home, &keys, KeyFile::Root)),
+            Some(KeyFile::Root) => Err(changed_key_error(&self.home, &keys, KeyFile::Root)),
             _ => Ok(()),
         }
     }
 
-    /// Returns whether another machine had rotated the root keys when etcd last answered.
+    /// Returns whether another machine had rotated the root keys when etcd last responded.
     pub(crate) fn has_outdated_keys(&self) -> bool {
         self.stores().is_some_and(|stores| stores.are_outdated(&self.keys()))
     }
 
-    /// Fails unless the root keys are right, and the present ones of all machines.
+    /// Checks that new data may be sealed: the root keys are this home directory's, and no other machine has
+    /// rotated them.
     pub(crate) fn check_sealing(&self) -> Result<(), ManagerError> {
         self.check_root_key()?;
         if let Some(stores) = self.stores() {
@@ -113,70 +120,90 @@ impl ClusterManager {
         if self.has_outdated_keys() { Err(OutdatedKeysError.into()) } else { Ok(()) }
     }
 
-    /// Looks whether somebody has replaced the files of the root keys since the daemon read them.
+    /// Checks whether a user has replaced the files of the root keys since the daemon read them, and reacts:
     ///
-    /// - If a cluster works, it needs the daemon's keys, so the daemon puts them back. The copied keys are
-    ///   returned, for reading backups.
-    /// - If nothing needs keys, the daemon uses the new ones from now on.
-    /// - If there are only clusters that can't be served, the new keys may be the right ones: the next start
-    ///   uses them.
+    /// - If a cluster is working, it needs the daemon's keys, so the daemon writes them back. The user's keys
+    ///   are returned, for reading backups.
+    /// - If nothing needs the daemon's keys, the daemon switches to the new ones.
+    /// - If all clusters are unavailable, the new keys may be the right ones. The next start uses them.
     ///
-    /// Unless `at_once` is set, it waits for the next call before it changes anything.
+    /// Unless `at_once` is set, the daemon reacts only on the next call, in case the user is still copying.
     pub(crate) fn follow_key_files(&self, at_once: bool) -> Result<Option<Arc<RootKeys>>, ManagerError> {
         let mut key_files = self.key_files.lock();
         let own = self.keys();
         if own.source().is_external() {
             return Ok(None);
         }
+
         let found = RootKeys::load(&self.home);
         if own.changed() == Some(KeyFile::Maker) {
-            // The daemon's key is the wrong one, and an operator may have put the right one back.
-            let found = found.and_then(|_| KeyRing::read(&self.home, own.source())).ok();
-            let is_right = |keys: &KeyRing| keys.changed().is_none() && keys.is_related(&own);
-            if let Some(keys) = found.filter(is_right) {
+            // The daemon has loaded a wrong `maker.key`, and an operator may have put the right one back.
+            if found.is_ok()
+                && let Ok(keys) = KeyRing::read(&self.home, own.source())
+                && keys.changed().is_none()
+                && keys.is_related(&own)
+            {
                 self.use_keys(keys);
             }
             return Ok(None);
         }
+
         if found.as_ref().is_ok_and(|found| found.is_same(&own)) {
             key_files.have_changed = false;
             return Ok(key_files.copied.clone());
         }
-        let were_changed = std::mem::replace(&mut key_files.have_changed, true);
-        if !(at_once || were_changed) || !self.has_home() {
+
+        let had_changed = std::mem::replace(&mut key_files.have_changed, true);
+        if !(at_once || had_changed) || !self.has_home() {
             return Ok(None);
         }
+        self.handle_replaced_keys(&mut key_files, &own, found)
+    }
+
+    /// Reacts to key files that no longer have the daemon's `own` keys, as [`Self::follow_key_files`]
+    /// describes.
+    fn handle_replaced_keys(
+        &self,
+        key_files: &mut KeyFiles,
+        own: &KeyRing,
+        found: Result<RootKeys, HomeError>,
+    ) -> Result<Option<Arc<RootKeys>>, ManagerError> {
         let is_used =
             self.clusters.has_any_served() || self.stores().is_some() || self.home.has_aws_records();
         if is_used && own.changed().is_none() {
-            let directory = self.put_keys_back(&own).map_err(OtherKeysError::NotPutBack)?;
+            let quarantine = self.put_keys_back(own).map_err(OtherKeysError::NotPutBack)?;
             tracing::warn!(
                 "somebody replaced root.key or maker.key, but the clusters need the former ones. The daemon has put them back. The \
                  others are in {}: restore a backup with  --keys {}",
-                directory.path().display(),
-                strongroom_os::terminal::quoted_path(directory.path())
+                quarantine.path().display(),
+                strongroom_os::terminal::quoted_path(quarantine.path())
             );
             key_files.copied = found.ok().map(Arc::new);
             return Ok(key_files.copied.clone());
         }
+
         let found = found?;
         if !is_used && own.changed().is_none() && self.needs_no_keys() {
-            let mut quarantine = Quarantine::create(&self.home, &own).map_err(OtherKeysError::NotReplaced)?;
-            let adopted = self.switch_keys(&KeyRing::new(Arc::new(found), &[]), &mut quarantine);
-            adopted.inspect_err(|_| quarantine.undo()).map_err(OtherKeysError::NotReplaced)?;
+            let mut quarantine = Quarantine::create(&self.home, own).map_err(OtherKeysError::NotReplaced)?;
+            if let Err(error) = self.switch_keys(&KeyRing::new(Arc::new(found), &[]), &mut quarantine) {
+                quarantine.undo();
+                return Err(OtherKeysError::NotReplaced(error).into());
+            }
             return Ok(None);
         }
+
+        // Only a restart can show which keys are right. Until then, keep one copy of the daemon's keys.
         let saved = match &key_files.saved {
             Some(saved) => saved.clone(),
             None => {
-                Quarantine::create(&self.home, &own).map_err(OtherKeysError::NotPutBack)?.path().to_owned()
+                Quarantine::create(&self.home, own).map_err(OtherKeysError::NotPutBack)?.path().to_owned()
             }
         };
         key_files.saved = Some(saved.clone());
         Err(OtherKeysError::NeedsRestart { former: saved }.into())
     }
 
-    /// Moves the files away, and writes those of the daemon's own keys.
+    /// Quarantines the key files that a user has copied in, and writes the daemon's own keys again.
     fn put_keys_back(&self, own: &KeyRing) -> io::Result<Quarantine> {
         let mut quarantine = Quarantine::create(&self.home, own)?;
         quarantine.move_in(self.home.root_key())?;
@@ -202,8 +229,8 @@ impl ClusterManager {
             && !AwsApi::ALL.into_iter().any(|api| self.has_api_data(api))
     }
 
-    /// Replaces the root keys of a home directory that needs none. What was made under the former ones is
-    /// moved away with them. The AWS APIs must be stopped.
+    /// Replaces the root keys of a home directory that no longer needs its own. Everything that was created
+    /// under the previous keys is quarantined with them. The AWS APIs must be stopped.
     pub(crate) fn adopt(&self, keys: &KeyRing, quarantine: &mut Quarantine) -> Result<(), ManagerError> {
         let _key_files = self.key_files.lock();
         Ok(self.switch_keys(keys, quarantine).map_err(OtherKeysError::NotReplaced)?)
@@ -215,18 +242,23 @@ impl ClusterManager {
             inventory.files.clear();
         });
 
-        // The logs of a former cluster may be in the folder already.
+        // Move the audit logs cluster by cluster, because the quarantine may already have a replaced
+        // cluster's logs.
         let logs = fs::read_dir(self.home.audit()).into_iter().flatten().flatten().map(|log| log.path());
         for path in [self.home.backups(), self.home.authorities()].into_iter().chain(logs) {
             quarantine.move_in(path)?;
         }
-        AwsApi::ALL.into_iter().try_for_each(|api| quarantine.move_records(api))?;
+        for api in AwsApi::ALL {
+            quarantine.move_records(api)?;
+        }
         self.home.prepare().map_err(io::Error::other)?;
+
         let keys = keys.clone().with_source(self.keys().source());
         if let Err(error) = keys.install(&self.home) {
             self.keys().install(&self.home)?;
             return Err(error);
         }
+
         self.logs.switch_root_keys(keys.first_root());
         self.backups.forget_all();
         self.use_keys(keys);
@@ -237,6 +269,7 @@ impl ClusterManager {
         Ok(())
     }
 
+    /// Makes the manager, the CAs and the backups use `keys`. No file is written.
     pub(crate) fn use_keys(&self, keys: KeyRing) {
         let keys = Arc::new(keys);
         self.authorities.switch_root_keys(&keys.roots());

@@ -1,7 +1,8 @@
-//! Records the slots, so that no command has to guess them when it writes a new `client.toml`.
+//! Records the slots of clusters, so that no command has to guess them when it writes a new `client.toml`.
 //!
-//! The inventory has this machine's order, including the slots of deleted clusters. With etcd, the
-//! installation's layout has the slots of all machines. A cluster's own record says whether it's hidden.
+//! The inventory has this machine's order of slots, including the slots of deleted clusters. With etcd, the
+//! installation's layout has the slots of all machines. Whether a cluster is hidden, and so has no slot, is
+//! stored in the cluster itself.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,17 +21,21 @@ impl ClusterManager {
     /// Copies the slots of `client.toml` into the inventory, unless the file is lost.
     pub(super) fn copy_slots_to_inventory(&self) {
         self.inventory().change(|inventory| {
-            let content = read_intact(ListedFile::ClientConfig, &self.home.client_config());
-            let file = content.and_then(|content| ClientFile::parse(&content).ok());
-            if let Some(names) = file.map(|file| file.slots()).filter(|names| !names.is_empty()) {
+            let Some(content) = read_intact(ListedFile::ClientConfig, &self.home.client_config()) else {
+                return;
+            };
+            let Ok(file) = ClientFile::parse(&content) else { return };
+
+            let names = file.slots();
+            if !names.is_empty() {
                 inventory.set_slots(names);
                 inventory.files.insert(ListedFile::ClientConfig);
             }
         });
     }
 
-    /// Brings the records up to date with `client.toml`, and returns them. `allocates` says that a command is
-    /// about to write the file, so new clusters get their slots in etcd.
+    /// Updates the recorded slots from `client.toml`, and returns them. `allocates` is set when a command is
+    /// about to write that file, and gives new clusters their slots in etcd.
     pub(crate) fn record_slots(&self, allocates: bool) -> Slots {
         self.copy_slots_to_inventory();
         let inventory = self.inventory().get();
@@ -45,15 +50,17 @@ impl ClusterManager {
                 visible.push(name);
             }
         }
+
         let stores = self.stores();
         if let Some(stores) = &stores {
             add_shared_slots(&mut slots, &self.share_layout(stores, &[]), &visible);
         }
 
+        // The slots are unknown if a `client.toml` has existed, its order is lost, and several clusters need
+        // a slot. If the inventory was lost too, clusters that only commands create show that the file has
+        // existed.
         let unrecorded: Vec<_> =
-            (inventory.clusters.iter()).filter(|(name, _)| needs_slot(name, &slots)).collect();
-
-        // If the inventory was lost too, clusters that only commands create show that a file existed.
+            inventory.clusters.iter().filter(|(name, _)| needs_slot(name, &slots)).collect();
         let from_commands =
             unrecorded.iter().filter(|(name, listed)| !is_managed_cluster(name) && !listed.is_shared);
         let had_file = inventory.files.contains(&ListedFile::ClientConfig) || from_commands.count() > 1;
@@ -69,7 +76,8 @@ impl ClusterManager {
         slots
     }
 
-    /// Tells the other machines this one's slots and names, and gives the clusters `new` the next slots.
+    /// Publishes this machine's slots and cluster names in etcd, and gives the clusters in `new` the next
+    /// free slots. Returns the resulting layout.
     pub(super) fn share_layout(&self, stores: &SharedStores, new: &[String]) -> Layout {
         let order = self.inventory().get().slots;
         let update = self.layout_update(stores, &order);
@@ -86,7 +94,7 @@ impl ClusterManager {
         })
     }
 
-    /// Returns the change that puts this machine into the layout, with this order of slots.
+    /// Returns a function that writes this machine's entry into a layout, with the slots in `order`.
     pub(crate) fn layout_update(
         &self,
         stores: &SharedStores,
@@ -107,7 +115,7 @@ impl ClusterManager {
         move |layout| layout.update(id, own.clone(), &others)
     }
 
-    /// Puts the clusters into alphabetical order if their slots are unknown, and returns whether they were.
+    /// If the slots are unknown, assigns them in alphabetical order and returns true.
     pub(crate) fn give_up_unknown_slots(&self) -> bool {
         let slots = self.record_slots(false);
         if !slots.is_unknown {
@@ -127,7 +135,8 @@ impl ClusterManager {
         Ok(self.clusters.get(name)?.cluster().set_hidden(is_hidden)?)
     }
 
-    /// Returns whether a cluster is hidden. This moves the marker of version 0.5 into the cluster's record.
+    /// Returns whether a cluster is hidden. Version 0.5 stored that flag in a marker file, which this method
+    /// migrates into the cluster.
     fn is_hidden(&self, cluster: &Cluster) -> bool {
         let marker = self.home.legacy_slot_marker(cluster.name());
         if !marker.exists() {
@@ -144,7 +153,7 @@ impl ClusterManager {
     }
 }
 
-/// Adds the slots that the installation has given these clusters.
+/// Adds the slots that the installation's layout has for the clusters in `names`.
 fn add_shared_slots(slots: &mut Slots, layout: &Layout, names: &[String]) {
     for name in names {
         if let Some(slot) = layout.slot_of(name) {

@@ -1,4 +1,5 @@
-//! A cluster or an AWS API that the daemon can't serve, and the advice that loses the least.
+//! The error for a cluster or an AWS API that the daemon can't serve. Its message recommends the way of
+//! recovering that loses the least data.
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,33 +18,36 @@ use crate::cluster::ServiceError;
 use crate::manager::StartError;
 use crate::manager::startup::opening::OpenError;
 
-/// A part that keeps its name and its files without being served. Whoever asks for it gets this error.
+/// Why a part can't be served. The part keeps its name and its files, and requests for it fail with this
+/// error.
 pub struct UnavailableError {
     part: Part,
     cause: String,
     hint: RecoveryHint,
-    /// The advice names a backup only when it's shown, because backups come, go and get damaged.
+    /// The backup to recommend is chosen only when the error is displayed, because backups are created,
+    /// deleted and corrupted in the meantime.
     backups: Arc<Backups>,
 }
 
-/// What brings a part back.
+/// How an unavailable part can be recovered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RecoveryHint {
-    /// The daemon opens it when the cause is gone.
+    /// The daemon opens the part by itself once the cause is gone.
     Retry,
-    /// The cause says what to do.
+    /// The message of the cause already says what to do.
     InCause,
-    /// Only the commit marker is wrong.
+    /// Accept the store, because only its commit marker is wrong.
     Accept,
-    /// Changes are lost, but the store has more than any backup.
+    /// Accept the store although it has lost changes, because it's still newer than any backup.
     AcceptOlder,
-    /// The store is intact, but isn't the last one. Somebody may have put it there on purpose.
+    /// Restore or accept. The store is intact but isn't the one that was served last, which may be
+    /// intentional.
     RestoreOrAccept,
-    /// Data is lost.
+    /// Restore a backup, because data is lost.
     Restore,
-    /// The store is gone, and an empty one would hide that.
+    /// Restore, or give the part up. The store is gone, and creating an empty one would hide the loss.
     RestoreOrGiveUp,
-    /// The cluster is gone, and another one in etcd has its name.
+    /// The cluster is gone, and a different cluster in etcd has its name. Accept that cluster.
     AcceptOtherCluster,
 }
 
@@ -52,10 +56,10 @@ impl UnavailableError {
         Self { part, cause, hint, backups: Arc::clone(backups) }
     }
 
-    /// Describes a store that doesn't open.
+    /// Creates the error for a store that can't be opened.
     pub(crate) fn store(part: Part, error: &StoreError, backups: &Arc<Backups>) -> Self {
         let hint = match (error.kind(), error) {
-            // A bad sector doesn't pass.
+            // A device error, such as a bad sector, is permanent.
             (_, StoreError::Io { error, .. }) if is_device_error(error) => RecoveryHint::Restore,
             (StoreErrorKind::Temporary, _) => RecoveryHint::Retry,
             (StoreErrorKind::Marker, _) => RecoveryHint::Accept,
@@ -69,59 +73,58 @@ impl UnavailableError {
         Self::new(part, error.cause(), hint, backups)
     }
 
+    /// Creates the error for a cluster that can't be opened or started.
     pub(super) fn cluster(name: String, error: &OpenError, backups: &Arc<Backups>) -> Self {
         let part = Part::Cluster(name);
+        let mut cause = error.to_string();
+
         let hint = match error {
             OpenError::Unreadable { error, .. } => match error {
                 ClusterError::Store(error) => return Self::store(part, error, backups),
                 ClusterError::Damaged { .. } | ClusterError::WornOut { .. } => RecoveryHint::Restore,
-                // The commit that records the start has failed.
+                // There was no space for the commit that records the cluster's start.
                 ClusterError::Other(error) if error.code == ReturnCode::DEVICE_MEMORY => RecoveryHint::Retry,
                 _ => RecoveryHint::InCause,
             },
-            OpenError::InEtcd(MachinesError::Cluster { error: cause, .. })
-                if matches!(**cause, ClusterError::OtherRoot) =>
+            OpenError::InEtcd(MachinesError::Cluster { error: inner, .. })
+                if matches!(**inner, ClusterError::OtherRoot) =>
             {
-                let cause = format!(
-                    "{error}. If another machine has rotated the root keys, copy them to a directory here, and run \
-                     `strongroom root-keys rotate --keys FOLDER`. Otherwise its first record is damaged"
-                );
-                return Self::new(part, cause, RecoveryHint::Restore, backups);
+                cause += ". If another machine has rotated the root keys, copy them to a directory here, and run \
+                          `strongroom root-keys rotate --keys FOLDER`. Otherwise its first record is damaged";
+                RecoveryHint::Restore
             }
             OpenError::Lost(_) | OpenError::LostInEtcd => RecoveryHint::RestoreOrGiveUp,
             OpenError::OtherClusterInEtcd => RecoveryHint::AcceptOtherCluster,
             OpenError::OtherCluster(_) => RecoveryHint::RestoreOrAccept,
             OpenError::InEtcd(_) => RecoveryHint::Restore,
-            // Each attempt counts as a start of the cluster, so only a lack of space is retried.
+            // Each attempt counts as a start of the cluster, so only a full disk is worth retrying.
             OpenError::Service(ServiceError::Start(HomeError::Io { error, .. }))
                 if error.kind() == std::io::ErrorKind::StorageFull =>
             {
                 RecoveryHint::Retry
             }
             OpenError::Service(_) => {
-                return Self::new(
-                    part,
-                    format!("{error}. Correct that, and restart the daemon"),
-                    RecoveryHint::InCause,
-                    backups,
-                );
+                cause += ". Correct that, and restart the daemon";
+                RecoveryHint::InCause
             }
-            OpenError::Start(StartError::Etcd(MachinesError::Cluster { error: cause, .. }))
-                if matches!(**cause, ClusterError::Store(StoreError::Stopped(_))) =>
+            OpenError::Start(StartError::Etcd(MachinesError::Cluster { error: inner, .. }))
+                if matches!(**inner, ClusterError::Store(StoreError::Stopped(_))) =>
             {
                 RecoveryHint::InCause
             }
             OpenError::Start(_) => RecoveryHint::Retry,
             OpenError::Renamed { .. } => RecoveryHint::InCause,
         };
-        Self::new(part, error.to_string(), hint, backups)
+        Self::new(part, cause, hint, backups)
     }
 
+    /// Logs the error, and returns it.
     pub(crate) fn logged(self) -> Self {
         self.log();
         self
     }
 
+    /// Logs the error, with `--home` added to the commands that it recommends.
     pub(super) fn log(&self) {
         tracing::error!("{}", CommandTarget::of_home(self.backups.home().path()).complete(&self.to_string()));
     }
@@ -135,20 +138,24 @@ impl UnavailableError {
         self.hint == RecoveryHint::RestoreOrGiveUp
     }
 
-    /// Returns whether all data is probably there, so that a restore would lose some for nothing.
+    /// Returns whether all data is probably intact, so that a restore would lose changes needlessly.
     pub(crate) const fn is_intact(&self) -> bool {
         matches!(self.hint, RecoveryHint::Retry | RecoveryHint::Accept)
+    }
+
+    fn restore_command(&self) -> String {
+        restore_command(&self.part, &self.backups)
     }
 }
 
 impl fmt::Display for UnavailableError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The problem of an API always follows a sentence that names the API.
+        // An API's error needs no prefix, because it always follows a sentence that names the API.
         if let Part::Cluster(name) = &self.part {
             write!(f, "cluster {name} can't be served: ")?;
         }
         f.write_str(&self.cause)?;
-        let restore = || restore_command(&self.part, &self.backups);
+
         match self.hint {
             RecoveryHint::InCause => Ok(()),
             RecoveryHint::Retry => f.write_str(". Nothing is lost, and the daemon retries every few seconds"),
@@ -161,15 +168,21 @@ impl fmt::Display for UnavailableError {
                 accept_command(&self.part)
             ),
             RecoveryHint::Restore => {
-                write!(f, ". {} replaces it with a backup, and keeps the current files", restore())
+                write!(
+                    f,
+                    ". {} replaces it with a backup, and keeps the current files",
+                    self.restore_command()
+                )
             }
             RecoveryHint::RestoreOrAccept => write!(
                 f,
                 ". {} replaces it with a backup, and keeps the current files. To serve it as it is instead, run {}",
-                restore(),
+                self.restore_command(),
                 accept_command(&self.part)
             ),
-            RecoveryHint::RestoreOrGiveUp => write!(f, ". {}", restore_or_give_up(&self.part, &restore())),
+            RecoveryHint::RestoreOrGiveUp => {
+                write!(f, ". {}", restore_or_give_up(&self.part, &self.restore_command()))
+            }
             RecoveryHint::AcceptOtherCluster => {
                 if let Part::Cluster(name) = &self.part {
                     let selection = format!("--cluster {name} --name NAME");
@@ -195,7 +208,8 @@ pub(crate) fn restore_command(part: &Part, backups: &Backups) -> String {
     let selection = match part {
         Part::Cluster(name) => {
             let nodes = backups.inventory().get().clusters.get(name).map_or(0, |listed| listed.nodes.len());
-            // The command's default is two, and the clusters of the APIs get their nodes back anyway.
+            // `--nodes` defaults to two, and the clusters of the APIs get their nodes back without the
+            // option.
             let is_default = matches!(nodes, 0 | 2) || AwsApi::of_cluster(name).is_some();
             if is_default { format!("--name {name}") } else { format!("--name {name} --nodes {nodes}") }
         }
@@ -205,15 +219,14 @@ pub(crate) fn restore_command(part: &Part, backups: &Backups) -> String {
     restore_from(backups.newest_with(part), &selection)
 }
 
-/// Returns the command that restores the files from the newest backup that has the file with this name.
+/// Returns the command that restores the files from the newest backup that contains the file `name`.
 pub(crate) fn restore_file_command(name: &str, backups: &Backups) -> String {
-    // Without the option, a restore leaves out the settings that a stranger's image could abuse.
+    // Without `--all-settings`, a restore leaves out the settings that an untrusted archive could abuse.
     let has_settings =
         [ListedFile::ClientConfig, ListedFile::DaemonConfig].iter().any(|file| file.name() == name);
-    restore_from(
-        backups.newest_with_file(name),
-        if has_settings { "--only files --all-settings" } else { "--only files" },
-    )
+    let selection = if has_settings { "--only files --all-settings" } else { "--only files" };
+
+    restore_from(backups.newest_with_file(name), selection)
 }
 
 fn restore_from(backup: Option<Arc<BackupInfo>>, selection: &str) -> String {
@@ -222,7 +235,8 @@ fn restore_from(backup: Option<Arc<BackupInfo>>, selection: &str) -> String {
     format!("`strongroom backup restore {source} {selection}`")
 }
 
-/// Returns the advice for a part that the inventory lists, and that is gone.
+/// Returns the hint for a part that is gone although the inventory lists it. `restore` is the restore
+/// command.
 pub(crate) fn restore_or_give_up(part: &Part, restore: &str) -> String {
     let give_up = match part {
         Part::Cluster(name) => format!("`strongroom cluster delete --cluster {name}`"),
@@ -239,12 +253,13 @@ fn accept_command(part: &Part) -> String {
     }
 }
 
-/// Returns the revision of a part in its newest backup: 0 without a backup, and the highest if it's unknown.
+/// Returns the revision of a part in its newest backup. Returns 0 if there is no backup, and `u64::MAX` if
+/// the backup can't be read.
 fn backed_up_revision(part: &Part, backups: &Backups) -> u64 {
     let Some(newest) = backups.newest_with(part) else { return 0 };
-    let revision = backups.read(&newest.id).ok().and_then(|image| match part {
-        Part::Cluster(name) => Some(image.cluster(name)?.layout.revision),
-        Part::Api(api) => Some(image.installation.api(api.name())?.revision),
+    let revision = backups.read(&newest.id).ok().and_then(|archive| match part {
+        Part::Cluster(name) => Some(archive.cluster(name)?.layout.revision),
+        Part::Api(api) => Some(archive.installation.api(api.name())?.revision),
         Part::Files => None,
     });
     revision.unwrap_or(u64::MAX)

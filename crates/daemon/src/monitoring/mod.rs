@@ -1,4 +1,5 @@
-//! Starts and stops the console and the server for metrics.
+//! Runs the web console and the server for Prometheus metrics. The submodules supply their content, and
+//! `problems/` also decides what `strongroom status` reports.
 
 mod certificates;
 mod disk;
@@ -25,42 +26,44 @@ use strongroom_monitor::{Console, Mark, MarkKind, Metrics, Moment};
 use self::source::ManagerSource;
 use crate::manager::{ClusterManager, ManagerError};
 
-/// The port of the metrics.
+/// The default port of the metrics server.
 const METRICS_PORT: u16 = 9464;
-/// The random bytes in the console's token, which has two hex digits for each.
+/// The number of random bytes in the console's access token, which is written in hex.
 const TOKEN_BYTES: usize = 16;
 
 /// `[metrics]` in the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct MetricsConfig {
-    /// The address to listen at.
-    #[serde(default = "metrics_address", deserialize_with = "strongroom_text::deserialize_socket_address")]
+    /// The address to listen on.
+    #[serde(
+        default = "default_metrics_address",
+        deserialize_with = "strongroom_text::deserialize_socket_address"
+    )]
     pub(crate) listen: SocketAddr,
 }
 
-/// The address of the metrics unless the configuration has another.
-fn metrics_address() -> SocketAddr {
+fn default_metrics_address() -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], METRICS_PORT))
 }
 
-/// The console or the server for metrics can't start or stop.
+/// Why the console or the metrics server can't start or stop.
 #[derive(Debug, thiserror::Error)]
 pub enum MonitorError {
-    /// It can't listen.
+    /// A server can't listen on its address.
     #[error("{server} can't listen on {address}: {error}")]
     Listen {
-        /// Which of them.
+        /// The server's name, for the message.
         server: &'static str,
-        /// Its address.
+        /// The requested address.
         address: SocketAddr,
         /// The system's error.
         error: io::Error,
     },
-    /// The console's file stays.
+    /// The file that makes the console resume after a restart can't be removed.
     #[error("the console has stopped, but will start again with the daemon: can't remove {}: {error}", path.display())]
     Remove {
-        /// The file.
+        /// The path of `console.json`.
         path: PathBuf,
         /// The system's error.
         error: io::Error,
@@ -73,7 +76,7 @@ impl From<MonitorError> for RequestError {
     }
 }
 
-/// The console and the server for metrics of a daemon, if they run.
+/// The console and the metrics server of a daemon. Either can be started at any time.
 pub(crate) struct Monitors {
     manager: Arc<ClusterManager>,
     source: Arc<ManagerSource>,
@@ -84,12 +87,12 @@ pub(crate) struct Monitors {
 struct RunningConsole {
     server: Console,
     token: String,
-    /// Whether it only runs because it ran before the daemon's restart. Then a command may still choose its
-    /// address.
+    /// Whether the console runs only because it ran before the daemon's restart. If so, a command may still
+    /// move it to another address.
     is_resumed: bool,
 }
 
-/// The content of `console.json`, by which an open page finds the next daemon.
+/// The content of `console.json`. The next daemon reuses both values, so that an open page keeps working.
 #[derive(Serialize, Deserialize)]
 struct SavedConsole {
     address: SocketAddr,
@@ -106,12 +109,12 @@ impl Monitors {
         }
     }
 
-    /// Returns what is wrong with the daemon and each cluster, also while no console runs.
+    /// Returns the problems of the daemon and of each cluster, whether or not the console is running.
     pub(crate) fn problems(&self) -> Vec<ClusterTroubles> {
         problems::problems(&self.manager, &self.source.consistency)
     }
 
-    /// Returns the last calls of a cluster that failed, the oldest first.
+    /// Returns the most recent failed calls of a cluster, oldest first.
     pub(crate) fn failed_calls(
         &self,
         cluster: &str,
@@ -137,40 +140,32 @@ impl Monitors {
         Ok(described.collect())
     }
 
-    /// Starts what isn't running yet, and returns the addresses of both.
+    /// Starts each server that has an address and isn't running yet. Returns the addresses of the running
+    /// servers.
     pub(crate) fn start(
         &self,
         console: Option<SocketAddr>,
         metrics: Option<SocketAddr>,
     ) -> Result<MonitorStatus, MonitorError> {
-        let manager = &self.manager;
-        let failed = |server, address, error| MonitorError::Listen { server, address, error };
         let mut running_console = self.console.lock();
-        if let Some(listen) = console {
-            let is_elsewhere = |server: &Console| listen.port() != 0 && listen != server.local_addr();
-            running_console.take_if(|running| running.is_resumed && is_elsewhere(&running.server));
-            match &mut *running_console {
-                Some(running) => running.is_resumed = false,
-                None => {
-                    let started = RunningConsole::start(
-                        &self.source,
-                        listen,
-                        hex(&random::bytes::<TOKEN_BYTES>()),
-                        false,
-                    );
-                    let running = started.map_err(|error| failed("the console", listen, error))?;
-                    running.save(manager);
-                    *running_console = Some(running);
-                }
-            }
+        if let Some(address) = console {
+            self.start_console(&mut running_console, address).map_err(|error| MonitorError::Listen {
+                server: "the console",
+                address,
+                error,
+            })?;
         }
+
         let mut running_metrics = self.metrics.lock();
-        if let (Some(listen), None) = (metrics, &*running_metrics) {
-            let started = Metrics::start(listen, self.source.clone());
-            *running_metrics =
-                Some(started.map_err(|error| failed("the server for metrics", listen, error))?);
+        if let Some(address) = metrics
+            && running_metrics.is_none()
+        {
+            let started = Metrics::start(address, self.source.clone())
+                .map_err(|error| MonitorError::Listen { server: "the server for metrics", address, error })?;
+            *running_metrics = Some(started);
         }
-        manager.shared_state().set_measured(running_console.is_some() || running_metrics.is_some());
+
+        self.manager.shared_state().set_measured(running_console.is_some() || running_metrics.is_some());
         Ok(MonitorStatus {
             console: running_console
                 .as_ref()
@@ -179,39 +174,63 @@ impl Monitors {
         })
     }
 
-    /// Starts the console where it ran before the daemon's restart, if it did. The daemon also works without
-    /// it.
+    /// Starts the console with a new token, unless it's running. A console that was only resumed is replaced
+    /// if it listens on another address than the requested one.
+    fn start_console(&self, console: &mut Option<RunningConsole>, address: SocketAddr) -> io::Result<()> {
+        console.take_if(|running| {
+            running.is_resumed && address.port() != 0 && address != running.server.local_addr()
+        });
+        if let Some(running) = console {
+            running.is_resumed = false;
+            return Ok(());
+        }
+
+        let token = hex(&random::bytes::<TOKEN_BYTES>());
+        let running = RunningConsole::start(&self.source, address, token, false)?;
+        running.save(&self.manager);
+        *console = Some(running);
+        Ok(())
+    }
+
+    /// Starts the console again if it ran before the daemon's restart. A failure is only logged, because the
+    /// daemon works without the console.
     pub(crate) fn resume_console(&self) {
-        let manager = &self.manager;
-        let path = manager.home().console();
+        let path = self.manager.home().console();
         let Ok(content) = fs::read(&path) else { return };
-        let saved = serde_json::from_slice::<SavedConsole>(&content)
-            .ok()
-            .filter(|saved| saved.token.len() >= 2 * TOKEN_BYTES);
-        let saved = saved.ok_or_else(|| io::Error::other("the file is damaged"));
-        match saved.and_then(|saved| RunningConsole::start(&self.source, saved.address, saved.token, true)) {
+
+        let resumed = match serde_json::from_slice::<SavedConsole>(&content) {
+            Ok(saved) if saved.token.len() >= 2 * TOKEN_BYTES => {
+                RunningConsole::start(&self.source, saved.address, saved.token, true)
+            }
+            _ => Err(io::Error::other("the file is damaged")),
+        };
+
+        match resumed {
             Ok(running) => *self.console.lock() = Some(running),
             Err(error) => {
                 tracing::warn!(
                     "the console of {} can't start: {error}; run `strongroom console`",
                     path.display()
                 );
-                // Whoever listens there could read the token from a page that somebody reloads.
+                // Discard the token. Another program on that address would receive it when a user reloads the
+                // page.
                 let _ = files::remove(&path);
             }
         }
     }
 
-    /// Stops the console, and forgets its address and its token.
+    /// Stops the console, and deletes its saved address and token.
     pub(crate) fn stop_console(&self) -> Result<MonitorStatus, MonitorError> {
         self.console.lock().take();
+        // Without addresses, this call only updates the measuring and returns the status.
         let status = self.start(None, None)?;
+
         let path = self.manager.home().console();
         files::remove(&path).map_err(|error| MonitorError::Remove { path, error })?;
         Ok(status)
     }
 
-    /// Stops both, because the daemon stops.
+    /// Stops both servers at shutdown. The console's file stays, so that the next daemon resumes the console.
     pub(crate) fn stop(&self) {
         self.console.lock().take();
         self.metrics.lock().take();
@@ -229,13 +248,14 @@ impl RunningConsole {
         Ok(Self { server, token, is_resumed })
     }
 
-    /// Saves the address and the token. On a full disk the console is needed most, so it also runs without
-    /// that.
+    /// Saves the address and the token for the next daemon. A failure is only logged, because the console is
+    /// needed most when the disk is full.
     fn save(&self, manager: &ClusterManager) {
         let path = manager.home().console();
         let token = self.token.clone();
         let content =
             serde_json::json!(SavedConsole { address: self.server.local_addr(), token }).to_string();
+
         if let Err(error) = files::replace(&path, content.as_bytes(), files::PRIVATE) {
             tracing::warn!(
                 "the console won't start again with the daemon: can't write {}: {error}",
@@ -245,18 +265,17 @@ impl RunningConsole {
     }
 }
 
-/// Marks what has happened without a request: to the clock, to nodes and to commits. The daemon calls this
-/// each second.
+/// Adds marks to the timelines for what has happened without a request: clock jumps, changes of nodes and
+/// slow commits. The daemon calls this function every second.
 pub(crate) fn update_timelines(manager: &ClusterManager) {
     let jump = manager.shared_state().clock.follow();
+
     for service in manager.services() {
-        service.follow();
+        service.update_timeline();
         if let Some(distance) = &jump {
             let mark = Mark::new(MarkKind::Clock, format!("The system's clock jumped {distance}"));
-            service
-                .interceptor()
-                .timeline
-                .mark(mark.because("All earlier times moved with it"), Moment::now());
+            let mark = mark.because("All earlier times moved with it");
+            service.interceptor().timeline.mark(mark, Moment::now());
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Restores the records of an AWS API.
+//! Restores the records of an AWS API from a backup archive.
 
 use strongroom_aws_private_ca::Restoration;
 use strongroom_cluster::{ClusterError, Image, SystemClock};
@@ -12,50 +12,57 @@ use super::corrupt_in_etcd::save_raw_records;
 use super::{Recovery, RecoveryError};
 use crate::manager::quarantine::Quarantine;
 
-/// The first format whose certificates all have check digits in their serial numbers.
-const WITH_CHECK_DIGITS: u32 = 5;
+/// The first archive format in which all certificates of Private CA have check digits in their serial
+/// numbers.
+const FIRST_FORMAT_WITH_CHECK_DIGITS: u32 = 5;
 
 impl Recovery<'_> {
-    /// Replaces the records of an API by those of an image. The APIs must be stopped.
+    /// Replaces the records of an API with those in an archive. The APIs must be stopped.
     pub(super) fn restore_records(
         &self,
         api: AwsApi,
-        image: &mut Image,
+        archive: &mut Image,
         quarantine: &mut Quarantine,
     ) -> Result<(), RecoveryError> {
         let manager = self.manager;
         if api == AwsApi::CloudHsm {
-            manager.backups().add_nested(image)?;
+            manager.backups().add_nested(archive)?;
         }
-        // A deletion that is due by now may have been canceled after the backup.
+
+        // Move the confirmed time back to the backup. A deletion that the restored records schedule may have
+        // been canceled after the backup, so it must not run immediately.
         let confirmed = manager.confirmed_time();
-        confirmed.set(image.header.created.min(confirmed.now()));
+        confirmed.set(archive.header.created.min(confirmed.now()));
+
         let home = manager.home();
         quarantine.move_records(api).map_err(|error| quarantine.move_error(error))?;
 
-        let revision = image.installation.api(api.name()).map_or(0, |records| records.revision);
+        let revision = archive.installation.api(api.name()).map_or(0, |records| records.revision);
         let restoration = Restoration {
             millis: SystemClock::since_epoch().as_millis() as u64,
-            may_lack_check_digits: image.format < WITH_CHECK_DIGITS,
+            may_lack_check_digits: archive.format < FIRST_FORMAT_WITH_CHECK_DIGITS,
         };
-        let records = image.api_records(api.name()).map(|record| {
+        let records = archive.api_records(api.name()).map(|record| {
             let (key, value) = record?;
             let value = if api == AwsApi::PrivateCa { restoration.adapt(&key, value) } else { value };
             Ok((key, value))
         });
+
         let Some(stores) = manager.stores() else {
             let store = SledStore::open(&home.records_of(api))?;
             manager.inventory().change(|inventory| inventory.apis.insert(api));
             manager.local_stores.replace(Part::Api(api), &store);
             return wiping_stack(|| replace_records(&store, records, revision));
         };
+
         manager.inventory().change(|inventory| inventory.apis.remove(&api));
-        if let Some(damaged) = stores.damaged_records(api.name())? {
+        if let Some(corrupt) = stores.damaged_records(api.name())? {
             let records = wiping_stack(|| records.collect::<Result<_, ClusterError>>())?;
-            // No cluster's name has a dot.
-            save_raw_records(quarantine, &format!("{}.api", api.name()), &damaged.raw)?;
-            return Ok(damaged.replace(Snapshot { revision, records })?);
+            // The suffix keeps the file apart from those of clusters, whose names have no dot.
+            save_raw_records(quarantine, &format!("{}.api", api.name()), &corrupt.raw)?;
+            return Ok(corrupt.replace(Snapshot { revision, records })?);
         }
+
         let store = stores.records(api.name())?;
         let written = wiping_stack(|| replace_records(&*store, records, revision));
         if let Some(shared) = store.shared() {
@@ -64,44 +71,60 @@ impl Recovery<'_> {
         written
     }
 
-    /// Has the CloudHSM API describe the nodes that exist now. Those of `absent` that were closed lose their
-    /// HSMs. Returns a warning if that fails.
-    pub(super) fn match_hsms(&self, mut absent: Vec<String>) -> Option<String> {
+    /// Makes the CloudHSM API's records describe the nodes that exist after a restore. Each cluster in
+    /// `absent` that was closed loses its HSMs. Returns a warning if the update fails.
+    pub(super) fn sync_hsm_records(&self, mut absent: Vec<String>) -> Option<String> {
         let manager = self.manager;
         absent.retain(|name| {
             !manager.inventory().get().clusters.contains_key(name)
                 && manager.problem_of(&Part::Cluster(name.clone())).is_none()
         });
-        let error = manager.apis()?.service(AwsApi::CloudHsm)?.follow_restore(&absent).err()?;
+
+        let service = manager.apis()?.service(AwsApi::CloudHsm)?;
+        let error = service.follow_restore(&absent).err()?;
         Some(format!("The CloudHSM API may list other HSMs than its clusters have: {}", error.message))
     }
 }
 
-/// Returns whether a part is the records of the CloudHSM API, or one of its clusters.
-pub(super) fn is_of_cloudhsm_api(part: &Part) -> bool {
+/// Returns whether a part is the records of the CloudHSM API, or one of that API's clusters.
+pub(super) fn belongs_to_cloudhsm_api(part: &Part) -> bool {
     match part {
         Part::Cluster(name) => is_managed_cluster(name),
         part => *part == Part::Api(AwsApi::CloudHsm),
     }
 }
 
-/// Replaces all records of a store. Its revision is at least the backup's, so that the two stay comparable.
+/// Replaces all records of a store, in batches. The store's final revision is at least `backed_up`, so that
+/// it can still be compared with the backup's revision.
 fn replace_records(
     store: &dyn Store,
     records: impl Iterator<Item = Result<(Vec<u8>, Vec<u8>), ClusterError>>,
     backed_up: Revision,
 ) -> Result<(), RecoveryError> {
-    let Snapshot { mut revision, records: present } = store.load()?;
-    let mut unreadable = None;
-    let deleted = present.into_iter().map(|(key, _)| Write { key, value: None });
-    let added = records.map_while(|record| record.map_err(|error| unreadable = Some(error)).ok());
-    let added = added.map(|(key, value)| Write { key, value: Some(value) });
-    let mut batches = store.batch_limit().split(deleted.chain(added)).peekable();
+    let Snapshot { mut revision, records: existing } = store.load()?;
+
+    // The records are streamed, so a read error ends the iteration, and is returned after the last batch.
+    let mut read_error = None;
+    let deletions = existing.into_iter().map(|(key, _)| Write { key, value: None });
+    let additions = records.map_while(|record| match record {
+        Ok((key, value)) => Some(Write { key, value: Some(value) }),
+        Err(error) => {
+            read_error = Some(error);
+            None
+        }
+    });
+
+    let mut batches = store.batch_limit().split(deletions.chain(additions)).peekable();
     while let Some(batch) = batches.next() {
-        let next = if batches.peek().is_some() { revision + 1 } else { backed_up.max(revision + 1) };
+        let is_last = batches.peek().is_none();
+        let next = if is_last { backed_up.max(revision + 1) } else { revision + 1 };
         store.copy(revision, batch, next)?;
         revision = next;
     }
     drop(batches);
-    unreadable.map_or(Ok(()), |error| Err(error.into()))
+
+    match read_error {
+        Some(error) => Err(error.into()),
+        None => Ok(()),
+    }
 }

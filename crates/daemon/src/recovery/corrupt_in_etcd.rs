@@ -1,4 +1,5 @@
-//! Makes room in etcd for the backup of a cluster whose records there are damaged.
+//! Moves the corrupt records of a cluster from etcd into the quarantine, so that a backup can
+//! replace them.
 
 use base64ct::{Base64, Encoding};
 use serde_json::json;
@@ -12,8 +13,8 @@ use crate::manager::quarantine::Quarantine;
 use crate::manager::startup::opening::{OpenError, Opened};
 
 impl Recovery<'_> {
-    /// Moves the records of a cluster from etcd into a file, if the cluster is there and can't be served.
-    pub(super) fn take_from_etcd(
+    /// Moves the records of a cluster from etcd into a file, if the cluster is in etcd and can't be served.
+    pub(super) fn quarantine_from_etcd(
         &self,
         name: &str,
         quarantine: &mut Quarantine,
@@ -22,11 +23,12 @@ impl Recovery<'_> {
         if !stores.look()?.clusters.iter().any(|other| other == name) {
             return Ok(());
         }
-        self.discard_if_damaged(&stores, name, quarantine)
+
+        self.discard_if_corrupt(&stores, name, quarantine)
             .map_err(|error| RecoveryError::NotDiscarded(name.to_owned(), Box::new(error)))
     }
 
-    fn discard_if_damaged(
+    fn discard_if_corrupt(
         &self,
         stores: &SharedStores,
         name: &str,
@@ -34,7 +36,9 @@ impl Recovery<'_> {
     ) -> Result<(), StartError> {
         let store = stores.store_of(name).map_err(MachinesError::Store)?;
         let records = store.read_abandoned().map_err(MachinesError::Store)?;
-        // Another machine may have repaired it. A repair after this look makes the deletion fail.
+
+        // Open the cluster again, because another machine may have repaired it. If a repair comes after this
+        // check, discarding the records fails.
         let manager = self.manager;
         let opened = open_shared(
             manager.home(),
@@ -50,7 +54,8 @@ impl Recovery<'_> {
         }
         save_raw_records(quarantine, name, &records)?;
 
-        // After a crash, the cluster must count as lost, and not as deleted by another machine.
+        // If the daemon crashes after the discard, the cluster must count as lost, and not as deleted by
+        // another machine.
         manager
             .inventory()
             .change(|inventory| inventory.clusters.entry(name.to_owned()).or_default().is_shared = false);
@@ -58,16 +63,19 @@ impl Recovery<'_> {
     }
 }
 
-/// Writes a file with a line of JSON for each record, as etcd's HTTP interface takes it.
+/// Saves records in the quarantine, with one line of JSON for each, in the format of etcd's HTTP API.
 pub(super) fn save_raw_records(
     quarantine: &mut Quarantine,
     name: &str,
     records: &[EtcdRecord],
 ) -> Result<(), MachinesError> {
-    let line = |record: &EtcdRecord| {
-        let [key, value] = [&record.key, &record.value].map(|bytes| Base64::encode_string(bytes));
-        json!({"key": key, "value": value}).to_string() + "\n"
-    };
-    let lines: String = records.iter().map(line).collect();
+    let mut lines = String::new();
+    for record in records {
+        let key = Base64::encode_string(&record.key);
+        let value = Base64::encode_string(&record.value);
+        lines += &json!({"key": key, "value": value}).to_string();
+        lines.push('\n');
+    }
+
     quarantine.write_file(&format!("{name}.etcd.jsonl"), &lines).map_err(MachinesError::File)
 }

@@ -1,16 +1,17 @@
-//! Carries out a restore's plan, and decides nothing. What it replaces is moved away, never deleted.
+//! Executes the plan of a restore. All decisions are made in `plan/`. Whatever the restore replaces is moved
+//! into a quarantine, and never deleted.
 
 use std::path::Path;
 use std::sync::Arc;
 
-use strongroom_cluster::{Image, RestoreOptions, SystemClock};
+use strongroom_cluster::{Image, ImageCluster, RestoreOptions, SystemClock};
 use strongroom_daemon_audit::OwnerAction;
 use strongroom_daemon_backups::OpenedImage;
 use strongroom_daemon_control::{Part, RestoreRequest, Restored, Selection};
 use strongroom_daemon_home::{AwsApi, Home, HomeError, ListedFile, files};
 use strongroom_model::{NodeId, is_managed_cluster};
 
-use super::api_records::is_of_cloudhsm_api;
+use super::api_records::belongs_to_cloudhsm_api;
 use super::inputs::{ArchiveInfo, HomeState};
 use super::plan::{ClusterStep, FilePlan, KeyStep, Occupant, Plan, RestorePlanError, plan};
 use super::{Recovery, RecoveryError};
@@ -23,59 +24,71 @@ use crate::manager::restore_marker::RestoreMarker;
 use crate::manager::root_keys::parse_key_copies;
 use crate::manager::unavailable::{RecoveryHint, UnavailableError};
 
-/// A restore that is under way.
+/// The state of a restore that is being executed.
 struct Run<'a> {
     request: &'a RestoreRequest,
     plan: &'a Plan,
     opened: &'a mut OpenedImage,
     quarantine: Quarantine,
-    done: Restored,
+    /// The report for the user, to which the execution adds warnings.
+    report: Restored,
 }
 
-/// Plans a restore, and carries it out unless it's a dry run.
+/// Plans a restore, and executes the plan unless the request is a dry run.
 pub(super) fn restore(manager: &ClusterManager, request: &RestoreRequest) -> Result<Restored, RecoveryError> {
     let given = request.keys.as_ref().map(parse_key_copies).transpose()?.map(Arc::new);
-    // The schedule does this within seconds anyway. A dry run that skipped it would plan another restore.
+    // The backup schedule follows replaced key files within seconds anyway. A dry run must do so too, or it
+    // would plan a different restore than the real one.
     let copied = manager.follow_key_files(true)?;
 
-    // The whole image is checked before anything is created or moved. Backups don't wait for its download.
+    // Read and verify the whole archive before anything is changed, and before taking the maintenance lock,
+    // so that backups don't wait for a download.
     let opened = manager.backups().read_with(&request.source, given.or(copied).as_ref())?;
-    Recovery::begin(manager).restore(request, opened)
+    Recovery::start(manager).restore(request, opened)
 }
 
 impl Recovery<'_> {
     fn restore(&self, request: &RestoreRequest, mut opened: OpenedImage) -> Result<Restored, RecoveryError> {
         let manager = self.manager;
-        let image = ArchiveInfo::new(&opened, manager.is_own_key_ring(&opened.keys))?;
-        // Records that another machine has just restored must count as intact.
+        let archive = ArchiveInfo::new(&opened, manager.is_own_key_ring(&opened.keys))?;
+
+        // Retry the APIs first, so that records which another machine has just restored count as intact.
         if let Some(apis) = manager.apis() {
             apis.retry();
         }
-        let with_apis = !image.has_own_keys
-            || !matches!(&request.selection, Selection::Cluster(wanted) if AwsApi::of_cluster(&wanted.name).is_none());
-        let home = self.survey(&image, &opened.keys, with_apis);
-        let first = plan(&image, &home, request)?;
-        if first.keys != KeyStep::Adopt {
+
+        // The APIs' records don't matter when one ordinary cluster is restored from the installation's own
+        // backup.
+        let is_ordinary_cluster = matches!(
+            &request.selection,
+            Selection::Cluster(selection) if AwsApi::of_cluster(&selection.name).is_none()
+        );
+        let home = self.survey(&archive, &opened.keys, !(archive.has_own_keys && is_ordinary_cluster));
+        let first_plan = plan(&archive, &home, request)?;
+        if first_plan.keys != KeyStep::Adopt {
             manager.check_sealing()?;
         }
+
         if request.is_dry_run {
-            return Ok(first.report(&image, &home));
+            return Ok(first_plan.report(&archive, &home));
         }
-        if !first.pauses_apis() {
-            return self.execute(request, &first, &mut opened, &image, &home);
+        if !first_plan.pauses_apis() {
+            return self.execute(request, &first_plan, &mut opened, &archive, &home);
         }
-        let (mut done, plan) = self.without_apis(|| {
-            // A client may have created something before the APIs stopped.
+
+        let (mut report, plan) = self.without_apis(|| {
+            // Plan again, because a client may have created something before the APIs stopped.
             let home =
-                HomeState { api_clusters: home.api_clusters, ..self.survey(&image, &opened.keys, true) };
-            let plan = plan(&image, &home, request)?;
-            Ok((self.execute(request, &plan, &mut opened, &image, &home)?, plan))
+                HomeState { api_clusters: home.api_clusters, ..self.survey(&archive, &opened.keys, true) };
+            let plan = plan(&archive, &home, request)?;
+            Ok((self.execute(request, &plan, &mut opened, &archive, &home)?, plan))
         })?;
-        if plan.restored().iter().any(is_of_cloudhsm_api) {
+
+        if plan.restored().iter().any(belongs_to_cloudhsm_api) {
             let skipped = plan.skipped.into_iter().map(|(name, _)| name);
-            done.warnings.extend(self.match_hsms(skipped.collect()));
+            report.warnings.extend(self.sync_hsm_records(skipped.collect()));
         }
-        Ok(done)
+        Ok(report)
     }
 
     fn execute(
@@ -83,76 +96,80 @@ impl Recovery<'_> {
         request: &RestoreRequest,
         plan: &Plan,
         opened: &mut OpenedImage,
-        image: &ArchiveInfo,
+        archive: &ArchiveInfo,
         home: &HomeState,
     ) -> Result<Restored, RecoveryError> {
-        let run = Run {
-            request,
-            plan,
-            opened,
-            quarantine: self.create_quarantine()?,
-            done: plan.report(image, home),
-        };
+        let quarantine = self.create_quarantine()?;
+        let run = Run { request, plan, opened, quarantine, report: plan.report(archive, home) };
         let outcome = if plan.is_single { self.run_or_undo(run) } else { self.run_with_marker(run) };
 
-        // The image may lack a cluster, and a failed restore may have moved one away.
+        // Clusters can be lost at this point: the archive may be missing one, or a failed restore has moved
+        // one away.
         self.manager.register_lost_clusters();
         outcome
     }
 
-    /// Restores one cluster. After a failure, the former one has its files back.
+    /// Restores one cluster. After a failure, the previous cluster's files are moved back.
     fn run_or_undo(&self, mut run: Run<'_>) -> Result<Restored, RecoveryError> {
         let plan = run.plan;
-        let reservations = match self.clear_places(plan, &mut run.quarantine) {
+        let reservations = match self.vacate_names(plan, &mut run.quarantine) {
             Ok(reservations) => reservations,
             Err(error) => {
                 run.quarantine.undo();
                 return Err(error);
             }
         };
+
         if let Err(error) = self.write_parts(&mut run, reservations) {
-            // The former files need the former root keys.
+            // Undo the restore only while the previous root keys are in use, because the previous files need
+            // them.
             if plan.keys != KeyStep::Adopt || !self.manager.is_own_key_ring(&run.opened.keys) {
                 self.put_back(&plan.clusters[0].options.name, run.quarantine);
             }
             return Err(error);
         }
-        Ok(Restored { set_aside: run.quarantine.finish(), ..run.done })
+        Ok(Restored { set_aside: run.quarantine.finish(), ..run.report })
     }
 
-    /// Restores several parts. Until all are complete, a marker keeps the daemon from relying on them.
+    /// Restores several parts. Until all are complete, a marker file keeps the daemon from relying on them.
     fn run_with_marker(&self, mut run: Run<'_>) -> Result<Restored, RecoveryError> {
         let home = self.manager.home();
         let earlier = RestoreMarker::read(home);
-        let mut marker = earlier.unwrap_or_else(|| RestoreMarker::new(run.done.plan.backup.clone()));
+        let mut marker = earlier.unwrap_or_else(|| RestoreMarker::new(run.report.plan.backup.clone()));
         marker.parts.extend(run.plan.restored());
         marker.save(home)?;
+
         let written = self
-            .clear_places(run.plan, &mut run.quarantine)
-            .and_then(|places| self.write_parts(&mut run, places));
-        let Run { request, opened, quarantine, mut done, .. } = run;
-        done.set_aside = quarantine.finish();
+            .vacate_names(run.plan, &mut run.quarantine)
+            .and_then(|reservations| self.write_parts(&mut run, reservations));
+        let Run { request, opened, quarantine, mut report, .. } = run;
+        report.set_aside = quarantine.finish();
         written.map_err(|error| RecoveryError::Halfway(Box::new(error)))?;
 
-        // Another backup may lack a cluster of the interrupted one. Incomplete records stay unserved.
+        // The marker may still list parts of an earlier, interrupted restore. A restore of everything gives
+        // up those clusters, because its backup may not have them. Incomplete API records stay marked, and so
+        // unavailable.
         let is_everything = request.selection == Selection::Everything && opened.image.installation.is_whole;
-        let is_given_up = |part: &Part| is_everything && matches!(part, Part::Cluster(_));
-        marker.parts.retain(|part| !done.plan.restored.contains(part) && !is_given_up(part));
+        if is_everything {
+            marker.parts.retain(|part| !matches!(part, Part::Cluster(_)));
+        }
+        marker.parts.retain(|part| !report.plan.restored.contains(part));
         marker.save(home)?;
-        Ok(done)
+        Ok(report)
     }
 
-    /// Reserves the names of the plan's clusters, and moves away what has them.
-    fn clear_places<'a>(
+    /// Reserves the names of the plan's clusters, and quarantines the clusters that have those names.
+    fn vacate_names<'a>(
         &'a self,
         plan: &'a Plan,
         quarantine: &mut Quarantine,
     ) -> Result<Vec<NameReservation<'a>>, RecoveryError> {
         let restored =
             plan.clusters.iter().map(|step| (&step.options.name, step.occupant == Occupant::Empty));
+
         let mut reservations = Vec::new();
-        for (name, may_end) in restored.chain(plan.displaced.iter().map(|name| (name, true))) {
-            let mut reservation = self.reserve(name, may_end)?;
+        for (name, may_shut_down) in restored.chain(plan.displaced.iter().map(|name| (name, true))) {
+            let mut reservation = self.reserve(name, may_shut_down)?;
             if plan.displaced.contains(name) {
                 self.manager.remove_cluster_from_inventory(name);
             }
@@ -165,24 +182,21 @@ impl Recovery<'_> {
         Ok(reservations)
     }
 
+    /// Writes everything that the plan restores: root keys, files, clusters and API records, in that order.
     fn write_parts(
         &self,
         run: &mut Run<'_>,
         mut reservations: Vec<NameReservation<'_>>,
     ) -> Result<(), RecoveryError> {
-        let Run { plan, opened: OpenedImage { image, keys, .. }, quarantine, done, .. } = run;
+        let Run { plan, opened: OpenedImage { image: archive, keys, .. }, quarantine, report, .. } = run;
         let manager = self.manager;
-        let home = manager.home();
+
         match plan.keys {
             KeyStep::Keep => {}
             KeyStep::Merge { changes_first } => self.merge_keys(keys, changes_first)?,
             KeyStep::Adopt => {
-                // Both describe the clusters that were just moved away.
-                for file in [home.client_config(), home.secrets()].into_iter().filter(|_| !plan.is_single) {
-                    quarantine.move_in(file).map_err(|error| quarantine.move_error(error))?;
-                }
                 if !plan.is_single {
-                    manager.inventory().change(|inventory| inventory.slots.clear());
+                    self.quarantine_client_files(quarantine)?;
                 }
                 manager.adopt(keys, quarantine)?;
                 for reservation in &mut reservations {
@@ -196,24 +210,36 @@ impl Recovery<'_> {
             self.write_files(&plan.files, quarantine)?;
             manager
                 .inventory()
-                .change(|inventory| inventory.recreated.retain(|file| !has_complete_file(image, *file)));
+                .change(|inventory| inventory.recreated.retain(|file| !has_complete_file(archive, *file)));
         }
 
         for (step, reservation) in plan.clusters.iter().zip(reservations) {
-            self.restore_cluster(image, step, reservation, &mut done.warnings)?;
+            self.restore_cluster(archive, step, reservation, &mut report.warnings)?;
         }
         for api in &plan.apis {
-            self.restore_records(*api, image, quarantine)?;
+            self.restore_records(*api, archive, quarantine)?;
         }
         Ok(())
     }
 
-    /// Writes all files but `client.toml` and `secrets.json`, which the command writes.
+    /// Quarantines `client.toml` and `secrets.json`, and clears the slots. All three describe the clusters
+    /// that were just moved away.
+    fn quarantine_client_files(&self, quarantine: &mut Quarantine) -> Result<(), HomeError> {
+        let home = self.manager.home();
+        for file in [home.client_config(), home.secrets()] {
+            quarantine.move_in(file).map_err(|error| quarantine.move_error(error))?;
+        }
+
+        self.manager.inventory().change(|inventory| inventory.slots.clear());
+        Ok(())
+    }
+
+    /// Writes the plan's files, except `client.toml` and `secrets.json`, which the command writes.
     fn write_files(&self, plan: &FilePlan, quarantine: &mut Quarantine) -> Result<(), RecoveryError> {
         let manager = self.manager;
         let home = manager.home();
 
-        // Somebody may have removed the directory of the CAs while the daemon runs.
+        // Recreate the directory of the CAs, in case a user has removed it while the daemon was running.
         home.prepare()?;
         if let Some(chain) = plan.listed.get(&ListedFile::ApiChain) {
             quarantine.move_in(home.api_chain()).map_err(|error| quarantine.move_error(error))?;
@@ -246,42 +272,63 @@ impl Recovery<'_> {
 
     fn restore_cluster(
         &self,
-        image: &mut Image,
+        archive: &mut Image,
         ClusterStep { index, options, .. }: &ClusterStep,
         reservation: NameReservation<'_>,
         warnings: &mut Vec<String>,
     ) -> Result<(), RecoveryError> {
-        let manager = self.manager;
-        let name = &options.name;
-        let cluster = &image.clusters[*index];
-        for node in options.nodes.iter().copied().filter(|_| options.is_in_place) {
-            let former = cluster.layout.nodes.iter().find(|(other, _)| *other == node);
-            if let Some(former) = former.and_then(|(_, address)| address.as_ref()?.parse().ok()) {
-                let address = manager.addresses.reclaim(name, NodeId(node), former)?;
-                if address != former {
-                    warnings.push(format!(
-                        "Node {node} of cluster {name} listens on {address}, not on {former} as before"
-                    ));
-                }
-            } else if is_managed_cluster(name) {
-                // Each HSM has an address.
-                manager.addresses.assign(name, NodeId(node), None)?;
-            }
+        if options.is_in_place {
+            self.restore_addresses(&archive.clusters[*index], options, warnings)?;
         }
+
         let options =
             RestoreOptions { skips_handles_until: Some(SystemClock::since_epoch()), ..options.clone() };
-        manager.restore_and_serve(reservation, image, *index, &options)?;
-        manager.audit(name, &OwnerAction::RestoreBackup { id: image.header.id.clone() });
+        self.manager.restore_and_serve(reservation, archive, *index, &options)?;
+        self.manager.audit(&options.name, &OwnerAction::RestoreBackup { id: archive.header.id.clone() });
         Ok(())
     }
 
-    /// Reserves the name of a cluster. With `may_end`, ends the one that has it, unless it has objects.
-    fn reserve<'a>(&'a self, name: &'a str, may_end: bool) -> Result<NameReservation<'a>, RecoveryError> {
+    /// Gives the nodes of a cluster their previous TCP addresses, and warns of each address that is no longer
+    /// free.
+    fn restore_addresses(
+        &self,
+        cluster: &ImageCluster,
+        options: &RestoreOptions,
+        warnings: &mut Vec<String>,
+    ) -> Result<(), RecoveryError> {
+        let addresses = &self.manager.addresses;
+        let name = &options.name;
+
+        for &node in &options.nodes {
+            let saved = cluster.layout.nodes.iter().find(|(other, _)| *other == node);
+            if let Some(previous) = saved.and_then(|(_, address)| address.as_ref()?.parse().ok()) {
+                let address = addresses.reclaim(name, NodeId(node), previous)?;
+                if address != previous {
+                    warnings.push(format!(
+                        "Node {node} of cluster {name} listens on {address}, not on {previous} as before"
+                    ));
+                }
+            } else if is_managed_cluster(name) {
+                // Each HSM of the CloudHSM API must have an address.
+                addresses.assign(name, NodeId(node), None)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reserves the name of a cluster. With `may_shut_down`, a served cluster with that name is shut down,
+    /// unless it has objects.
+    fn reserve<'a>(
+        &'a self,
+        name: &'a str,
+        may_shut_down: bool,
+    ) -> Result<NameReservation<'a>, RecoveryError> {
         let clusters = &self.manager.clusters;
-        let Some(service) = clusters.find(name).filter(|_| may_end) else {
-            return Ok(clusters.reserve_or_take_over(name)?);
-        };
-        // An application may create a key until the last call has ended.
+        let occupant = if may_shut_down { clusters.find(name) } else { None };
+        let Some(service) = occupant else { return Ok(clusters.reserve_or_take_over(name)?) };
+
+        // Count the objects only after the last call has ended, because an application may still create a
+        // key.
         service.shut_down(|| match service.cluster().info().objects as u64 {
             0 => Ok(()),
             objects => {
@@ -289,28 +336,31 @@ impl Recovery<'_> {
             }
         })?;
         drop(service);
+
         let cause = "it was to be replaced by a backup, which failed: restart the daemon".to_owned();
         let part = Part::Cluster(name.to_owned());
         Ok(clusters
             .replace(name, UnavailableError::new(part, cause, RecoveryHint::InCause, self.manager.backups())))
     }
 
+    /// Creates a quarantine with the current root keys.
     pub(super) fn create_quarantine(&self) -> Result<Quarantine, HomeError> {
         let home = self.manager.home();
         Quarantine::create(home, &self.manager.keys())
             .map_err(|error| HomeError::io("write", &home.replaced(), error))
     }
 
-    /// Moves the files of a former cluster away, and its records in etcd.
+    /// Quarantines the files of a cluster that is being replaced, and its records in etcd.
     pub(super) fn move_cluster(&self, name: &str, quarantine: &mut Quarantine) -> Result<(), RecoveryError> {
-        // A cluster here and one in etcd can have the same name. Then the one here is meant.
+        // A local cluster and a cluster in etcd can have the same name. Only the local one is moved in that
+        // case.
         if !self.manager.home().cluster(name).exists() {
-            self.take_from_etcd(name, quarantine)?;
+            self.quarantine_from_etcd(name, quarantine)?;
         }
         quarantine.move_cluster(name).map_err(|error| RecoveryError::NotQuarantined(name.to_owned(), error))
     }
 
-    /// Deletes what a failed restore has left, and moves the files of the former cluster back.
+    /// Deletes what a failed restore has left, and moves the files of the previous cluster back.
     fn put_back(&self, name: &str, quarantine: Quarantine) {
         let home = self.manager.home();
         let marked = if home.cluster(name).exists() { deletion::mark(home, name) } else { Ok(()) };
@@ -328,8 +378,8 @@ fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), HomeError> {
     files::replace(path, content, mode).map_err(|error| HomeError::io("write", path, error))
 }
 
-/// Returns whether an image has a file, and doesn't mark the file as incomplete.
-fn has_complete_file(image: &Image, file: ListedFile) -> bool {
-    let installation = &image.installation;
+/// Returns whether an archive has a file, and doesn't mark the file as incomplete.
+fn has_complete_file(archive: &Image, file: ListedFile) -> bool {
+    let installation = &archive.installation;
     installation.file(file.name()).is_some() && !installation.missing.iter().any(|name| name == file.name())
 }

@@ -1,8 +1,9 @@
-//! Backups, restores, repairs and new root keys: everything that an operator does against the loss of keys.
+//! Backups, restores, repairs and the rotation of root keys: everything that an operator does to avoid losing
+//! keys.
 //!
-//! A restore has three steps. `survey.rs` describes the image and the installation as the values of
-//! `facts.rs`, `plan/` decides from those alone, and `executor.rs` carries the plan out. `consistency/` then
-//! compares the parts, as `status` does.
+//! A restore has three steps. `survey.rs` describes the archive and the installation with the types in
+//! `inputs.rs`, `plan/` decides what to do from those values alone, and `executor.rs` executes the plan.
+//! Afterward, `consistency/` checks that the parts agree, as it does for `strongroom status`.
 
 mod api_records;
 mod consistency;
@@ -38,44 +39,41 @@ pub use self::schedule::run_scheduled_backups;
 use crate::manager::ClusterManager;
 use crate::manager::root_keys::parse_key_copies;
 
-/// The right to make or restore a backup, repair a store, or replace the root keys. One thread has it at a
-/// time.
+/// A guard for creating or restoring a backup, repairing a store, or replacing the root keys. It holds the
+/// manager's maintenance lock, so only one of these operations runs at a time.
 pub(crate) struct Recovery<'a> {
     manager: &'a ClusterManager,
-    _alone: MutexGuard<'a, ()>,
+    _maintenance: MutexGuard<'a, ()>,
 }
 
-/// Carries out a request about backups.
+/// Executes a `strongroom backup` command.
 ///
 /// # Errors
 ///
-/// [`RecoveryError`]. After [`RecoveryError::Halfway`], the same request continues the restore.
+/// [`RecoveryError`]. After [`RecoveryError::Halfway`], sending the same request again continues the restore.
 pub fn backup_command(
     manager: &ClusterManager,
     command: BackupCommand,
 ) -> Result<ControlResponse, RecoveryError> {
     let backups = manager.backups();
-    let audited = |info: BackupInfo, action: fn(String) -> OwnerAction| {
-        for cluster in info.clusters() {
-            manager.audit(cluster, &action(info.id.clone()));
-        }
-        info
-    };
-    let created = |id| OwnerAction::CreateBackup { id };
 
     let info = match command {
         BackupCommand::Create { cluster } => {
-            let _recovery = Recovery::begin(manager);
-            audited(manager.back_up(&cluster, BackupReason::Requested)?, created)
+            let _recovery = Recovery::start(manager);
+            let info = manager.back_up(&cluster, BackupReason::Requested)?;
+            audited(manager, info, |id| OwnerAction::CreateBackup { id })
         }
-        BackupCommand::CreateWhole => audited(Recovery::begin(manager).back_up_installation()?, created),
+        BackupCommand::CreateWhole => {
+            let recovery = Recovery::start(manager);
+            audited(manager, recovery.back_up_installation()?, |id| OwnerAction::CreateBackup { id })
+        }
         BackupCommand::Restore(request) => {
             let restored = executor::restore(manager, &request);
             strongroom_os::process::release_free_memory();
             return Ok(ControlResponse::Restored(Box::new(restored?)));
         }
         BackupCommand::CheckConsistency => {
-            // The command has just written the files of its restore.
+            // The command has just written the restored `client.toml` and `secrets.json`.
             manager.add_files_to_inventory(&ListedFile::OF_USERS);
             return Ok(ControlResponse::Disagreements(Consistency::default().problems(manager)));
         }
@@ -87,12 +85,14 @@ pub fn backup_command(
             let keys = keys.as_ref().map(parse_key_copies).transpose()?.map(Arc::new);
             return Ok(ControlResponse::Verified(backups.verify(&source, keys.as_ref())?));
         }
-        BackupCommand::Copy { id, to: None } => audited(backups.copy(&id, None)?, created),
+        BackupCommand::Copy { id, to: None } => {
+            audited(manager, backups.copy(&id, None)?, |id| OwnerAction::CreateBackup { id })
+        }
         BackupCommand::Copy { id, to } => {
-            audited(backups.copy(&id, to.as_deref())?, |id| OwnerAction::ExportBackup { id })
+            audited(manager, backups.copy(&id, to.as_deref())?, |id| OwnerAction::ExportBackup { id })
         }
         BackupCommand::Delete { id } => {
-            audited(backups.delete(&id, SystemClock.now())?, |id| OwnerAction::DeleteBackup { id })
+            audited(manager, backups.delete(&id, SystemClock.now())?, |id| OwnerAction::DeleteBackup { id })
         }
         BackupCommand::Undelete { id } => backups.undelete(&id)?,
         BackupCommand::Keep { id, forever } => backups.keep(&id, forever)?,
@@ -100,32 +100,45 @@ pub fn backup_command(
     Ok(ControlResponse::Backup(Box::new(info)))
 }
 
-/// Returns the plan of a restore into a home directory that doesn't exist yet.
+/// Records an action in the audit logs of each cluster in a backup, and returns the backup. `action` receives
+/// the backup's ID.
+fn audited(manager: &ClusterManager, info: BackupInfo, action: fn(String) -> OwnerAction) -> BackupInfo {
+    for cluster in info.clusters() {
+        manager.audit(cluster, &action(info.id.clone()));
+    }
+    info
+}
+
+/// Plans a restore into a home directory that doesn't exist yet, and returns the report of a dry run.
 ///
 /// # Errors
 ///
-/// [`RecoveryError`] if such a restore would be refused.
+/// [`RecoveryError`] if such a restore would be rejected.
 pub fn plan_for_new_home(
     home: &Home,
     opened: &OpenedImage,
     request: &RestoreRequest,
 ) -> Result<Restored, RecoveryError> {
-    let image = ArchiveInfo::new(opened, false)?;
+    let archive = ArchiveInfo::new(opened, false)?;
     let home = HomeState::for_new_home(home);
-    Ok(plan::plan(&image, &home, request)?.report(&image, &home))
+    Ok(plan::plan(&archive, &home, request)?.report(&archive, &home))
 }
 
 impl<'a> Recovery<'a> {
-    /// Waits for the right.
-    pub(crate) fn begin(manager: &'a ClusterManager) -> Self {
-        Self { manager, _alone: manager.maintenance.lock() }
+    /// Waits until no other recovery operation is running.
+    pub(crate) fn start(manager: &'a ClusterManager) -> Self {
+        Self { manager, _maintenance: manager.maintenance.lock() }
     }
 
-    /// Calls `change` while the AWS APIs are stopped.
+    /// Stops the AWS APIs, calls `change`, and starts the APIs again even if `change` has failed.
     fn without_apis<T>(&self, change: impl FnOnce() -> Result<T, RecoveryError>) -> Result<T, RecoveryError> {
         let Some(apis) = self.manager.apis() else { return change() };
+
         let changed = apis.pause().map_err(RecoveryError::Apis).and_then(|()| change());
         let resumed = apis.resume().map_err(RecoveryError::Apis);
-        changed.and_then(|result| resumed.map(|()| result))
+
+        let result = changed?;
+        resumed?;
+        Ok(result)
     }
 }

@@ -1,4 +1,4 @@
-//! Brings back clusters and AWS APIs that couldn't be served, without a backup, or gives them up.
+//! Repairs unavailable clusters and AWS APIs without a backup, or gives them up.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,47 +8,52 @@ use strongroom_daemon_home::{AwsApi, HomeError, files};
 use strongroom_model::is_service_cluster;
 use strongroom_store::SledStore;
 
-use super::api_records::is_of_cloudhsm_api;
+use super::api_records::belongs_to_cloudhsm_api;
 use super::{Recovery, RecoveryError};
 use crate::manager::inventory::listed_files::{Loss, paths_of};
 use crate::manager::startup::opening::accepted_marker;
 use crate::manager::unavailable::{RecoveryHint, UnavailableError};
 use crate::manager::{ClusterManager, ManagerError};
 
-/// Opens again what has failed for a reason that can pass, such as a full disk.
+/// Tries again to open the clusters and APIs that have failed for a temporary reason, such as a full disk.
 pub(crate) fn retry_unavailable(manager: &ClusterManager) {
-    let is_waiting = |problem: Arc<UnavailableError>| problem.hint() == RecoveryHint::Retry;
     let has_waiting_api = AwsApi::ALL.into_iter().any(|api| manager.may_recover(api));
-    if !has_waiting_api && !manager.clusters.problems().into_values().any(is_waiting) {
+    if !has_waiting_api && !manager.clusters.problems().values().any(|problem| is_temporary(problem)) {
         return;
     }
-    let _recovery = Recovery::begin(manager);
+
+    let _recovery = Recovery::start(manager);
     for (name, problem) in manager.clusters.problems() {
-        if is_waiting(problem) && manager.home().cluster(&name).exists() {
-            // `status` has the error.
+        if is_temporary(&problem) && manager.home().cluster(&name).exists() {
+            // If the cluster stays unavailable, `strongroom status` reports why.
             let _ = manager.reopen(&name);
         }
     }
+
     if let Some(apis) = manager.apis() {
         apis.retry();
     }
 }
 
+fn is_temporary(problem: &UnavailableError) -> bool {
+    problem.hint() == RecoveryHint::Retry
+}
+
 impl Recovery<'_> {
-    /// Serves a store in the home directory as it is, although it doesn't match its commit marker. Gives up
-    /// records or files that are lost.
+    /// Implements `strongroom store accept`. Serves a store in the home directory as it is, although it
+    /// doesn't match its commit marker. API records or files that are lost are given up instead.
     pub(crate) fn accept_store(&self, part: &Part) -> Result<(), RecoveryError> {
         let manager = self.manager;
-        let problem = || manager.problem_of(part).ok_or_else(|| RecoveryError::NothingToAccept(part.clone()));
-        match part {
-            Part::Cluster(name) => self.accept_cluster(name, problem()?)?,
-            Part::Api(api) => self.accept_records(*api, problem()?)?,
-            Part::Files => return self.give_up_files(),
+        match (part, manager.problem_of(part)) {
+            (Part::Files, _) => return self.give_up_files(),
+            (_, None) => return Err(RecoveryError::NothingToAccept(part.clone())),
+            (Part::Cluster(name), Some(problem)) => self.accept_cluster(name, problem)?,
+            (Part::Api(api), Some(problem)) => self.accept_records(*api, problem)?,
         }
 
         tracing::warn!("somebody has accepted the store of {part} as it is");
-        if is_of_cloudhsm_api(part)
-            && let Some(warning) = self.match_hsms(Vec::new())
+        if belongs_to_cloudhsm_api(part)
+            && let Some(warning) = self.sync_hsm_records(Vec::new())
         {
             tracing::warn!("{warning}");
         }
@@ -101,22 +106,24 @@ impl Recovery<'_> {
 
         SledStore::accept(&manager.home().records_of(api))?;
         manager.local_stores.reset(&Part::Api(api));
+        // Restart the APIs, so that they open the accepted store.
         self.without_apis(|| Ok(()))
     }
 
-    /// Retries the work that has failed without a service's cluster. Until its next attempt, `status` shows
-    /// the last error, whose advice the user has just followed.
+    /// If `cluster` belongs to KMS or Private CA, retries the background work that has failed without it.
+    /// Otherwise `strongroom status` would keep showing the error whose hint the user has just followed.
     fn retry_background_work(&self, cluster: &str) {
         if is_service_cluster(cluster) {
             self.manager.finish_scheduled_work();
         }
     }
 
-    /// Takes the lost CAs and files out of the inventory, and moves what is left of them away.
+    /// Removes the lost CAs and files from the inventory, and quarantines what is left of them.
     fn give_up_files(&self) -> Result<(), RecoveryError> {
         let manager = self.manager;
-        // Under a wrong root key, every CA seems lost.
+        // With a wrong root key, every CA would seem lost.
         manager.check_root_key()?;
+
         let lost = manager.lost_files();
         let had_unknown_slots = manager.give_up_unknown_slots();
         if lost.is_empty() && !had_unknown_slots {
@@ -125,7 +132,7 @@ impl Recovery<'_> {
 
         let mut quarantine = self.create_quarantine()?;
         for (file, loss) in lost {
-            // An incomplete file has entries that are in use.
+            // An incomplete file stays in place, because its entries are in use.
             if loss != Loss::Incomplete {
                 for path in paths_of(file, manager.home()) {
                     quarantine.move_in(path).map_err(|error| quarantine.move_error(error))?;
@@ -136,21 +143,24 @@ impl Recovery<'_> {
         }
         quarantine.finish();
 
-        // A start of the APIs writes the new file that their clients must trust.
+        // Drop the cached CAs, and restart the APIs, which then write the new root certificate for their
+        // clients.
         manager.authorities.switch_root_keys(&manager.keys().roots());
         self.without_apis(|| Ok(()))
     }
 
-    /// Deletes a cluster of the home directory that can't be served. It can't get a last backup, so this
-    /// moves its files away, and returns their folder.
+    /// Deletes an unavailable cluster. No last backup can be created of such a cluster, so its files are
+    /// quarantined instead. Returns the path of the quarantine.
     pub(crate) fn delete_unavailable(&self, name: &str) -> Result<PathBuf, RecoveryError> {
         let manager = self.manager;
         manager.check_root_key()?;
+
         let problem = match manager.service(name) {
             Err(ManagerError::Unavailable(problem)) => problem,
             Err(error) => return Err(error.into()),
             Ok(_) => return Err(ManagerError::Exists.into()),
         };
+
         let may_be_in_etcd = manager.stores().is_some() && !manager.home().cluster(name).exists();
         if !problem.is_lost() && (may_be_in_etcd || AwsApi::of_cluster(name).is_some()) {
             return Err(ManagerError::Unavailable(problem).into());
@@ -177,14 +187,15 @@ impl Recovery<'_> {
             directory.display()
         );
 
-        // The newest backup must not list the cluster, because it replaces a lost inventory.
+        // A lost inventory is rebuilt from the newest backup, so that backup must no longer list the cluster.
         if let Err(error) = self.back_up_installation() {
             tracing::warn!("the backup after that has failed: {error}");
         }
         Ok(directory)
     }
 
-    /// Tells the other machines that a cluster which etcd has lost is given up.
+    /// Records in etcd that a cluster which etcd has lost is given up, so that the other machines give it up
+    /// too.
     fn give_up_in_etcd(&self, name: &str) -> Result<(), RecoveryError> {
         if let Some(stores) = self.manager.stores()
             && let Some(listed) = self.manager.inventory().get().clusters.get(name)

@@ -1,4 +1,4 @@
-//! Replaces the root keys while the clusters serve, and learns former ones from a backup.
+//! Replaces the root keys while the clusters keep serving, and adds previous root keys from a backup.
 
 use std::io;
 use std::sync::Arc;
@@ -35,9 +35,11 @@ pub enum RotationError {
 }
 
 impl Recovery<'_> {
-    /// Replaces the root keys by the given ones, or by random ones, and makes a backup under them. Giving the
-    /// present keys repeats only the later steps. After another machine's rotation, only its keys are
-    /// accepted, unless `force` gives them up.
+    /// Replaces the root keys with the `given` keys, or else with random keys, and creates a backup under
+    /// them.
+    ///
+    /// Passing the current keys repeats only the resealing and the backup. After another machine's rotation,
+    /// only that machine's keys are accepted, unless `force` discards them.
     pub(crate) fn rotate_root_keys(
         &self,
         given: Option<&KeyCopies>,
@@ -48,34 +50,35 @@ impl Recovery<'_> {
         RestoreMarker::check(manager.home(), None)?;
         manager.follow_key_files(true)?;
         let published = manager.stores().map(|stores| stores.read_keys()).transpose()?.flatten();
+
         let key_files = manager.key_files.lock();
         let own = manager.keys();
-        let external_source = own.source().is_external().then(|| own.source().to_string());
-        let keys = Arc::new(match (given, &external_source) {
-            (Some(given), _) => parse_key_copies(given)?,
-            (None, Some(source)) => return Err(RotationError::NeedsKeys(source.clone()).into()),
-            (None, None) => RootKeys::generate(),
-        });
-        let of_others =
+        let external_source = if own.source().is_external() { Some(own.source().to_string()) } else { None };
+        let keys = Arc::new(choose_keys(given, external_source.as_deref())?);
+
+        // The key ring in etcd opens only if `keys` are those of the machine that has published it.
+        let published_ring =
             published.and_then(|published| KeyRing::published(&keys, &published.value, own.source()));
-        if manager.has_outdated_keys() && of_others.is_none() && !force {
+        if manager.has_outdated_keys() && published_ring.is_none() && !force {
             return Err(OutdatedKeysError.into());
         }
+
         if !own.is_same(&keys) {
             if !is_new(&keys, &own) {
                 return Err(RotationError::NotNew.into());
             }
             // This machine may have missed several rotations, and their backups need the keys in between.
-            let known = of_others.map_or_else(|| KeyRing::clone(&own), |ring| own.merged(&ring));
+            let known = published_ring.map_or_else(|| KeyRing::clone(&own), |ring| own.merged(&ring));
             manager.use_keys(known.rotate(manager.home(), keys).map_err(RotationError::NotWritten)?);
         }
         drop(key_files);
+
         let backup = self.reseal(force).map_err(|error| RotationError::Unfinished(Box::new(error)))?;
         Ok(RotatedKeys { backup, external_source })
     }
 
-    /// Seals the clusters under the present key, and returns the id of a new backup. Reading the CAs for the
-    /// backup seals them again, too.
+    /// Reseals the clusters under the current root key, creates a backup, and returns the backup's ID.
+    /// Reading the CAs for the backup reseals them too.
     fn reseal(&self, force: bool) -> Result<String, RecoveryError> {
         let manager = self.manager;
         if let Some(stores) = manager.stores()
@@ -83,6 +86,7 @@ impl Recovery<'_> {
         {
             return Err(OutdatedKeysError.into());
         }
+
         for service in manager.services() {
             manager.audit(service.cluster().name(), &OwnerAction::RotateRootKeys);
             service.cluster().reseal(&manager.keys().root)?;
@@ -90,14 +94,15 @@ impl Recovery<'_> {
         Ok(self.back_up_installation()?.id)
     }
 
-    /// Learns the former root keys that a backup of this installation knows.
-    pub(super) fn merge_keys(&self, of_backup: &KeyRing, changes_first: bool) -> Result<(), RecoveryError> {
+    /// Adds the previous root keys from one of this installation's backups to the key ring.
+    pub(super) fn merge_keys(&self, backup_keys: &KeyRing, changes_first: bool) -> Result<(), RecoveryError> {
         let manager = self.manager;
         let _key_files = manager.key_files.lock();
-        let merged = manager.keys().merged(of_backup);
+        let merged = manager.keys().merged(backup_keys);
         merged.save(manager.home()).map_err(OtherKeysError::NotReplaced)?;
 
-        // Running clusters use the former first key until the restart.
+        // Running clusters keep using the previous first key until the daemon restarts, and so must their
+        // logs.
         if changes_first && manager.services().is_empty() {
             manager.logs().switch_root_keys(merged.first_root());
         }
@@ -106,6 +111,19 @@ impl Recovery<'_> {
     }
 }
 
+/// Returns the given keys, or else random keys. With an external source, the keys must be given, because the
+/// daemon can't store new keys there.
+fn choose_keys(given: Option<&KeyCopies>, external_source: Option<&str>) -> Result<RootKeys, RecoveryError> {
+    if let Some(given) = given {
+        return Ok(parse_key_copies(given)?);
+    }
+    if let Some(source) = external_source {
+        return Err(RotationError::NeedsKeys(source.to_owned()).into());
+    }
+    Ok(RootKeys::generate())
+}
+
+/// Returns whether the two keys differ from each other, and from all keys in the ring.
 fn is_new(keys: &RootKeys, ring: &KeyRing) -> bool {
     let new = [keys.root.to_bytes(), keys.maker.to_bytes()];
     let mut known = ring.pairs().flat_map(|pair| [pair.root.to_bytes(), pair.maker.to_bytes()]);

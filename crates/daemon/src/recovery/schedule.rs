@@ -1,4 +1,4 @@
-//! Makes the backups that are due, and deletes those that have expired.
+//! The periodic tasks for backups: creates the scheduled backups, and deletes those that have expired.
 
 use std::time::{Duration, Instant};
 
@@ -12,49 +12,53 @@ use super::{Recovery, RecoveryError};
 use crate::manager::restore_marker::RestoreMarker;
 use crate::manager::{ClusterManager, ScheduleError};
 
-/// The delay before scheduled backups are tried again after an error.
-const RETRY_BACKUPS: Duration = Duration::from_secs(60);
+/// The delay before a task is tried again after an error.
+const RETRY_DELAY: Duration = Duration::from_secs(60);
 
-/// Makes the backups that are due. Tries again after a minute if one fails.
+/// Creates the backups that the schedule calls for. After a failure, does nothing for a minute.
 pub fn run_scheduled_backups(manager: &ClusterManager) {
     if manager.is_in_maintenance() {
         return;
     }
 
-    // Backups need the keys, too. Commands that need the files report the error.
+    // Backups need the right root keys too. An error is ignored here, because the commands that need the key
+    // files report it.
     let _ = manager.follow_key_files(false);
     manager.confirmed_time().save_if_due();
     manager.add_files_to_inventory(&ListedFile::OF_USERS);
 
-    let recovery = Recovery::begin(manager);
+    let recovery = Recovery::start(manager);
     attempt(manager, &manager.backup_problem, || {
+        // Try every backup even if one fails, and return the first error.
         let now = SystemClock.now();
         let mut outcome = recovery.back_up_installation_if_due(now);
         for service in manager.services() {
-            outcome =
-                outcome.and(service.back_up_if_due(manager.backups(), now).map_err(RecoveryError::from));
+            let result = service.back_up_if_due(manager.backups(), now);
+            outcome = outcome.and(result.map_err(RecoveryError::from));
         }
         outcome
     });
 }
 
-/// Moves images to the bucket if one is configured, checks them, and deletes expired backups. A bucket can be
-/// slow, so this holds no lock.
+/// Moves archives to the bucket if one is configured, checks them, and deletes expired backups. A bucket can
+/// be slow, so the work is done without the maintenance lock.
 pub(crate) fn maintain_archives(manager: &ClusterManager) {
-    // A restore may be about to list what an old backup has.
-    drop(Recovery::begin(manager));
+    // Wait for a running restore, which may be about to list the content of an old backup.
+    drop(Recovery::start(manager));
 
     let backups = manager.backups();
     attempt(manager, &manager.archive_problem, || {
         backups.copy_from_others();
-        Ok(backups
-            .move_out()
-            .and(backups.check_images())
-            .and(backups.sweep(manager.confirmed_time().now()))?)
+
+        // Run every step even if one fails, and return the first error.
+        let moved = backups.move_out();
+        let checked = backups.check_images();
+        let swept = backups.sweep(manager.confirmed_time().now());
+        Ok(moved.and(checked).and(swept)?)
     });
 }
 
-/// Does some work unless it has failed within the last minute, and keeps its error in `problem`.
+/// Runs `work` unless it has failed within the last [`RETRY_DELAY`], and keeps its latest error in `problem`.
 fn attempt(
     manager: &ClusterManager,
     problem: &Mutex<Option<ScheduleError>>,
@@ -64,16 +68,21 @@ fn attempt(
         return;
     }
 
-    // These are troubles of their own. No backup expires until new ones can be made.
+    // Wrong keys and unfinished restores are reported as separate problems. They block expiry too, so that no
+    // backup expires while no new one can be created.
     let is_blocked = manager.keys().changed().is_some()
         || manager.has_outdated_keys()
         || RestoreMarker::read(manager.home()).is_some();
     let outcome = if is_blocked { Ok(()) } else { work() };
 
-    let mut known = problem.lock();
-    *known = outcome.err().map(|error| {
-        tracing::warn!("backups: {error}; retrying in {} s", RETRY_BACKUPS.as_secs());
-        let since = known.as_ref().map_or_else(Moment::now, |known| known.since);
-        ScheduleError { message: error.to_string(), since, next_attempt: Instant::now() + RETRY_BACKUPS }
-    });
+    let mut problem = problem.lock();
+    let Err(error) = outcome else {
+        *problem = None;
+        return;
+    };
+
+    tracing::warn!("backups: {error}; retrying in {} s", RETRY_DELAY.as_secs());
+    let since = problem.as_ref().map_or_else(Moment::now, |earlier| earlier.since);
+    *problem =
+        Some(ScheduleError { message: error.to_string(), since, next_attempt: Instant::now() + RETRY_DELAY });
 }

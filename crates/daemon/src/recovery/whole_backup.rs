@@ -1,15 +1,15 @@
-//! Collects everything for a backup of the whole installation. `docs/internals/storage.md` lists what it
-//! leaves out.
+//! Creates a backup of the whole installation: all clusters, the API records, the CAs and the configuration
+//! files. `docs/internals/storage.md` lists what such a backup leaves out.
 
 use std::fs;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
 use strongroom_client::{Config, ConfigError};
-use strongroom_daemon_control::{BackupInfo, BackupReason, Part};
+use strongroom_daemon_control::{BackupInfo, BackupReason, ClusterStatus, Part};
 use strongroom_daemon_home::{AwsApi, ListedFile};
 use strongroom_formats::v2::{Installation, NamedBytes};
-use strongroom_model::{is_managed_cluster, is_service_cluster};
+use strongroom_model::{NodeId, is_managed_cluster, is_service_cluster};
 
 use super::{Recovery, RecoveryError};
 use crate::cluster::{BACKUP_CLAIM_SECONDS, ClusterService};
@@ -19,92 +19,104 @@ use crate::manager::restore_marker::RestoreMarker;
 const CLIENT_CONFIG: &str = ListedFile::ClientConfig.name();
 
 impl Recovery<'_> {
-    /// Makes a backup of the installation on request.
+    /// Creates a backup of the installation that a user has requested.
     pub(super) fn back_up_installation(&self) -> Result<BackupInfo, RecoveryError> {
         let manager = self.manager;
-        let backup =
-            self.make_whole(manager.served(&manager.default_cluster()).as_ref(), BackupReason::Requested)?;
+        let primary = manager.served(&manager.default_cluster());
+        let backup = self.create_backup(primary.as_ref(), BackupReason::Requested)?;
 
-        // A scheduled backup must not end this warning before somebody has seen it.
+        // Only a requested backup clears the warning about lost backups. A scheduled one could clear the
+        // warning before any user has seen it.
         manager.inventory().change(|inventory| inventory.has_lost_backups = false);
         Ok(backup)
     }
 
-    /// Makes a backup of the installation if one is due. It also counts as that of the first cluster.
+    /// Creates a backup of the installation if the schedule calls for one. The backup also counts as the
+    /// scheduled backup of one cluster, preferably the default cluster.
     pub(super) fn back_up_installation_if_due(&self, now: u64) -> Result<(), RecoveryError> {
+        let backups = self.manager.backups();
         let mut used = self.manager.services();
         used.retain(|service| service.cluster().info().initialized);
-        // A cluster of the CloudHSM API that has no HSMs exists only in its backups.
-        if used.is_empty()
-            && !self.manager.backups().list(None).iter().any(|info| is_managed_cluster(&info.cluster))
+
+        // Skip an unused installation. A cluster of the CloudHSM API counts as a use even without HSMs, when
+        // it exists only in its backups.
+        if used.is_empty() && !backups.list(None).iter().any(|info| is_managed_cluster(&info.cluster)) {
+            return Ok(());
+        }
+
+        // Never list the backup under a cluster of an AWS API, or the CloudHSM API would show the backup as
+        // its own.
+        let default_name = self.manager.default_cluster();
+        let candidates = used.iter().filter(|service| AwsApi::of_cluster(service.cluster().name()).is_none());
+        let primary = candidates.min_by_key(|service| service.cluster().name() != default_name);
+
+        let reason = match primary.and_then(|service| backups.due(service.cluster(), now)) {
+            Some(reason) => reason,
+            None if backups.is_installation_due(now) => BackupReason::Scheduled,
+            None => return Ok(()),
+        };
+
+        // Of the machines that share the cluster, only the one that claims the backup creates it.
+        if let Some(service) = primary
+            && !service.cluster().claim_backup(now, BACKUP_CLAIM_SECONDS)?
         {
             return Ok(());
         }
-        let name = self.manager.default_cluster();
-        // The CloudHSM API would show the backup as its own.
-        let own = used.iter().filter(|service| AwsApi::of_cluster(service.cluster().name()).is_none());
-        let first = own.min_by_key(|service| service.cluster().name() != name);
-        let of_first = first.and_then(|service| self.manager.backups().due(service.cluster(), now));
-        let scheduled = || self.manager.backups().is_installation_due(now).then_some(BackupReason::Scheduled);
-        let Some(reason) = of_first.or_else(scheduled) else { return Ok(()) };
-        if first.map_or(Ok(true), |service| service.cluster().claim_backup(now, BACKUP_CLAIM_SECONDS))? {
-            self.make_whole(first, reason)?;
-        }
+        self.create_backup(primary, reason)?;
         Ok(())
     }
 
-    fn make_whole(
+    /// Creates a backup of the installation, which is listed under the cluster `primary`.
+    fn create_backup(
         &self,
-        first: Option<&Arc<ClusterService>>,
+        primary: Option<&Arc<ClusterService>>,
         reason: BackupReason,
     ) -> Result<BackupInfo, RecoveryError> {
         RestoreMarker::check(self.manager.home(), None)?;
         let referenced = self.manager.configured.get().into_iter().flat_map(|configured| &configured.files);
         let referenced: Vec<_> = referenced.map(|path| path.display().to_string()).collect();
+
         loop {
             let services = self.manager.services();
-            let is_included = |other: &Arc<_>| services.iter().any(|service| Arc::ptr_eq(service, other));
-            let first = first.filter(|first| is_included(first));
+            let primary = primary.filter(|primary| contains(&services, primary));
             let clusters: Vec<_> = services.iter().map(|service| service.cluster()).collect();
             let statuses: Vec<_> = services.iter().map(|service| service.status()).collect();
-            let address_of = |name: &str, node| {
-                let nodes = &statuses.iter().find(|status| status.name == name)?.nodes;
-                Some(nodes.iter().find(|other| other.node == node)?.address?.to_string())
-            };
-            let cluster = first.map(|service| service.cluster());
+
             let backup = self.manager.backups().make_whole(
-                cluster,
+                primary.map(|service| service.cluster()),
                 &clusters,
-                address_of,
+                |name, node| node_address(&statuses, name, node),
                 self.installation(),
                 referenced.clone(),
                 reason,
             )?;
-            if let Some(service) = first {
+            if let Some(service) = primary {
                 service.mark_backup(&backup);
             }
-            // KMS or Private CA may have created its cluster, and a record for a key in it, in the meantime.
-            let is_late = |service: &Arc<ClusterService>| {
-                is_service_cluster(service.cluster().name()) && !is_included(service)
-            };
-            if !self.manager.services().iter().any(is_late) {
+
+            // If KMS or Private CA has created its cluster in the meantime, the backup may have the record of
+            // a key without the key's cluster. Create another backup in that case.
+            let has_new_service_cluster =
+                self.manager.services().iter().any(|service| {
+                    is_service_cluster(service.cluster().name()) && !contains(&services, service)
+                });
+            if !has_new_service_cluster {
                 self.manager.inventory().confirm();
                 return Ok(backup);
             }
         }
     }
 
+    /// Collects the CAs and the files for a backup, and lists the parts that can't be read as missing.
     fn installation(&self) -> Installation {
-        let unserved = self.manager.clusters.problems().into_keys();
+        let unavailable = self.manager.clusters.problems().into_keys();
+        let aws_address = self.manager.apis().and_then(|apis| apis.address());
         let mut installation = Installation {
-            aws_address: self
-                .manager
-                .apis()
-                .and_then(|apis| apis.address())
-                .map(|address| address.to_string()),
-            missing: unserved.map(|name| Part::Cluster(name).to_string()).collect(),
+            aws_address: aws_address.map(|address| address.to_string()),
+            missing: unavailable.map(|name| Part::Cluster(name).to_string()).collect(),
             ..Installation::default()
         };
+
         for (name, authority) in self.manager.authorities.export() {
             match authority {
                 Ok(content) => installation.authorities.push(NamedBytes { name: name.to_owned(), content }),
@@ -117,8 +129,8 @@ impl Recovery<'_> {
         installation
     }
 
-    /// Adds the files that can be used. One that is incomplete also counts as missing, so that the last
-    /// backup with all of it doesn't expire.
+    /// Adds the listed files that are usable. An incomplete file is added, but also counts as missing, so
+    /// that the last backup with the complete file doesn't expire.
     fn add_listed_files(&self, installation: &mut Installation) {
         let manager = self.manager;
         manager.add_files_to_inventory(&ListedFile::OF_USERS);
@@ -133,17 +145,18 @@ impl Recovery<'_> {
             };
             let content = read_intact(file, &path);
 
-            let is_damaged = content.is_none() && path.metadata().is_ok_and(|found| found.len() > 0);
-            if is_damaged || lost.iter().any(|(lost, _)| *lost == file) {
+            let is_corrupt = content.is_none() && path.metadata().is_ok_and(|metadata| metadata.len() > 0);
+            if is_corrupt || lost.iter().any(|(lost, _)| *lost == file) {
                 installation.missing.push(name.clone());
             }
             installation.files.extend(content.map(|content| NamedBytes { name, content }));
         }
     }
 
+    /// Adds the files of the twins that are stored in the home directory.
     fn add_twins(&self, installation: &mut Installation) {
         let home = self.manager.home();
-        // Only `client.toml` says which of the files are in use.
+        // Only `client.toml` says which of the twins' files are in use.
         let config = match Config::from_file(&home.client_config()) {
             Ok(config) => config,
             Err(ConfigError::Read { source, .. }) if source.kind() == ErrorKind::NotFound => return,
@@ -165,4 +178,14 @@ impl Recovery<'_> {
             }
         }
     }
+}
+
+fn contains(services: &[Arc<ClusterService>], service: &Arc<ClusterService>) -> bool {
+    services.iter().any(|other| Arc::ptr_eq(other, service))
+}
+
+fn node_address(statuses: &[ClusterStatus], cluster: &str, node: NodeId) -> Option<String> {
+    let cluster = statuses.iter().find(|status| status.name == cluster)?;
+    let node = cluster.nodes.iter().find(|status| status.node == node)?;
+    Some(node.address?.to_string())
 }

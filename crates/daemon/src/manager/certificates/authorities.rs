@@ -1,5 +1,6 @@
-//! The certificate authorities in the home directory: two roots for the emulated hardware, and one that acts
-//! as the customer's and certifies the AWS APIs for HTTPS. Each is created when it's first needed.
+//! The certificate authorities (CAs) in the home directory. Two are the roots of the emulated hardware. The
+//! third acts as the customer's CA, and also certifies the AWS APIs for HTTPS. Each CA is created on first
+//! use.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,8 +20,8 @@ use crate::manager::ClusterManager;
 const KINDS: [AuthorityKind; 3] =
     [AuthorityKind::Customer, AuthorityKind::AwsRoot, AuthorityKind::ManufacturerRoot];
 
-/// The authorities. Their certificates are files for users to install. Their keys are beside them, encrypted
-/// under the root key.
+/// The CAs of a home directory. Each has a certificate file for users to install, and beside it a key file
+/// that is encrypted under the root key.
 pub(crate) struct Authorities {
     home: Home,
     inventory: Arc<InventoryFile>,
@@ -28,6 +29,7 @@ pub(crate) struct Authorities {
 }
 
 struct LoadedAuthorities {
+    /// The keys for the key files, derived from the current root key and then from the previous ones.
     sealing: Vec<SealingKey>,
     customer: Option<Arc<Authority>>,
     hardware: Option<Arc<HardwareRoots>>,
@@ -38,7 +40,7 @@ struct LoadedAuthorities {
 pub enum AuthorityError {
     #[error("{}: {}", path.display(), error.message)]
     NotCreated { path: PathBuf, error: strongroom_model::Error },
-    /// The file is missing or damaged, or another root key has encrypted it.
+    /// The key file is missing or corrupt, or another root key has encrypted it.
     #[error(
         "{} is missing or damaged, or another root.key has sealed it: `strongroom status` says how to restore it \
          or give it up. A cluster changes to a new CA with `strongroom cluster renew-certificate --new-ca`",
@@ -58,18 +60,20 @@ impl Authorities {
         }
     }
 
-    /// Uses other root keys from now on. The first one seals, and each of them opens.
+    /// Switches to other root keys. Key files are sealed with the first key, and can be opened with any of
+    /// them.
     pub(crate) fn switch_root_keys(&self, roots: &[&SealingKey]) {
         *self.loaded.lock() = LoadedAuthorities::new(roots);
     }
 
-    /// Returns the authority for clusters that no customer initializes.
+    /// Returns the CA that certifies the clusters that no customer initializes.
     pub(crate) fn customer(&self) -> Result<Arc<Authority>, AuthorityError> {
         let mut loaded = self.loaded.lock();
-        let customer = match loaded.customer.take() {
-            Some(customer) => customer,
-            None => Arc::new(self.load(AuthorityKind::Customer, &loaded.sealing)?),
-        };
+        if let Some(customer) = &loaded.customer {
+            return Ok(Arc::clone(customer));
+        }
+
+        let customer = Arc::new(self.load(AuthorityKind::Customer, &loaded.sealing)?);
         loaded.customer = Some(Arc::clone(&customer));
         Ok(customer)
     }
@@ -77,39 +81,42 @@ impl Authorities {
     /// Returns the hardware roots for clusters that a customer initializes.
     pub(crate) fn hardware(&self) -> Result<Arc<HardwareRoots>, AuthorityError> {
         let mut loaded = self.loaded.lock();
-        let hardware = match loaded.hardware.take() {
-            Some(hardware) => hardware,
-            None => Arc::new(HardwareRoots {
-                aws: self.load(AuthorityKind::AwsRoot, &loaded.sealing)?,
-                manufacturer: self.load(AuthorityKind::ManufacturerRoot, &loaded.sealing)?,
-            }),
-        };
+        if let Some(hardware) = &loaded.hardware {
+            return Ok(Arc::clone(hardware));
+        }
+
+        let hardware = Arc::new(HardwareRoots {
+            aws: self.load(AuthorityKind::AwsRoot, &loaded.sealing)?,
+            manufacturer: self.load(AuthorityKind::ManufacturerRoot, &loaded.sealing)?,
+        });
         loaded.hardware = Some(Arc::clone(&hardware));
         Ok(hardware)
     }
 
-    /// Returns the name and the content of each authority that exists, for a backup.
+    /// Returns the name and the decrypted content of each CA that exists, for a backup.
     pub(crate) fn export(&self) -> Vec<(&'static str, Result<Blob, AuthorityError>)> {
         let loaded = self.loaded.lock();
         KINDS
             .into_iter()
-            .filter_map(|kind| Some((name(kind), self.read(kind, &loaded.sealing).transpose()?)))
+            .filter_map(|kind| Some((file_stem(kind), self.read(kind, &loaded.sealing).transpose()?)))
             .collect()
     }
 
-    /// Returns why a key file that isn't lost can't be used, such as its permissions.
-    pub(crate) fn damage(&self) -> Option<AuthorityError> {
+    /// Returns the first error of a key file that is unusable without being lost, for example because of its
+    /// permissions.
+    pub(crate) fn first_error(&self) -> Option<AuthorityError> {
         let mut errors = self.export().into_iter().filter_map(|(_, content)| content.err());
         errors.find(|error| !matches!(error, AuthorityError::NotOpened { .. }))
     }
 
     /// Returns whether a listed key file is missing or can't be decrypted.
     pub(in crate::manager) fn is_lost(&self, file: ListedFile) -> bool {
-        let Some(kind) = KINDS.into_iter().find(|kind| listed(*kind) == file) else { return false };
+        let Some(kind) = KINDS.into_iter().find(|kind| listed_file(*kind) == file) else { return false };
         matches!(self.read(kind, &self.loaded.lock().sealing), Err(AuthorityError::NotOpened { .. }))
     }
 
-    /// Seals the keys under the present root key, and writes certificates again that were changed or removed.
+    /// Reseals the key files under the current root key, and rewrites certificate files that were changed or
+    /// removed.
     pub(crate) fn repair(&self) {
         let loaded = self.loaded.lock();
         for kind in KINDS.into_iter().filter(|kind| self.key_file(*kind).exists()) {
@@ -119,17 +126,19 @@ impl Authorities {
         }
     }
 
-    /// Writes these authorities of a backup, and reads all again when they're next needed.
+    /// Writes the CAs from a backup, after passing each existing key file to `move_away`. All CAs are read
+    /// again on their next use.
     pub(crate) fn import(
         &self,
         authorities: &BTreeMap<ListedFile, Blob>,
         mut move_away: impl FnMut(PathBuf) -> io::Result<()>,
     ) -> Result<(), AuthorityError> {
         let mut loaded = self.loaded.lock();
-        (loaded.customer, loaded.hardware) = (None, None);
+        loaded.customer = None;
+        loaded.hardware = None;
 
         for kind in KINDS {
-            let Some(content) = authorities.get(&listed(kind)) else { continue };
+            let Some(content) = authorities.get(&listed_file(kind)) else { continue };
             let path = self.key_file(kind);
             move_away(path.clone()).map_err(|error| HomeError::io("move", &path, error))?;
             self.seal(kind, content, &loaded.sealing)?;
@@ -139,15 +148,15 @@ impl Authorities {
     }
 
     fn key_file(&self, kind: AuthorityKind) -> PathBuf {
-        listed(kind).path(&self.home)
+        listed_file(kind).path(&self.home)
     }
 
     fn seal(&self, kind: AuthorityKind, content: &[u8], sealing: &[SealingKey]) -> Result<(), HomeError> {
-        write(&self.key_file(kind), &sealing[0].seal(name(kind).as_bytes(), content), files::PRIVATE)
+        write(&self.key_file(kind), &sealing[0].seal(file_stem(kind).as_bytes(), content), files::PRIVATE)
     }
 
-    /// Decrypts an authority, and seals it again if a former root key has sealed it. Returns `None` if it was
-    /// never created.
+    /// Decrypts a CA's key file, and reseals the file if a previous root key has sealed it. Returns `None` if
+    /// the CA was never created.
     fn read(&self, kind: AuthorityKind, sealing: &[SealingKey]) -> Result<Option<Blob>, AuthorityError> {
         let path = self.key_file(kind);
         let sealed = match fs::read(&path) {
@@ -155,38 +164,41 @@ impl Authorities {
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 return Err(HomeError::io("read", &path, error).into());
             }
-            // A new authority would overwrite the certificate that clients trust.
-            Err(_) if self.inventory.get().files.contains(&listed(kind)) => {
+            // A lost CA must not be created again, because that would overwrite the certificate that clients
+            // trust.
+            Err(_) if self.inventory.get().files.contains(&listed_file(kind)) => {
                 return Err(AuthorityError::NotOpened { path });
             }
             Err(_) => return Ok(None),
         };
         check_private(&path, 0o077, files::PRIVATE)?;
-        let open =
-            |(age, key): (usize, &SealingKey)| Some((age, key.open(name(kind).as_bytes(), &sealed).ok()?));
-        let (age, content) =
-            sealing.iter().enumerate().find_map(open).ok_or(AuthorityError::NotOpened { path })?;
-        if age > 0 {
+
+        let mut keys = sealing.iter().enumerate();
+        let opened =
+            keys.find_map(|(index, key)| Some((index, key.open(file_stem(kind).as_bytes(), &sealed).ok()?)));
+        let (key_index, content) = opened.ok_or(AuthorityError::NotOpened { path })?;
+
+        if key_index > 0 {
             self.seal(kind, &content, sealing)?;
         }
         Ok(Some(content))
     }
 
-    /// Reads an authority, or creates it.
+    /// Reads a CA, or creates it if it has never existed.
     fn load(&self, kind: AuthorityKind, sealing: &[SealingKey]) -> Result<Authority, AuthorityError> {
-        let problem = |error| AuthorityError::NotCreated { path: self.key_file(kind), error };
+        let not_created = |error| AuthorityError::NotCreated { path: self.key_file(kind), error };
         let authority = match self.read(kind, sealing)? {
-            Some(content) => Authority::from_bytes(&content).map_err(problem)?,
+            Some(content) => Authority::from_bytes(&content).map_err(not_created)?,
             None => {
-                let authority = Authority::make(kind, SystemClock.now()).map_err(problem)?;
-                self.seal(kind, &authority.to_bytes().map_err(problem)?, sealing)?;
+                let authority = Authority::make(kind, SystemClock.now()).map_err(not_created)?;
+                self.seal(kind, &authority.to_bytes().map_err(not_created)?, sealing)?;
                 authority
             }
         };
-        self.inventory.change(|inventory| inventory.files.insert(listed(kind)));
+        self.inventory.change(|inventory| inventory.files.insert(listed_file(kind)));
 
-        // Users may have moved or changed the certificate's file.
-        let path = self.home.authorities().join(format!("{}.crt", name(kind)));
+        // A user may have moved or changed the certificate file.
+        let path = self.home.authorities().join(format!("{}.crt", file_stem(kind)));
         let text = authority.certificate().to_pem();
         if fs::read_to_string(&path).ok().as_ref() != Some(&text) {
             write(&path, text.as_bytes(), files::PUBLIC)?;
@@ -197,12 +209,13 @@ impl Authorities {
 }
 
 impl ClusterManager {
-    /// Returns the authority that certifies the AWS APIs. A restore can replace it.
+    /// Returns the CA that certifies the AWS APIs. A restore can replace this CA.
     ///
-    /// It also certifies clusters. Their certificates name no host, so none passes for the APIs'. The APIs'
-    /// would pass for a cluster's, so its key must never leave the daemon's memory.
+    /// The same CA certifies clusters. A cluster's certificate names no host, so it can't be used to
+    /// impersonate the APIs. The APIs' certificate could be used to impersonate a cluster, so its private key
+    /// must never leave the daemon's memory.
     pub(crate) fn https_authority(&self) -> Result<Arc<Authority>, AuthorityError> {
-        // A new authority must not be sealed under a wrong key.
+        // The CA may have to be created, and must not be sealed under a wrong root key.
         self.check_root_key()?;
         self.authorities.customer()
     }
@@ -222,12 +235,12 @@ fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), HomeError> {
     files::replace(path, content, mode).map_err(|error| HomeError::io("write", path, error))
 }
 
-/// Returns the name of an authority's files without their extension.
-fn name(kind: AuthorityKind) -> &'static str {
-    listed(kind).authority().expect("the file is that of a CA")
+/// Returns the name of a CA's files, without the extension.
+fn file_stem(kind: AuthorityKind) -> &'static str {
+    listed_file(kind).authority().expect("the file is that of a CA")
 }
 
-const fn listed(kind: AuthorityKind) -> ListedFile {
+const fn listed_file(kind: AuthorityKind) -> ListedFile {
     match kind {
         AuthorityKind::AwsRoot => ListedFile::AwsRoot,
         AuthorityKind::ManufacturerRoot => ListedFile::ManufacturerRoot,

@@ -1,4 +1,4 @@
-//! When the certificates end that clusters and the daemon's services depend on.
+//! Collects the validity periods of the certificates that clusters and the daemon's services depend on.
 
 use std::fmt;
 use std::path::Path;
@@ -8,15 +8,15 @@ use strongroom_cluster::Cluster;
 use strongroom_crypto::x509::Certificate;
 use strongroom_daemon_control::StoreSettings;
 
-/// The end of a certificate. It's displayed as the certificate's name in a sentence.
+/// The validity period of a certificate. `Display` prints the certificate's name, for use in a sentence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Expiry {
     pub(crate) kind: CertificateKind,
-    /// Tells certificates of one kind apart. Empty if there is only one.
+    /// Distinguishes certificates of the same kind. Empty for kinds that have only one certificate.
     pub(crate) id: String,
-    /// The first second in which it's valid, since 1970.
+    /// The first second in which the certificate is valid, since 1970.
     pub(crate) start: u64,
-    /// The last second in which it's valid, since 1970.
+    /// The last second in which the certificate is valid, since 1970.
     pub(crate) end: u64,
 }
 
@@ -31,34 +31,42 @@ pub(crate) enum CertificateKind {
     PrivateCa,
 }
 
-/// The certificates that the daemon has read from files.
+/// The certificates that the daemon's own services have read from files.
 #[derive(Default)]
 pub(crate) struct ServiceCertificates {
     etcd: OnceLock<Option<Expiry>>,
     xks_proxy: OnceLock<Option<Expiry>>,
 }
 
-/// Returns the ends of a cluster's certificate, of the authority that has signed it, and of the trust anchors
-/// for its clients.
+/// Returns the validity periods of a cluster's certificate, of the CA that has signed it, and of the trust
+/// anchors for the cluster's clients. Certificates that can't be parsed are skipped.
 pub(crate) fn cluster_expiries(cluster: &Cluster) -> Vec<Expiry> {
+    let mut expiries = Vec::new();
+
     let certificates = cluster.certificates().unwrap_or_default();
-    let own = [
+    for (kind, pem) in [
         (CertificateKind::Cluster, certificates.cluster),
         (CertificateKind::CustomerAuthority, certificates.trust_anchor),
-    ];
-    let own = own.into_iter().filter_map(|(kind, pem)| {
-        Some(Expiry::new(kind, String::new(), &Certificate::from_pem(&pem?).ok()?))
-    });
-    let anchors = cluster.trust_anchors().into_iter().filter_map(|anchor| {
-        let id = format!("{:#04x}", anchor.reference);
-        Some(Expiry::new(CertificateKind::TrustAnchor, id, &Certificate::from_der(&anchor.certificate).ok()?))
-    });
-    own.chain(anchors).collect()
+    ] {
+        if let Some(pem) = pem
+            && let Ok(certificate) = Certificate::from_pem(&pem)
+        {
+            expiries.push(Expiry::new(kind, String::new(), &certificate));
+        }
+    }
+
+    for anchor in cluster.trust_anchors() {
+        if let Ok(certificate) = Certificate::from_der(&anchor.certificate) {
+            let id = format!("{:#04x}", anchor.reference);
+            expiries.push(Expiry::new(CertificateKind::TrustAnchor, id, &certificate));
+        }
+    }
+    expiries
 }
 
 impl Expiry {
-    /// Reads the first end of the chain in a file. Call it when the service reads the file: a later file
-    /// isn't the one in use.
+    /// Reads a certificate chain from a file, and returns the certificate that expires first. Call this when
+    /// the service reads the file, because the service doesn't notice later changes to the file.
     pub(crate) fn from_file(kind: CertificateKind, file: &Path) -> Option<Self> {
         let chain = strongroom_tls::certificates(file).ok()?;
         let first = chain
@@ -87,7 +95,7 @@ impl fmt::Display for Expiry {
 }
 
 impl CertificateKind {
-    /// Returns its name in metrics.
+    /// Returns the kind's label in the metrics.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Cluster => "cluster",
@@ -101,19 +109,19 @@ impl CertificateKind {
 }
 
 impl ServiceCertificates {
-    /// Notes the certificate with which the daemon has just connected to etcd, if there is one.
+    /// Records the client certificate with which the daemon has just connected to etcd, if there is one.
     pub(crate) fn add_etcd(&self, settings: &StoreSettings) {
         self.etcd
             .get_or_init(|| Expiry::from_file(CertificateKind::EtcdClient, settings.cert_file.as_ref()?));
     }
 
-    /// Notes the certificate that the XKS proxy has just read.
+    /// Records the certificate that the XKS proxy has just read.
     pub(crate) fn add_xks_proxy(&self, file: &Path) {
         self.xks_proxy.get_or_init(|| Expiry::from_file(CertificateKind::XksProxy, file));
     }
 
-    /// Returns their ends.
+    /// Returns the validity periods of the recorded certificates.
     pub(crate) fn expiries(&self) -> Vec<Expiry> {
-        [&self.etcd, &self.xks_proxy].into_iter().filter_map(|end| end.get()?.clone()).collect()
+        [&self.etcd, &self.xks_proxy].into_iter().filter_map(|expiry| expiry.get()?.clone()).collect()
     }
 }

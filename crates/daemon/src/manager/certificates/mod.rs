@@ -1,4 +1,5 @@
-//! Reading, installing and renewing the certificates of clusters, and when those of services end.
+//! Reads, installs and renews the certificates of clusters. The submodules have the home directory's
+//! certificate authorities, and the expiry dates of all certificates.
 
 pub(crate) mod authorities;
 pub(crate) mod expiry;
@@ -15,32 +16,34 @@ use crate::manager::inventory::listed_files::paths_of;
 use crate::manager::{ClusterManager, ManagerError};
 
 impl ClusterManager {
-    /// Returns a cluster's certificates. Until the customer initializes it, these include the roots of the
-    /// hardware's certificates, and afterwards a request for the customer's next certificate.
+    /// Returns a cluster's certificates. Until the customer initializes the cluster, the result includes the
+    /// hardware roots. Afterward, it includes a signing request for the cluster's next certificate.
     ///
     /// # Errors
     ///
-    /// [`ManagerError`] if there is no such cluster, or it has no key.
+    /// [`ManagerError`] if there is no such cluster, or the cluster has no key for TLS.
     pub fn certificates(&self, cluster: &str) -> Result<ClusterCertificates, ManagerError> {
         let service = self.clusters.get(cluster)?;
-        let known = service.certificates().ok_or_else(|| ManagerError::NoCertificates(cluster.to_owned()))?;
-        if known.csr.is_none() {
-            return Ok(ClusterCertificates { csr: service.cluster().renewal_request()?, ..known });
+        let certificates =
+            service.certificates().ok_or_else(|| ManagerError::NoCertificates(cluster.to_owned()))?;
+        if certificates.csr.is_none() {
+            return Ok(ClusterCertificates { csr: service.cluster().renewal_request()?, ..certificates });
         }
+
         let roots = self.authorities.hardware()?;
         Ok(ClusterCertificates {
             aws_root: Some(roots.aws.certificate().to_pem()),
             manufacturer_root: Some(roots.manufacturer.certificate().to_pem()),
-            ..known
+            ..certificates
         })
     }
 
-    /// Installs the certificate that the customer signed for a cluster. Returns the cluster's certificates
-    /// after that.
+    /// Installs the certificate that the customer has signed for a cluster, and returns the cluster's updated
+    /// certificates.
     ///
     /// # Errors
     ///
-    /// [`ManagerError`] says what to correct. Then nothing has changed.
+    /// [`ManagerError`], whose message says what to correct. The cluster is unchanged in that case.
     pub fn initialize_cluster(
         &self,
         cluster: &str,
@@ -52,7 +55,8 @@ impl ClusterManager {
         self.certificates(cluster)
     }
 
-    /// Does the same as [`Self::initialize_cluster`], but also replaces a certificate, which AWS doesn't.
+    /// Like [`Self::initialize_cluster`], but can also replace an installed certificate, which AWS doesn't
+    /// allow.
     pub(crate) fn install_certificate(
         &self,
         cluster: &str,
@@ -60,24 +64,28 @@ impl ClusterManager {
         trust_anchor: &str,
     ) -> Result<ClusterCertificates, ManagerError> {
         let service = self.clusters.get(cluster)?;
-        if service.certificates().is_none_or(|known| known.cluster.is_none()) {
+        if service.certificates().is_none_or(|certificates| certificates.cluster.is_none()) {
             return self.initialize_cluster(cluster, signed_cert, trust_anchor);
         }
+
         service.audited(&OwnerAction::RenewCertificate, |cluster| {
             cluster.replace_certificate(signed_cert, trust_anchor)
         })?;
         self.certificates(cluster)
     }
 
-    /// Renews a cluster's certificate, or prepares the request if only the customer can sign it.
+    /// Renews a cluster's certificate. If only the customer can sign the certificate, prepares the signing
+    /// request instead.
     pub(crate) fn renew_certificate(
         &self,
         cluster: &str,
         renewal: Renewal,
     ) -> Result<ClusterCertificates, ManagerError> {
         let service = self.clusters.get(cluster)?;
-        if self.certificates(cluster)?.csr.is_none() {
-            // Whoever has moved the CA's files away and then asks for a new CA gives up the former one.
+        let is_signed_by_daemon = self.certificates(cluster)?.csr.is_none();
+
+        if is_signed_by_daemon {
+            // A user who moves the CA's files away and then requests a new CA has given up the previous CA.
             if renewal.new_ca && !paths_of(ListedFile::CustomerCa, &self.home).any(|path| path.exists()) {
                 self.inventory().change(|inventory| inventory.files.remove(&ListedFile::CustomerCa));
             }
@@ -87,12 +95,14 @@ impl ClusterManager {
         } else if renewal.new_key {
             service.cluster().prepare_new_key()?;
         }
+
         self.certificates(cluster)
     }
 
-    /// Renews the certificates from the home directory's authority that end within a year, and logs failures.
-    /// `now` is in seconds since 1970. It must not be ahead of the clients' clocks, which would refuse the
-    /// new certificates.
+    /// Renews the certificates from the home directory's CA that expire within a year, and logs failures.
+    ///
+    /// `now` is in seconds since 1970. It must not be ahead of the clients' clocks, or clients would reject
+    /// the new certificates as not yet valid.
     pub fn renew_certificates(&self, now: u64) {
         for service in self.clusters.all() {
             let cluster = service.cluster();
@@ -107,17 +117,18 @@ impl ClusterManager {
 
     fn renew(&self, service: &ClusterService, renewal: Renewal, now: u64) -> Result<(), ManagerError> {
         let authority = self.authorities.customer()?;
-        Ok(service.audited(&OwnerAction::RenewCertificate, |cluster| {
+        service.audited(&OwnerAction::RenewCertificate, |cluster| {
             cluster.renew_certificate(&authority, renewal, now)
-        })?)
+        })?;
+        Ok(())
     }
 
-    /// Returns the place where services note their certificates.
+    /// Returns the list in which the daemon's services record the certificates that they use.
     pub(crate) fn service_certificates(&self) -> &ServiceCertificates {
         &self.service_certificates
     }
 
-    /// Returns the ends of the certificates that belong to no cluster.
+    /// Returns the validity periods of the certificates for etcd and the XKS proxy.
     pub(crate) fn service_expiries(&self) -> Vec<Expiry> {
         self.service_certificates.expiries()
     }

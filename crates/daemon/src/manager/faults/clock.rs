@@ -1,5 +1,5 @@
-//! The clocks of the clusters. A fault plan moves that of its cluster; the daemon's own clock, which also
-//! expires backups, stays right.
+//! The clocks of the clusters. A fault plan can shift the clock of its cluster. The daemon's own clock, which
+//! also expires backups, is never shifted.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,18 +9,19 @@ use parking_lot::Mutex;
 use strongroom_cluster::SystemClock;
 use strongroom_node::Clock;
 
-/// The system's time, moved by some seconds.
+/// The system time, shifted by an offset in seconds.
 #[derive(Debug, Default)]
 pub(crate) struct HsmClock {
-    moved_by: AtomicI64,
+    offset: AtomicI64,
 }
 
 /// The clocks of all clusters, by name.
 #[derive(Debug, Default)]
 pub(crate) struct HsmClocks {
     clocks: Mutex<BTreeMap<String, Arc<HsmClock>>>,
-    /// The clock of the cluster that commands use without `--cluster`, once a plan has moved it.
-    first: Mutex<Arc<HsmClock>>,
+    /// The clock of the default cluster (the one that commands use without `--cluster`), once a plan has
+    /// shifted that clock.
+    default: Mutex<Arc<HsmClock>>,
 }
 
 impl HsmClocks {
@@ -29,34 +30,36 @@ impl HsmClocks {
         Arc::clone(self.clocks.lock().entry(cluster.to_owned()).or_default())
     }
 
-    /// Moves the clock of a cluster by so many seconds from the right time.
-    pub(crate) fn move_by(&self, cluster: &str, is_first: bool, seconds: i64) {
+    /// Sets the offset of a cluster's clock from the system time. `is_default` is set for the default
+    /// cluster.
+    pub(crate) fn set_offset(&self, cluster: &str, is_default: bool, seconds: i64) {
         let clock = self.get(cluster);
-        clock.moved_by.store(seconds, Ordering::Relaxed);
-        if is_first {
-            *self.first.lock() = clock;
+        clock.offset.store(seconds, Ordering::Relaxed);
+        if is_default {
+            *self.default.lock() = clock;
         }
     }
 
-    /// Returns the offset for a service with the clock `own`. Tests of KMS and Private CA load their plans
-    /// without `--cluster`, so a service also follows the first cluster.
+    /// Returns the offset for a service whose cluster has the clock `own`. If that clock isn't shifted, the
+    /// service follows the default cluster, because tests of KMS and Private CA load plans without
+    /// `--cluster`.
     pub(crate) fn offset_of_service(&self, own: &HsmClock) -> i64 {
-        match own.moved_by() {
-            0 => self.first.lock().moved_by(),
+        match own.offset() {
+            0 => self.default.lock().offset(),
             seconds => seconds,
         }
     }
 }
 
 impl HsmClock {
-    /// Returns by how many seconds the clock is moved from the right time.
-    pub(crate) fn moved_by(&self) -> i64 {
-        self.moved_by.load(Ordering::Relaxed)
+    /// Returns the clock's offset from the system time, in seconds.
+    pub(crate) fn offset(&self) -> i64 {
+        self.offset.load(Ordering::Relaxed)
     }
 }
 
 impl Clock for HsmClock {
     fn now(&self) -> u64 {
-        SystemClock.now().saturating_add_signed(self.moved_by())
+        SystemClock.now().saturating_add_signed(self.offset())
     }
 }

@@ -1,4 +1,4 @@
-//! A disk that is full because a fault plan says so.
+//! Simulates a full disk for fault plans, by failing the commits of stores.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -6,16 +6,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use strongroom_store::{Revision, Snapshot, Store, StoreError, Write};
 
-/// The space that a full disk lacks, in bytes, for the message.
-const NEEDED: u64 = 1024 * 1024;
+/// The number of bytes that the simulated error claims to need.
+const NEEDED_BYTES: u64 = 1024 * 1024;
 
-/// Whether the disk is full for changes. All clusters of a daemon share it.
+/// Whether the disk is simulated to be full. All clusters of a daemon share this state.
 #[derive(Debug, Default)]
 pub(crate) struct DiskSpace {
     pub(crate) is_full: AtomicBool,
 }
 
-/// A store on that disk.
+/// A store whose commits fail while the disk is simulated to be full.
 struct LimitedStore {
     store: Arc<dyn Store>,
     dir: PathBuf,
@@ -23,7 +23,7 @@ struct LimitedStore {
 }
 
 impl DiskSpace {
-    /// Puts a store on this disk.
+    /// Wraps the store at `path`, so that its commits fail while the disk is simulated to be full.
     pub(in crate::manager) fn limit(self: &Arc<Self>, store: Arc<dyn Store>, path: &Path) -> Arc<dyn Store> {
         Arc::new(LimitedStore { store, dir: path.to_owned(), disk_space: Arc::clone(self) })
     }
@@ -40,7 +40,7 @@ impl Store for LimitedStore {
 
     fn commit(&self, base: Revision, changes: &[Vec<Write>]) -> Result<Revision, StoreError> {
         if self.disk_space.is_full.load(Ordering::Relaxed) {
-            return Err(StoreError::Full { dir: self.dir.clone(), needed: NEEDED, free: 0 });
+            return Err(StoreError::Full { dir: self.dir.clone(), needed: NEEDED_BYTES, free: 0 });
         }
         self.store.commit(base, changes)
     }

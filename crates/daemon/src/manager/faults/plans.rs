@@ -1,5 +1,6 @@
-//! Loads and clears plans, limits the capacity of nodes, and carries out events.
+//! Loads and clears fault plans, applies their events, and limits the capacity of nodes.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::{fs, io};
@@ -20,7 +21,7 @@ use crate::cluster::fault_server::Handler;
 use crate::cluster::{ClusterService, ServiceError, fault_command};
 use crate::manager::{ClusterManager, ManagerError};
 
-/// The most plans that nested ones can suspend.
+/// The maximum number of plans that can be suspended by nested plans.
 const MAX_NESTED: usize = 32;
 
 /// Why a plan can't be loaded, or its effects can't be shown.
@@ -47,7 +48,7 @@ pub enum PlanError {
     NoNode { cluster: String },
 }
 
-/// What somebody's faults may affect.
+/// What the faults of a client may affect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FaultScope {
     /// Only the cluster of the plan.
@@ -56,7 +57,7 @@ pub(crate) enum FaultScope {
     Daemon,
 }
 
-/// Why an event of a plan can't begin or end.
+/// Why an event of a plan can't start or end.
 #[derive(Debug, thiserror::Error)]
 enum EventError {
     #[error("cluster {cluster} has its changes in etcd")]
@@ -70,33 +71,32 @@ enum EventError {
 }
 
 impl ClusterManager {
-    /// Carries out a command about a cluster's fault plan.
+    /// Executes a command for a cluster's fault plan.
     pub(crate) fn plan_command(
         self: &Arc<Self>,
         cluster: &str,
         command: FaultPlanCommand,
         scope: FaultScope,
     ) -> Result<ControlResponse, ManagerError> {
-        match command {
-            FaultPlanCommand::Load { source, text } => self.load_plan(cluster, source, &text, scope),
-            FaultPlanCommand::Status => self.plan_status(cluster),
-            FaultPlanCommand::Clear => self.clear_plan(cluster),
-            // `protect_new_cluster` knows only the last plan of a remote client.
+        let status = match command {
+            FaultPlanCommand::Load { source, text } => self.load_plan(cluster, source, &text, scope)?,
+            FaultPlanCommand::Status => self.plan_status(cluster)?,
+            FaultPlanCommand::Clear => self.clear_plan(cluster)?,
+            // A confined client can't nest plans, because `protect_new_cluster` checks only its last plan.
             FaultPlanCommand::LoadNested { .. } | FaultPlanCommand::ClearNested
                 if scope == FaultScope::Cluster =>
             {
-                Err(PlanError::RemoteNesting.into())
+                return Err(PlanError::RemoteNesting.into());
             }
-            FaultPlanCommand::LoadNested { source, text } => self.load_nested_plan(cluster, source, &text),
-            FaultPlanCommand::ClearNested => self.clear_nested_plan(cluster),
-            FaultPlanCommand::Nodes => {
-                return Ok(ControlResponse::Cluster(self.service(cluster)?.status()));
-            }
-        }
-        .map(ControlResponse::FaultPlan)
+            FaultPlanCommand::LoadNested { source, text } => self.load_nested_plan(cluster, source, &text)?,
+            FaultPlanCommand::ClearNested => self.clear_nested_plan(cluster)?,
+            FaultPlanCommand::Nodes => return Ok(ControlResponse::Cluster(self.service(cluster)?.status())),
+        };
+        Ok(ControlResponse::FaultPlan(status))
     }
 
-    /// Lets all clients of a cluster cause its faults. Returns the port for TLS, if the nodes have addresses.
+    /// Lets all clients of a cluster cause faults within `scope`. Returns the port for TLS, if the nodes have
+    /// TCP addresses.
     pub(crate) fn allow_remote_faults(
         self: &Arc<Self>,
         cluster: &str,
@@ -105,39 +105,46 @@ impl ClusterManager {
     ) -> Result<Option<u16>, ManagerError> {
         self.check_allows_plans()?;
         let service = self.service(cluster)?;
-        let (manager, allowed, name) = (Arc::downgrade(self), Arc::downgrade(&service), cluster.to_owned());
+
+        let manager = Arc::downgrade(self);
+        let allowed = Arc::downgrade(&service);
+        let name = cluster.to_owned();
         let handler: Arc<Handler> = Arc::new(move |request| {
-            // A later cluster with the same name doesn't inherit the permission.
-            let manager = manager.upgrade().filter(|manager| {
-                manager.service(&name).is_ok_and(|service| Arc::as_ptr(&service) == allowed.as_ptr())
-            });
-            let manager =
-                manager.ok_or_else(|| RequestError::Failed(format!("cluster {name} has stopped")))?;
-            Ok(match request {
-                FaultRequest::Node(node, fault) => ControlResponse::Cluster(manager.cause_fault(
-                    &name,
-                    node,
-                    fault,
-                    &format!("A remote client ran {}", fault_command(fault)),
-                )?),
-                FaultRequest::Plan(command) => manager.plan_command(&name, command, scope)?,
-            })
+            // Compare the pointers, so that a later cluster with the same name doesn't inherit the
+            // permission.
+            if let Some(manager) = manager.upgrade()
+                && manager.service(&name).is_ok_and(|service| Arc::as_ptr(&service) == allowed.as_ptr())
+            {
+                return Ok(manager.handle_remote_request(&name, request, scope)?);
+            }
+            Err(RequestError::Failed(format!("cluster {name} has stopped")))
         });
-        Ok(service
-            .allow_remote_faults(
-                &self.home.fault_socket(cluster),
-                port,
-                matches!(scope, FaultScope::Daemon),
-                &handler,
-            )
-            .map_err(PlanError::Remote)?)
+
+        let socket = self.home.fault_socket(cluster);
+        let is_daemon_wide = scope == FaultScope::Daemon;
+        Ok(service.allow_remote_faults(&socket, port, is_daemon_wide, &handler).map_err(PlanError::Remote)?)
     }
 
-    /// Loads a fault plan for a cluster, in place of the one that it has.
+    fn handle_remote_request(
+        self: &Arc<Self>,
+        cluster: &str,
+        request: FaultRequest,
+        scope: FaultScope,
+    ) -> Result<ControlResponse, ManagerError> {
+        match request {
+            FaultRequest::Node(node, fault) => {
+                let cause = format!("A remote client ran {}", fault_command(fault));
+                self.cause_fault(cluster, node, fault, &cause).map(ControlResponse::Cluster)
+            }
+            FaultRequest::Plan(command) => self.plan_command(cluster, command, scope),
+        }
+    }
+
+    /// Loads a fault plan for a cluster, replacing the active plan.
     ///
     /// # Errors
     ///
-    /// [`ManagerError`] with the place of the first mistake. Then the earlier plan stays.
+    /// [`ManagerError`] with the position of the first mistake. The active plan stays in that case.
     pub(crate) fn load_plan(
         self: &Arc<Self>,
         cluster: &str,
@@ -149,28 +156,19 @@ impl ClusterManager {
         let service = self.service(cluster)?;
         if scope == FaultScope::Cluster {
             plan.check_confined(self.neighbors_of(cluster)).map_err(PlanError::Invalid)?;
-            // An earlier plan of a remote client must not stay suspended, where nothing would check it.
+            // Clear the suspended plans too, so that no plan of a remote client stays where nothing checks
+            // it.
             self.clear_plan(cluster)?;
         }
 
         self.end_plan(&service);
-        // The plan may fill the log's disk at once.
+        // Write the audit record before the plan starts, because the plan may fill the log's disk
+        // immediately.
         let loaded = format!("A fault plan from {} was loaded", strongroom_monitor::short(&source));
         self.audit(cluster, &OwnerAction::InjectFault(loaded));
 
-        let (manager, of) = (Arc::downgrade(self), Arc::downgrade(&service));
-        let act = move |plan: &RunningPlan, due: &DueEvent, begins| {
-            // Without them, both are stopping.
-            let (Some(manager), Some(service)) = (manager.upgrade(), of.upgrade()) else { return Ok(()) };
-            let cause = if begins { plan.cause_of(due) } else { "The plan's fault has ended".to_owned() };
-            manager.act(&service, &due.event, begins, &cause).map_err(|error| error.to_string())?;
-            if begins {
-                service.interceptor().note_happened(plan.fault_of(due));
-            }
-            Ok(())
-        };
         let text = strongroom_text::decode(text).map(|text| text.to_string()).unwrap_or_default();
-        let running = RunningPlan::start(plan, source, text, Box::new(act)).map_err(PlanError::NoThread)?;
+        let running = self.start_plan(&service, plan, source, text).map_err(PlanError::NoThread)?;
 
         let mark = Mark::new(MarkKind::Plan, "A fault plan was loaded");
         let mark = mark.because(format!("It comes from {}", running.origin()));
@@ -179,18 +177,45 @@ impl ClusterManager {
             *service.confined_plan.lock() = Arc::downgrade(&running);
         }
 
-        let other = service.interceptor().plan.write().replace(running);
-        // Somebody may have loaded another plan since.
-        if let Some(other) = other {
-            self.retire_plan(&service, &other);
+        // Another request may have loaded a plan in the meantime.
+        let replaced = service.interceptor().plan.write().replace(running);
+        if let Some(replaced) = replaced {
+            self.retire_plan(&service, &replaced);
         }
+
         self.shared_state().recorder.count_plan();
         self.watch_requests();
         tracing::warn!("cluster {cluster} has a fault plan");
         Ok(service.plan_status())
     }
 
-    /// Suspends a cluster's plan, and loads another until [`Self::clear_nested_plan`].
+    /// Starts a plan, whose events are then applied to the cluster when they are scheduled to start or end.
+    fn start_plan(
+        self: &Arc<Self>,
+        service: &Arc<ClusterService>,
+        plan: Plan,
+        source: String,
+        text: String,
+    ) -> io::Result<Arc<RunningPlan>> {
+        let manager = Arc::downgrade(self);
+        let service = Arc::downgrade(service);
+
+        let on_event = Box::new(move |plan: &RunningPlan, due: &DueEvent, starts| {
+            // There is nothing to do if the daemon or the cluster is shutting down.
+            let Some(manager) = manager.upgrade() else { return Ok(()) };
+            let Some(service) = service.upgrade() else { return Ok(()) };
+
+            let cause = if starts { plan.cause_of(due) } else { "The plan's fault has ended".to_owned() };
+            manager.apply_event(&service, &due.event, starts, &cause).map_err(|error| error.to_string())?;
+            if starts {
+                service.interceptor().note_happened(plan.fault_of(due));
+            }
+            Ok(())
+        });
+        RunningPlan::start(plan, source, text, on_event)
+    }
+
+    /// Suspends a cluster's plan, and loads another one, which is active until [`Self::clear_nested_plan`].
     fn load_nested_plan(
         self: &Arc<Self>,
         cluster: &str,
@@ -206,11 +231,14 @@ impl ClusterManager {
             suspended.push(service.interceptor().plan.write().take());
         }
 
-        self.load_plan(cluster, source, text, FaultScope::Daemon)
-            .inspect_err(|_| _ = self.resume_plan(&service))
+        let loaded = self.load_plan(cluster, source, text, FaultScope::Daemon);
+        if loaded.is_err() {
+            self.resume_plan(&service);
+        }
+        loaded
     }
 
-    /// Ends a cluster's plan, and resumes the one that was suspended last, with its counts.
+    /// Ends a cluster's plan, and resumes the most recently suspended plan with its call counts.
     fn clear_nested_plan(&self, cluster: &str) -> Result<FaultPlanStatus, ManagerError> {
         let service = self.service(cluster)?;
         self.end_plan(&service);
@@ -218,36 +246,40 @@ impl ClusterManager {
         Ok(service.plan_status())
     }
 
-    /// Puts the plan that was suspended last back. Returns false if none is suspended.
+    /// Reactivates the most recently suspended plan. Returns false if no plan is suspended.
     fn resume_plan(&self, service: &ClusterService) -> bool {
         let Some(plan) = service.interceptor().suspended_plans.lock().pop() else { return false };
 
-        let other = std::mem::replace(&mut *service.interceptor().plan.write(), plan);
-        // Somebody may have loaded another plan since.
-        if let Some(other) = other {
-            self.retire_plan(service, &other);
+        // Another request may have loaded a plan in the meantime.
+        let replaced = std::mem::replace(&mut *service.interceptor().plan.write(), plan);
+        if let Some(replaced) = replaced {
+            self.retire_plan(service, &replaced);
         }
+
         self.watch_requests();
         true
     }
 
-    /// Ends the plans of remote clients that would affect a cluster that is about to be served.
+    /// Ends each confined plan of a remote client that would affect the cluster `name`, which is about to be
+    /// served.
     pub(in crate::manager) fn protect_new_cluster(&self, name: &str) {
         for service in self.services() {
             let cluster = service.cluster().name();
             let Some(plan) = service.confined_plan.lock().upgrade() else { continue };
+
             let is_loaded = service.interceptor().has_plan(&plan);
             let neighbors = Neighbors { clusters: !is_service_cluster(name), ..self.neighbors_of(cluster) };
             if is_loaded && plan.judge.plan().check_confined(neighbors).is_err() {
                 tracing::warn!(
                     "the remote fault plan of cluster {cluster} ends, because it would affect cluster {name}"
                 );
-                // This fails only if the cluster has gone, with its plan.
+                // Clearing fails only if the cluster is gone, and its plan with it.
                 let _ = self.clear_plan(cluster);
             }
         }
     }
 
+    /// Returns what else runs in this daemon that the faults of `cluster` could affect.
     fn neighbors_of(&self, cluster: &str) -> Neighbors {
         let services = self.services();
         let mut names = services.iter().map(|service| service.cluster().name());
@@ -259,10 +291,11 @@ impl ClusterManager {
         }
     }
 
-    /// Reads a plan, and checks that it fits a cluster.
+    /// Parses a plan, and checks that the cluster has the nodes, the backup and the disk that the plan needs.
     pub(crate) fn check_plan(&self, cluster: &str, text: &[u8]) -> Result<Plan, ManagerError> {
         self.check_allows_plans()?;
         let plan = Plan::parse(text).map_err(PlanError::Invalid)?;
+
         let service = self.service(cluster)?;
         let inventory = Inventory {
             cluster: cluster.to_owned(),
@@ -283,8 +316,8 @@ impl ClusterManager {
         Ok(self.service(cluster)?.plan_status())
     }
 
-    /// Removes a cluster's fault plans, and ends everything that they cause. Calls are numbered from 1 again,
-    /// also if there was no plan.
+    /// Removes a cluster's active and suspended fault plans, and ends all their effects. Call numbers restart
+    /// at 1, even if there was no plan.
     ///
     /// # Errors
     ///
@@ -298,7 +331,7 @@ impl ClusterManager {
         Ok(service.plan_status())
     }
 
-    /// Ends the plan that is in force, and leaves the suspended ones.
+    /// Ends the active plan, and leaves the suspended plans alone.
     fn end_plan(&self, service: &ClusterService) {
         let cluster = service.cluster().name();
         let ended = service.interceptor().plan.write().take();
@@ -312,21 +345,21 @@ impl ClusterManager {
         service.interceptor().forget_calls();
     }
 
-    /// Ends a plan that is no longer in force, and remembers its faults that never fired.
+    /// Ends a plan that is no longer active, and records its faults that never fired.
     fn retire_plan(&self, service: &ClusterService, plan: &RunningPlan) {
         plan.end();
         let status = service.status_of_plan(plan);
         self.unfired.lock().add(service.cluster().name(), status);
     }
 
-    /// Remembers the faults that never fired in the plans of a cluster that is being deleted.
+    /// Records the faults that never fired in the plans of a cluster that is being deleted.
     pub(in crate::manager) fn record_unfired_faults(&self, service: &ClusterService) {
         for plan in service.suspended_plans().into_iter().chain([service.plan_status()]) {
             self.unfired.lock().add(service.cluster().name(), plan);
         }
     }
 
-    /// Returns the faults that haven't fired, of all plans but those that are in force.
+    /// Returns the faults that haven't fired in ended or suspended plans. Active plans aren't included.
     pub(crate) fn unfired_faults(&self) -> UnfiredFaults {
         let mut unfired = self.unfired.lock().clone();
         for service in self.services() {
@@ -337,7 +370,7 @@ impl ClusterManager {
         unfired
     }
 
-    /// Limits each node of a cluster to the capacity of one HSM of a type.
+    /// Limits each node of a cluster to the capacity of one HSM of the given type. `None` removes the limit.
     ///
     /// # Errors
     ///
@@ -349,80 +382,85 @@ impl ClusterManager {
     ) -> Result<ClusterStatus, ManagerError> {
         self.check_allows_plans()?;
         let service = self.service(cluster)?;
+
         *service.interceptor().capacity.write() = hsm_type.map(Capacity);
         self.watch_requests();
         Ok(service.status())
     }
 
-    /// Makes the nodes look at each request if something needs that, and tells modules whether to announce
-    /// calls.
+    /// Publishes the active plans, so that modules know which calls to notify the daemon of, and turns the
+    /// nodes' interception of requests on or off as needed.
     pub(crate) fn watch_requests(&self) {
         self.shared_state().recorder.publish_plans(|| {
             self.services().iter().filter_map(|service| service.interceptor().plan.read().clone()).collect()
         });
-        self.services().iter().for_each(|service| service.watch_requests());
+
+        for service in self.services() {
+            service.watch_requests();
+        }
     }
 
-    /// Begins or ends an event.
-    fn act(
+    /// Starts or ends the effect of an event.
+    fn apply_event(
         &self,
         service: &ClusterService,
         event: &Event,
-        begins: bool,
+        starts: bool,
         cause: &str,
     ) -> Result<(), EventError> {
         match event {
-            Event::Stop(nodes) => {
-                inject(service, nodes, if begins { Fault::Stop } else { Fault::Start }, cause)?
-            }
-            Event::Disconnect(nodes) => {
-                inject(service, nodes, if begins { Fault::Cut } else { Fault::Heal }, cause)?
-            }
+            Event::Stop(nodes) if starts => inject(service, nodes, Fault::Stop, cause)?,
+            Event::Stop(nodes) => inject(service, nodes, Fault::Start, cause)?,
+            Event::Disconnect(nodes) if starts => inject(service, nodes, Fault::Cut, cause)?,
+            Event::Disconnect(nodes) => inject(service, nodes, Fault::Heal, cause)?,
             // The cluster may have moved to etcd since the plan was loaded.
-            Event::FullDisk if begins && service.cluster().is_shared() => {
+            Event::FullDisk if starts && service.cluster().is_shared() => {
                 return Err(EventError::NoDisk { cluster: service.cluster().name().to_owned() });
             }
-            Event::FullDisk => self.disk_space.is_full.store(begins, Ordering::Relaxed),
-            Event::FullAuditLog => self.logs.simulate_full_disk(begins),
+            Event::FullDisk => self.disk_space.is_full.store(starts, Ordering::Relaxed),
+            Event::FullAuditLog => self.logs.simulate_full_disk(starts),
             Event::Clock(seconds) => {
                 let name = service.cluster().name();
-                let is_first = name == self.default_cluster();
-                self.clocks.move_by(name, is_first, if begins { *seconds } else { 0 });
-                if is_first || is_service_cluster(name) {
+                let is_default = name == self.default_cluster();
+                self.clocks.set_offset(name, is_default, if starts { *seconds } else { 0 });
+                if is_default || is_service_cluster(name) {
                     self.finish_scheduled_work();
                 }
             }
-            Event::RemoveToken if begins => service.remove_token(),
+            Event::RemoveToken if starts => service.remove_token(),
             Event::RemoveToken => service.interceptor().token.insert(),
-            Event::DamageBackup if begins => self.damage_backup(service.cluster().name())?,
+            Event::DamageBackup if starts => self.corrupt_backup(service.cluster().name())?,
             Event::DamageBackup => {}
         }
         Ok(())
     }
 
-    /// Changes a byte in the middle of a cluster's newest backup.
-    fn damage_backup(&self, cluster: &str) -> Result<(), EventError> {
+    /// Corrupts the archive of a cluster's newest backup.
+    fn corrupt_backup(&self, cluster: &str) -> Result<(), EventError> {
         let newest = self
             .newest_archive(cluster)
             .ok_or_else(|| EventError::NoBackup { cluster: cluster.to_owned() })?;
-        let damage = || {
-            let file = fs::OpenOptions::new().read(true).write(true).open(&newest)?;
-            let middle = file.metadata()?.len() / 2;
-            let mut byte = [0];
-            read_at(&file, &mut byte, middle)?;
-            write_at(&file, &[!byte[0]], middle)
-        };
-        damage().map_err(|error| FileError::Change { path: newest, error }.into())
+        flip_middle_byte(&newest).map_err(|error| FileError::Change { path: newest, error }.into())
     }
 }
 
-/// Injects a fault into nodes. Returns the first error after it has tried all, so that a removed node doesn't
-/// keep others stopped.
+fn flip_middle_byte(path: &Path) -> io::Result<()> {
+    let file = fs::OpenOptions::new().read(true).write(true).open(path)?;
+    let middle = file.metadata()?.len() / 2;
+
+    let mut byte = [0];
+    read_at(&file, &mut byte, middle)?;
+    write_at(&file, &[!byte[0]], middle)
+}
+
+/// Injects a fault into several nodes. Tries all nodes before it returns the first error, so that a removed
+/// node doesn't keep the others stopped.
 fn inject(service: &ClusterService, nodes: &Nodes, fault: Fault, cause: &str) -> Result<(), ServiceError> {
     let nodes = match nodes {
         Nodes::All => service.node_ids(),
         Nodes::Listed(nodes) => nodes.clone(),
     };
+
     let results: Vec<_> = nodes.into_iter().map(|node| service.fault(node, fault, cause)).collect();
     results.into_iter().collect()
 }

@@ -1,5 +1,5 @@
-//! Lists the CAs, the configuration and the saved passwords in the inventory, and finds those that are lost.
-//! The content decides: a file that can't be parsed is lost, too.
+//! Tracks the CAs, the configuration files and the saved passwords in the inventory, and finds those that are
+//! lost. A file also counts as lost if it exists but can't be parsed.
 
 use std::path::{Path, PathBuf};
 
@@ -12,26 +12,29 @@ use strongroom_twin::Answers;
 
 use crate::manager::ClusterManager;
 
-/// The size of the largest file.
+/// The maximum size of a file that the inventory lists.
 const MAX_FILE_MIB: u64 = 16;
 
-/// How a file is lost.
+/// The way in which a listed file is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Loss {
     Missing,
-    Damaged,
-    /// It can be used, but it's an older copy, or a command has written it in place of the lost file.
+    Corrupt,
+    /// The file is usable, but it's an older copy, or a command has written it in place of the lost file.
     Incomplete,
 }
 
 impl ClusterManager {
-    /// Lists those of these files that have any content, or whose certificate has.
+    /// Adds each of `files` to the inventory if the file, or for a CA its certificate, exists and isn't
+    /// empty.
     pub(crate) fn add_files_to_inventory(&self, files: &[ListedFile]) {
-        // New root keys move the files away.
+        // Keep the root keys from being replaced meanwhile, because replacing them moves the files away.
         let _key_files = self.key_files.lock();
         self.inventory().change(|inventory| {
             for file in files.iter().copied().filter(|file| self.is_in_use(*file)) {
-                if paths_of(file, &self.home).any(|path| path.metadata().is_ok_and(|found| found.len() > 0)) {
+                if paths_of(file, &self.home)
+                    .any(|path| path.metadata().is_ok_and(|metadata| metadata.len() > 0))
+                {
                     inventory.files.insert(file);
                 }
             }
@@ -46,7 +49,7 @@ impl ClusterManager {
         });
     }
 
-    /// Takes a file that somebody has given up out of the inventory.
+    /// Removes a lost file from the inventory, after the user has given it up.
     pub(crate) fn remove_file_from_inventory(&self, file: ListedFile) {
         self.inventory().change(|inventory| {
             inventory.files.remove(&file);
@@ -59,9 +62,10 @@ impl ClusterManager {
         });
     }
 
-    /// Notes that a command is about to write a file. If the file is lost, the new one must not hide that.
+    /// Records that a command is about to write a file. If the file is lost, the new file must not hide the
+    /// loss.
     pub(crate) fn record_pending_write(&self, file: ListedFile) {
-        if matches!(self.loss_of(file, &self.inventory().get()), Some(Loss::Missing | Loss::Damaged)) {
+        if matches!(self.loss_of(file, &self.inventory().get()), Some(Loss::Missing | Loss::Corrupt)) {
             self.inventory().change(|inventory| inventory.recreated.insert(file));
         }
     }
@@ -78,11 +82,12 @@ impl ClusterManager {
         twins.filter(|(_, path)| twin_name(&self.home, path).is_some() && !is_intact_twin(path)).collect()
     }
 
-    /// Returns the chain for HTTPS, unless it's missing or damaged.
+    /// Returns the CA chain for HTTPS, unless its file is missing or corrupt.
     pub(crate) fn api_chain(&self) -> Option<ApiChain> {
         ApiChain::from_pem(&read_regular(&self.home.api_chain(), MAX_FILE_MIB).ok()?)
     }
 
+    /// Returns how a file is lost, or `None` if the file is intact or isn't listed.
     fn loss_of(&self, file: ListedFile, inventory: &Inventory) -> Option<Loss> {
         if !inventory.files.contains(&file) || !self.is_in_use(file) {
             return None;
@@ -94,26 +99,27 @@ impl ClusterManager {
             None => read_intact(file, &path).is_some(),
         };
         if !is_intact {
-            return Some(if path.exists() { Loss::Damaged } else { Loss::Missing });
+            return Some(if path.exists() { Loss::Corrupt } else { Loss::Missing });
         }
 
-        let lacks_cluster = file == ListedFile::SavedPasswords && {
-            let saved = SavedPasswords::read(&self.home);
-            inventory
-                .clusters
-                .iter()
-                .any(|(name, listed)| listed.has_saved_passwords && saved.of(name).is_none())
-        };
-        if lacks_cluster || inventory.recreated.contains(&file) { Some(Loss::Incomplete) } else { None }
+        let is_missing_cluster = file == ListedFile::SavedPasswords && self.are_passwords_missing(inventory);
+        if is_missing_cluster || inventory.recreated.contains(&file) { Some(Loss::Incomplete) } else { None }
     }
 
-    /// Returns false for the home directory's configuration if the daemon has read another.
+    /// Returns whether a cluster that has had saved passwords no longer has any.
+    fn are_passwords_missing(&self, inventory: &Inventory) -> bool {
+        let saved = SavedPasswords::read(&self.home);
+        inventory.clusters.iter().any(|(name, listed)| listed.has_saved_passwords && saved.of(name).is_none())
+    }
+
+    /// Returns false for the home directory's `config.toml` if the daemon has read another configuration
+    /// file.
     fn is_in_use(&self, file: ListedFile) -> bool {
         file != ListedFile::DaemonConfig || self.config_file == self.home.config()
     }
 }
 
-/// Reads a file that isn't a CA's key. Returns `None` if it's missing or damaged.
+/// Reads a listed file other than a CA's key. Returns `None` if the file is missing or corrupt.
 pub(crate) fn read_intact(file: ListedFile, path: &Path) -> Option<Blob> {
     let content = Blob::from(read_regular(path, MAX_FILE_MIB).ok()?);
     if is_intact(file, &content) { Some(content) } else { None }
@@ -121,19 +127,20 @@ pub(crate) fn read_intact(file: ListedFile, path: &Path) -> Option<Blob> {
 
 /// Returns whether the content of a file can be parsed.
 pub(crate) fn is_intact(file: ListedFile, content: &[u8]) -> bool {
-    damage_in(file, content).is_none()
+    describe_parse_failure(file, content).is_none()
 }
 
-/// Returns why a file can't be read or parsed, as a clause. It doesn't check the keys of CAs.
-pub(crate) fn damage_of(file: ListedFile, home: &Home) -> Option<String> {
+/// Returns why a file can't be read or parsed, as a clause for a message. The keys of CAs aren't checked.
+pub(crate) fn describe_corruption(file: ListedFile, home: &Home) -> Option<String> {
     match read_regular(&file.path(home), MAX_FILE_MIB) {
-        Ok(content) => damage_in(file, &Blob::from(content)),
+        Ok(content) => describe_parse_failure(file, &Blob::from(content)),
         Err(error) => Some(error.to_string()),
     }
 }
 
-/// Returns why the content of a file can't be parsed. A wrong setting is no damage, and has its own message.
-fn damage_in(file: ListedFile, content: &[u8]) -> Option<String> {
+/// Returns why the content of a file can't be parsed. An invalid setting doesn't count as corruption, and is
+/// reported elsewhere.
+fn describe_parse_failure(file: ListedFile, content: &[u8]) -> Option<String> {
     if file.authority().is_some() {
         return None;
     }
@@ -141,10 +148,9 @@ fn damage_in(file: ListedFile, content: &[u8]) -> Option<String> {
         return Some("it's empty".to_owned());
     }
     if file == ListedFile::ApiChain {
-        return if ApiChain::from_pem(content).is_some() {
-            None
-        } else {
-            Some("it has no valid chain".to_owned())
+        return match ApiChain::from_pem(content) {
+            Some(_) => None,
+            None => Some("it has no valid chain".to_owned()),
         };
     }
 
@@ -159,12 +165,14 @@ fn damage_in(file: ListedFile, content: &[u8]) -> Option<String> {
     error.map(|error| error.to_string())
 }
 
-/// Returns whether the file of a twin can be read. An emptied one would silently have no rules.
+/// Returns whether a twin's file can be read. An empty file doesn't count, because the twin would silently
+/// have no rules.
 pub(crate) fn is_intact_twin(path: &Path) -> bool {
-    path.metadata().is_ok_and(|found| found.len() > 0) && Answers::read(path).is_ok()
+    path.metadata().is_ok_and(|metadata| metadata.len() > 0) && Answers::read(path).is_ok()
 }
 
-/// Returns the name that a twin's file has in images, or `None` if it isn't in the home directory.
+/// Returns the name that a twin's file has in backup archives, or `None` if the file is outside the home
+/// directory.
 pub(crate) fn twin_name<'a>(home: &Home, path: &'a Path) -> Option<&'a str> {
     let name = path.strip_prefix(home.path()).ok()?.to_str()?;
     Home::parse_twin_path(name).map(|_| name)

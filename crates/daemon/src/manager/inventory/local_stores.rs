@@ -1,5 +1,5 @@
-//! The stores in the home directory. The inventory has a revision of each, which shows a rollback of a store
-//! together with its commit marker.
+//! Tracks the revisions of the stores in the home directory. The inventory keeps a revision for each store,
+//! which reveals a rollback even if the store's commit marker was rolled back with it.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use strongroom_daemon_control::Part;
 use strongroom_daemon_home::{Inventory, InventoryFile};
 use strongroom_store::{SledStore, StoreError, StoreWatch};
 
-/// The store that the daemon has opened last for each cluster and API.
+/// Watches the store that the daemon has most recently opened for each cluster and API.
 pub(crate) struct LocalStores {
     inventory: Arc<InventoryFile>,
     watches: Mutex<BTreeMap<Part, StoreWatch>>,
@@ -21,7 +21,8 @@ impl LocalStores {
         Self { inventory: Arc::clone(inventory), watches: Mutex::default() }
     }
 
-    /// Takes an existing store as that of a part, unless it's older than the inventory says.
+    /// Starts watching the existing store of a part. Fails if the store is older than the inventory's
+    /// revision.
     pub(crate) fn check_and_watch(&self, part: Part, store: &SledStore) -> Result<(), StoreError> {
         let acknowledged = listed_revision(&mut self.inventory.get(), &part).map_or(0, |revision| *revision);
         store.watch().check_revision(acknowledged)?;
@@ -30,7 +31,7 @@ impl LocalStores {
         Ok(())
     }
 
-    /// Takes a store as that of a part, whatever revision an earlier store had.
+    /// Starts watching a new store of a part, regardless of the revision that the previous store had.
     pub(crate) fn replace(&self, part: Part, store: &SledStore) {
         let watch = store.watch();
         let mut watches = self.watches.lock();
@@ -45,7 +46,7 @@ impl LocalStores {
         watches.remove(part);
     }
 
-    /// Keeps the revision of a store that was refused out of the inventory.
+    /// Stops watching a store that was rejected, so that its revision doesn't get into the inventory.
     pub(in crate::manager) fn unwatch(&self, part: &Part) {
         self.watches.lock().remove(part);
     }
@@ -55,7 +56,7 @@ impl LocalStores {
         self.inventory.get().clusters.remove(name).filter(|listed| !listed.is_shared)?.serial
     }
 
-    /// Notes the revisions of all stores in the inventory.
+    /// Saves the revisions of all watched stores in the inventory.
     pub(in crate::manager) fn record_revisions(&self) {
         let watches = self.watches.lock();
         self.inventory.change(|inventory| {
@@ -67,22 +68,23 @@ impl LocalStores {
         });
     }
 
-    /// Returns the open stores that have a removed or replaced file, each with that file.
+    /// Returns each part whose open store has had a file removed or replaced, along with the file's path.
     pub(crate) fn detached(&self) -> Vec<(Part, PathBuf)> {
         let watches = self.watches.lock().clone();
         watches.into_iter().filter_map(|(part, watch)| Some((part, watch.detached_file()?))).collect()
     }
 
-    fn lower_revision(&self, part: &Part, highest: u64) {
+    /// Lowers the inventory's revision of a part to at most `max`.
+    fn lower_revision(&self, part: &Part, max: u64) {
         self.inventory.change(|inventory| {
             if let Some(revision) = listed_revision(inventory, part) {
-                *revision = highest.min(*revision);
+                *revision = max.min(*revision);
             }
         });
     }
 }
 
-/// Returns the revision of a part, if the inventory lists a store of it in the home directory.
+/// Returns the inventory's revision of a part, if the part's store is listed as being in the home directory.
 fn listed_revision<'a>(inventory: &'a mut Inventory, part: &Part) -> Option<&'a mut u64> {
     match part {
         Part::Cluster(name) => {

@@ -1,5 +1,5 @@
-//! Deleting a cluster's files. If a crash interrupts this, the next start finishes it before it opens any
-//! cluster.
+//! Deletes a cluster's files in a crash-safe way. A marker file is written first. If a crash interrupts the
+//! deletion, the next start finds the marker, and finishes the deletion before it opens any cluster.
 
 use std::fs::{self, File};
 use std::io;
@@ -9,42 +9,43 @@ use strongroom_daemon_home::{Home, HomeError};
 use strongroom_os::files::{flush, flush_folder, remove_tree};
 
 /// The extension of the file that marks a cluster as removed.
-const MARK: &str = "removing";
+const MARKER_EXTENSION: &str = "removing";
 
-/// Marks a cluster as removed. From then on no start opens it.
+/// Durably marks a cluster as removed, so that no later start opens it.
 pub(crate) fn mark(home: &Home, name: &str) -> io::Result<()> {
-    let mark = mark_of(home, name);
-    flush(&File::create(&mark)?, &mark)?;
+    let marker = marker_path(home, name);
+    flush(&File::create(&marker)?, &marker)?;
     flush_folder(&home.clusters())
 }
 
-/// Removes the mark.
+/// Removes a cluster's removal marker.
 pub(crate) fn unmark(home: &Home, name: &str) -> io::Result<()> {
-    fs::remove_file(mark_of(home, name))?;
+    fs::remove_file(marker_path(home, name))?;
     flush_folder(&home.clusters())
 }
 
-/// Deletes a cluster's files, and then its mark. The audit logs stay.
+/// Deletes a cluster's files, and then its removal marker. The audit logs stay.
 pub(crate) fn remove(home: &Home, name: &str) -> io::Result<()> {
-    gone(fs::remove_file(home.commit_marker(name)))?;
-    gone(remove_tree(&home.cluster(name)))?;
+    ignore_not_found(fs::remove_file(home.commit_marker(name)))?;
+    ignore_not_found(remove_tree(&home.cluster(name)))?;
     flush_folder(&home.clusters())?;
     unmark(home, name)
 }
 
-/// Deletes what is left of a removed cluster, before another with this name is created. Otherwise its mark
-/// would make the next start delete the new cluster.
+/// Deletes what is left of a removed cluster, before a new cluster with the same name is created. Otherwise
+/// the old marker would make the next start delete the new cluster.
 pub(crate) fn finish_removal(home: &Home, name: &str) -> io::Result<()> {
-    if mark_of(home, name).try_exists()? { remove(home, name) } else { Ok(()) }
+    if marker_path(home, name).try_exists()? { remove(home, name) } else { Ok(()) }
 }
 
 /// Deletes the files of all clusters that are marked as removed.
 pub(crate) fn finish_all(home: &Home) -> Result<(), HomeError> {
     let dir = home.clusters();
-    let unreadable = |error| HomeError::io("read", &dir, error);
-    for entry in fs::read_dir(&dir).map_err(unreadable)? {
-        let name = entry.map_err(unreadable)?.file_name();
-        let name = name.to_str().and_then(|name| name.strip_suffix(MARK)?.strip_suffix('.'));
+    let entries = fs::read_dir(&dir).map_err(|error| HomeError::io("read", &dir, error))?;
+
+    for entry in entries {
+        let file_name = entry.map_err(|error| HomeError::io("read", &dir, error))?.file_name();
+        let name = file_name.to_str().and_then(|name| name.strip_suffix(MARKER_EXTENSION)?.strip_suffix('.'));
         if let Some(name) = name {
             remove(home, name).map_err(|error| HomeError::io("remove", &home.cluster(name), error))?;
             tracing::info!("deleted the files of the removed cluster {name}");
@@ -53,12 +54,15 @@ pub(crate) fn finish_all(home: &Home) -> Result<(), HomeError> {
     Ok(())
 }
 
-fn mark_of(home: &Home, name: &str) -> PathBuf {
-    home.clusters().join(format!("{name}.{MARK}"))
+fn marker_path(home: &Home, name: &str) -> PathBuf {
+    home.clusters().join(format!("{name}.{MARKER_EXTENSION}"))
 }
 
-fn gone(result: io::Result<()>) -> io::Result<()> {
-    result.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result,
+    }
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Clusters that the AWS API creates and removes.
+//! The operations with which the AWS APIs manage clusters: restoring, resizing, backing up and removing them.
+//! `strongroom cluster delete` uses the same removal.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -15,17 +16,17 @@ use crate::manager::lifecycle::deletion;
 use crate::manager::{ClusterManager, ManagerError};
 
 impl ClusterManager {
-    /// Returns a cluster, without waiting for one that is being created or removed.
+    /// Returns a served cluster, without waiting for one that is being created or removed.
     pub(crate) fn served(&self, cluster: &str) -> Option<Arc<ClusterService>> {
         self.clusters.served(cluster)
     }
 
-    /// Returns the status of a cluster, as [`Self::served`] does.
+    /// Returns the status of a served cluster, without waiting for one that is being created or removed.
     pub(crate) fn status_of(&self, cluster: &str) -> Option<ClusterStatus> {
         self.served(cluster).map(|service| service.status())
     }
 
-    /// Returns an address at which a new node can listen, without reserving it.
+    /// Returns an address on which a new node can listen, without reserving the address.
     pub(crate) fn find_address(
         &self,
         cluster: &str,
@@ -40,27 +41,28 @@ impl ClusterManager {
         &self,
         name: &str,
         cloudhsm_options: CloudHsmOptions,
-        image: &str,
+        backup_id: &str,
         address: Option<Ipv4Addr>,
     ) -> Result<NodeId, ManagerError> {
         let first_node = self.next_unused_node(name);
-        self.at_address(name, first_node, address, || {
+        self.create_at_address(name, first_node, address, || {
             self.follow_key_files(true)?;
-            let mut image = self.backups.read(image)?;
+            let mut archive = self.backups.read(backup_id)?;
             let index =
-                image.clusters.iter().position(|cluster| cluster.lineage().serial == image.header.serial);
+                archive.clusters.iter().position(|cluster| cluster.lineage().serial == archive.header.serial);
             let index = index.ok_or_else(|| ClusterError::Backup("it isn't of a cluster".to_owned()))?;
+
             let options = RestoreOptions {
-                is_in_place: image.clusters[index].layout.name == name,
+                is_in_place: archive.clusters[index].layout.name == name,
                 cloudhsm_options: Some(cloudhsm_options),
                 ..RestoreOptions::new(name, [first_node])
             };
             options.check()?;
-            self.restore_and_serve(self.clusters.reserve(name)?, &mut image, index, &options)
+            self.restore_and_serve(self.clusters.reserve(name)?, &mut archive, index, &options)
         })
     }
 
-    /// Adds a node without making a backup.
+    /// Adds a node without creating a backup first.
     pub(crate) fn add_managed(
         &self,
         cluster: &str,
@@ -69,12 +71,13 @@ impl ClusterManager {
         self.change_nodes(cluster, |service| service.add_node(address, None))
     }
 
-    /// Removes a node without making a backup.
+    /// Removes a node without creating a backup first.
     pub(crate) fn remove_managed(&self, cluster: &str, node: NodeId) -> Result<(), ManagerError> {
         self.change_nodes(cluster, |service| service.remove_node(node, None))
     }
 
-    /// Makes a backup of a cluster; for [`BackupReason::Activated`] only if there is none yet.
+    /// Creates a backup of a cluster. For [`BackupReason::Activated`], an existing backup with that reason is
+    /// returned instead.
     pub(crate) fn back_up(&self, cluster: &str, reason: BackupReason) -> Result<BackupInfo, ManagerError> {
         self.with_cluster(cluster, |service| match reason {
             BackupReason::Activated => service.back_up_once(&self.backups, reason),
@@ -82,56 +85,70 @@ impl ClusterManager {
         })
     }
 
-    /// Removes a cluster. With `keep`, makes a backup after its nodes have stopped taking calls.
-    pub(crate) fn remove_cluster(&self, name: &str, keep: bool) -> Result<(), ManagerError> {
+    /// Removes a cluster. With `keep_backup`, creates a last backup after the nodes have stopped accepting
+    /// calls.
+    pub(crate) fn remove_cluster(&self, name: &str, keep_backup: bool) -> Result<(), ManagerError> {
         let service = self.clusters.get(name)?;
-        let last = || {
-            if keep {
-                service
-                    .back_up_last(&self.backups)
-                    .map_err(|error| ManagerError::NoLastBackup(name.to_owned(), Box::new(error)))?;
-            }
-            if service.cluster().is_shared() {
-                return Ok(self
-                    .stores()
-                    .expect("a cluster in etcd was opened from these stores")
-                    .remove(name)?);
-            }
-            // After a crash in between, the next start finds the cluster, and lists it again.
-            self.remove_cluster_from_inventory(name);
-            // Without a complete mark, the next start must not remove the cluster.
-            deletion::mark(&self.home, name).map_err(|error| {
-                let _ = deletion::unmark(&self.home, name);
-                self.add_cluster_to_inventory(&service);
-                ManagerError::NotMarked(name.to_owned(), error)
-            })
-        };
-
-        service.shut_down(last)?;
+        service.shut_down(|| self.commit_removal(name, &service, keep_backup))?;
         self.record_unfired_faults(&service);
         drop(service);
 
         self.clusters.remove_with(name, || {
             self.remove_cluster_from_inventory(name);
-            self.remove_ended(name);
+            self.delete_marked_files(name);
         });
         strongroom_os::process::release_free_memory();
         Ok(())
     }
 
-    /// Removes a cluster that was created and can't be served. The caller gets an error and discards the
-    /// generated passwords.
+    /// Makes the removal of a stopped cluster durable: deletes the cluster from etcd, or marks its files as
+    /// removed.
+    fn commit_removal(
+        &self,
+        name: &str,
+        service: &ClusterService,
+        keep_backup: bool,
+    ) -> Result<(), ManagerError> {
+        if keep_backup {
+            service
+                .create_last_backup(&self.backups)
+                .map_err(|error| ManagerError::NoLastBackup(name.to_owned(), Box::new(error)))?;
+        }
+
+        if service.cluster().is_shared() {
+            let stores = self.stores().expect("a cluster in etcd was opened from these stores");
+            return Ok(stores.remove(name)?);
+        }
+
+        // If the daemon crashes between these two steps, the next start finds the cluster and lists it again.
+        self.remove_cluster_from_inventory(name);
+        if let Err(error) = deletion::mark(&self.home, name) {
+            // The removal has failed, so a partly written marker must not make the next start delete the
+            // cluster.
+            let _ = deletion::unmark(&self.home, name);
+            self.add_cluster_to_inventory(service);
+            return Err(ManagerError::NotMarked(name.to_owned(), error));
+        }
+        Ok(())
+    }
+
+    /// Removes a cluster that was just created but can't be served. The cluster would be useless, because the
+    /// requester gets an error and discards the generated passwords.
     pub(in crate::manager) fn remove_failed_cluster(&self, name: &str, last_node: u16, had_logs: bool) {
-        (0..=last_node).for_each(|node| self.free_address(name, NodeId(node)));
+        for node in 0..=last_node {
+            self.free_address(name, NodeId(node));
+        }
         self.logs.forget(name, !had_logs);
+
         if let Some(stores) = self.stores() {
             if let Err(problem) = stores.remove(name) {
                 tracing::error!("cluster {name} can't be served and can't be removed: {problem}");
             }
             return;
         }
+
         match deletion::mark(&self.home, name) {
-            Ok(()) => self.remove_ended(name),
+            Ok(()) => self.delete_marked_files(name),
             Err(error) => tracing::error!(
                 "cluster {name} can't be served, and {} can't be removed: {error}",
                 self.home.cluster(name).display()
@@ -139,11 +156,12 @@ impl ClusterManager {
         }
     }
 
-    /// Removes the files of a cluster that is marked as removed.
-    fn remove_ended(&self, name: &str) {
+    /// Deletes the files of a cluster that is marked as removed.
+    fn delete_marked_files(&self, name: &str) {
         if !self.home.cluster(name).exists() {
             return;
         }
+
         match deletion::remove(&self.home, name) {
             Ok(()) => tracing::info!("removed cluster {name}"),
             Err(error) => tracing::warn!(
@@ -167,20 +185,27 @@ impl ClusterManager {
         &self.backups
     }
 
-    /// Reserves an address for a node, makes it, and frees the address if that fails.
-    pub(in crate::manager) fn at_address(
+    /// Reserves an address for a cluster's first node, and calls `create`. Frees the address if `create`
+    /// fails.
+    pub(in crate::manager) fn create_at_address(
         &self,
         cluster: &str,
         node: u16,
         address: Option<Ipv4Addr>,
-        make: impl FnOnce() -> Result<ClusterStatus, ManagerError>,
+        create: impl FnOnce() -> Result<ClusterStatus, ManagerError>,
     ) -> Result<NodeId, ManagerError> {
         let node = NodeId(node);
         self.reserve_address(cluster, node, address)?;
-        make().map(|_| node).inspect_err(|_| self.free_address(cluster, node))
+
+        if let Err(error) = create() {
+            self.free_address(cluster, node);
+            return Err(error);
+        }
+        Ok(node)
     }
 
-    /// Returns a number that no node of a cluster with this name has had. Each node has left an audit log.
+    /// Returns a node number that no cluster with this name has used. The audit logs show the used numbers,
+    /// because each node leaves a log behind.
     pub(in crate::manager) fn next_unused_node(&self, cluster: &str) -> u16 {
         let Ok(entries) = fs::read_dir(self.home.audit_of(cluster)) else { return 0 };
         let numbers = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u16>().ok());

@@ -1,4 +1,4 @@
-//! Adding and removing nodes, and their TCP addresses.
+//! Adds and removes the nodes of a cluster that is given by name, and manages their TCP addresses.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
@@ -9,20 +9,21 @@ use crate::cluster::{ClusterService, ServiceError};
 use crate::manager::{ClusterManager, ManagerError};
 
 impl ClusterManager {
-    /// Adds a node to a cluster, after a backup. Returns its number and the cluster's new status.
+    /// Creates a backup, and then adds a node to a cluster. Returns the node's ID and the cluster's new
+    /// status.
     ///
     /// # Errors
     ///
-    /// [`ManagerError`]. Then nothing has changed.
+    /// [`ManagerError`] if the backup fails or the node can't start. The cluster is unchanged in that case.
     pub fn add_node(&self, cluster: &str) -> Result<(NodeId, ClusterStatus), ManagerError> {
         self.add_node_at(cluster, None)
     }
 
-    /// Adds a node as [`ClusterManager::add_node`] does, at a given address.
+    /// Like [`ClusterManager::add_node`], but lets the caller choose the node's IP address.
     ///
     /// # Errors
     ///
-    /// [`ManagerError`], also if the address isn't free on this machine. Then nothing has changed.
+    /// As [`ClusterManager::add_node`], and also if the address isn't free on this machine.
     pub fn add_node_at(
         &self,
         cluster: &str,
@@ -40,20 +41,20 @@ impl ClusterManager {
         self.addresses.get(cluster, node)
     }
 
-    /// Gives a node a TCP address, also before the node or its cluster exists. A node that has an address
-    /// keeps it, unless another is requested.
+    /// Assigns a TCP address to a node, even if the node or its cluster doesn't exist yet. A node that
+    /// already has an address keeps it, unless another one is requested.
     ///
     /// # Errors
     ///
-    /// [`ManagerError`] if another node has the address, or it isn't free on this machine. Then nothing has
-    /// changed.
+    /// [`ManagerError`] if another node has the address, or the address isn't free on this machine. Nothing
+    /// is changed in that case.
     pub fn reserve_address(
         &self,
         cluster: &str,
         node: NodeId,
-        wanted: Option<Ipv4Addr>,
+        requested: Option<Ipv4Addr>,
     ) -> Result<SocketAddrV4, ManagerError> {
-        let address = self.addresses.assign(cluster, node, wanted)?;
+        let address = self.addresses.assign(cluster, node, requested)?;
         if let Some(service) = self.clusters.find(cluster) {
             service.listen_at_addresses()?;
         }
@@ -64,7 +65,7 @@ impl ClusterManager {
     ///
     /// # Errors
     ///
-    /// [`ManagerError`].
+    /// [`ManagerError`] if there is no such cluster, it has no key for TLS, or a node can't listen.
     pub fn listen(&self, cluster: &str) -> Result<ClusterStatus, ManagerError> {
         self.with_cluster(cluster, |service| {
             service.listen()?;
@@ -77,12 +78,13 @@ impl ClusterManager {
         self.addresses.free(cluster, node);
     }
 
-    /// Removes a node from a cluster after a backup and after the node's calls have ended. Returns the
-    /// cluster's new status.
+    /// Creates a backup, waits for a node's calls in progress, and removes the node. Returns the cluster's
+    /// new status.
     ///
     /// # Errors
     ///
-    /// [`ManagerError`], also if it's the last node. Then nothing has changed.
+    /// [`ManagerError`], for example if the node is the cluster's last one. The cluster is unchanged in that
+    /// case.
     pub fn remove_node(&self, cluster: &str, node: NodeId) -> Result<ClusterStatus, ManagerError> {
         self.change_nodes(cluster, |service| {
             service.remove_node(node, Some(&self.backups))?;
@@ -90,14 +92,16 @@ impl ClusterManager {
         })
     }
 
-    /// Calls `change` with a cluster, and notes its nodes afterward.
+    /// Applies `change` to a cluster, and then updates the cluster's nodes in the inventory.
     pub(in crate::manager) fn change_nodes<T>(
         &self,
         cluster: &str,
         change: impl FnOnce(&ClusterService) -> Result<T, ServiceError>,
     ) -> Result<T, ManagerError> {
         self.with_cluster(cluster, |service| {
-            change(service).inspect(|_| self.add_cluster_to_inventory(service))
+            let result = change(service)?;
+            self.add_cluster_to_inventory(service);
+            Ok(result)
         })
     }
 }

@@ -1,4 +1,5 @@
-//! Creates and deletes clusters, and replaces their secrets.
+//! Creates and deletes clusters, and manages their masking keys and passwords. The submodules change a
+//! cluster's nodes, delete its files, and implement the operations that the AWS APIs need.
 
 pub(crate) mod deletion;
 mod managed;
@@ -22,15 +23,17 @@ impl ClusterManager {
     ///
     /// # Errors
     ///
-    /// [`ManagerError`]. Then there is no new cluster.
-    pub fn create_cluster(&self, wanted: CreateCluster) -> Result<ClusterStatus, ManagerError> {
-        self.create_with(wanted, None, Officers::default())
+    /// [`ManagerError`] if the name is taken, the options are invalid, or the cluster can't be stored or
+    /// served. No cluster is created in that case.
+    pub fn create_cluster(&self, request: CreateCluster) -> Result<ClusterStatus, ManagerError> {
+        self.create_with(request, None, Officers::default())
     }
 
-    /// Does the same as [`Self::create_cluster`]. Without a label, the token has the cluster's name.
+    /// Like [`Self::create_cluster`], with a token label and officers. The label defaults to the cluster's
+    /// name.
     pub(crate) fn create_with(
         &self,
-        wanted: CreateCluster,
+        request: CreateCluster,
         label: Option<String>,
         officers: Officers,
     ) -> Result<ClusterStatus, ManagerError> {
@@ -44,11 +47,12 @@ impl ClusterManager {
             uninitialized,
             password_reset,
             own_ca,
-        } = wanted;
+        } = request;
+
         if own_ca && !uninitialized {
             return Err(ManagerError::UsersBeforeCertificate);
         }
-        // The new cluster would be in the way of the rest of the restore.
+        // A new cluster would get in the way of the remaining steps of an unfinished restore.
         RestoreMarker::check(&self.home, None).map_err(ManagerError::Restoring)?;
 
         self.follow_key_files(true)?;
@@ -57,6 +61,7 @@ impl ClusterManager {
         } else {
             Issue::SelfIssued(self.authorities.customer()?)
         };
+
         let options = CreateOptions {
             name,
             label,
@@ -85,6 +90,7 @@ impl ClusterManager {
         self.follow_key_files(true)?;
         let hardware = self.authorities.hardware()?;
         let first_node = self.next_unused_node(name);
+
         let options = CreateOptions {
             name: name.to_owned(),
             label: None,
@@ -99,24 +105,28 @@ impl ClusterManager {
             password_reset: None,
             certificates: Issue::Awaiting(hardware),
         };
-        self.at_address(name, first_node, address, || self.create(options))
+        self.create_at_address(name, first_node, address, || self.create(options))
     }
 
     /// Deletes a cluster, and returns its last backup.
     pub(crate) fn delete_cluster(&self, name: &str) -> Result<BackupInfo, ManagerError> {
         let service = self.clusters.get(name)?;
-        // After a restore, the CloudHSM API may know neither the cluster nor its HSMs, and so can't delete
-        // it.
+
+        // After a restore, the CloudHSM API may have no record of one of its clusters or of that cluster's
+        // HSMs. The API can't delete such a cluster, so the command may.
         let is_unrecorded = self.api_clusters().is_some_and(|known| known.get(name) != Some(&true));
         if !(is_managed_cluster(name) && is_unrecorded) {
             service.check_deletable()?;
         }
+
         let serial = service.cluster().info().serial;
-        let before = self.backups.list(Some(name));
-        service.deleting(|| self.remove_cluster(name, true))?;
+        let earlier_backups = self.backups.list(Some(name));
+        service.audit_as_deletion(|| self.remove_cluster(name, true))?;
         self.backups.note_deletion(name, Some(&serial));
-        let is_new = |backup: &Arc<BackupInfo>| before.iter().all(|earlier| earlier.id != backup.id);
-        let last = self.backups.list(Some(name)).into_iter().rfind(is_new).map(Arc::unwrap_or_clone);
+
+        let mut backups = self.backups.list(Some(name)).into_iter();
+        let last = backups.rfind(|backup| earlier_backups.iter().all(|earlier| earlier.id != backup.id));
+        let last = last.map(Arc::unwrap_or_clone);
         Ok(last.ok_or_else(|| ServiceError::Removed { cluster: name.to_owned() })?)
     }
 
@@ -129,12 +139,15 @@ impl ClusterManager {
         })
     }
 
-    /// Sets a user's password for the daemon's owner.
+    /// Resets a user's password on behalf of the daemon's owner, without a login.
     pub(crate) fn reset_password(&self, reset: &ResetPassword) -> Result<ClusterStatus, ManagerError> {
-        self.with_cluster(&reset.cluster, |service| service.reset_password(reset).map(|()| service.status()))
+        self.with_cluster(&reset.cluster, |service| {
+            service.reset_password(reset)?;
+            Ok(service.status())
+        })
     }
 
-    /// Returns whether a cluster was created to allow that.
+    /// Returns whether a cluster's policy allows the daemon's owner to reset passwords.
     pub(crate) fn has_password_reset(&self, cluster: &str) -> Result<bool, ManagerError> {
         let policy = self.clusters.get(cluster)?.cluster().read(|state| state.policy().cloned());
         Ok(policy.is_some_and(|policy| policy.has_password_reset()))
@@ -156,7 +169,7 @@ impl ClusterManager {
         Ok(if is_right { PasswordCheck::Right } else { PasswordCheck::Wrong })
     }
 
-    /// Returns the public key with which an officer approves.
+    /// Returns the public key that verifies an officer's approvals, if the officer has registered one.
     pub(crate) fn approval_key(
         &self,
         cluster: &str,

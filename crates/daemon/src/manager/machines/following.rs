@@ -11,35 +11,38 @@ use crate::manager::machines::open_shared;
 use crate::manager::startup::opening::OpenError;
 use crate::manager::unavailable::{RecoveryHint, UnavailableError};
 
-/// The delay before a cluster is opened again after a failure.
-const RETRY: Duration = Duration::from_secs(5);
+/// The delay before a cluster that has failed to open is tried again.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// The interval at which old invitations are deleted.
-const TIDY_EVERY: Duration = Duration::from_secs(3600);
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// What a thread remembers that follows other machines.
+/// The state that [`ClusterManager::follow_machines`] keeps between calls.
 #[derive(Default)]
 pub(crate) struct FollowerState {
-    /// When clusters that can't be opened are tried again.
-    later: BTreeMap<String, Instant>,
-    next_tidying: Option<Instant>,
-    /// The clusters that this daemon has stopped serving, because they need somebody's attention.
+    /// When to retry each cluster that has failed to open.
+    retry_times: BTreeMap<String, Instant>,
+    next_cleanup: Option<Instant>,
+    /// The clusters that this daemon has stopped serving, because they need an operator's attention.
     stopped: Vec<String>,
 }
 
 impl ClusterManager {
-    /// Does what the work of other machines requires here. To be called every second, and more often after
-    /// this has returned true.
-    pub(crate) fn follow_machines(&self, followed: &mut FollowerState) -> bool {
+    /// Applies the changes that other machines have made in etcd, and responds to their requests.
+    ///
+    /// Call this every second. Returns whether part of a backup archive was sent, in which case the next
+    /// request arrives soon, and the caller should poll more often.
+    pub(crate) fn follow_machines(&self, state: &mut FollowerState) -> bool {
         let Some(stores) = self.stores() else { return false };
-        let mut is_copied = false;
+
+        let mut has_sent_part = false;
         match stores.look() {
             Ok(messages) => {
-                is_copied = self.answer_machines(&stores, &messages);
-                self.follow_deletions(&stores, &messages, followed);
-                self.follow_creations(&stores, &messages, followed);
+                has_sent_part = self.respond_to_machines(&stores, &messages);
+                self.follow_deletions(&stores, &messages, state);
+                self.follow_creations(&stores, &messages, state);
                 self.share_layout(&stores, &[]);
             }
-            // The nodes notice that by themselves.
+            // The nodes detect an unreachable etcd themselves, so there is nothing to report here.
             Err(problem) => tracing::debug!("{problem}"),
         }
 
@@ -47,22 +50,23 @@ impl ClusterManager {
             service.shut_down_removed_nodes();
             let name = service.cluster().name();
             if let Some(reason) = service.cluster().stopped()
-                && !followed.stopped.iter().any(|stopped| stopped == name)
+                && !state.stopped.iter().any(|stopped| stopped == name)
             {
                 tracing::error!("cluster {name} isn't served here any more: {reason}");
                 service.stop();
-                followed.stopped.push(name.to_owned());
+                state.stopped.push(name.to_owned());
             }
         }
 
-        if followed.next_tidying.is_none_or(|next| Instant::now() >= next) {
-            followed.next_tidying = Some(Instant::now() + TIDY_EVERY);
+        if state.next_cleanup.is_none_or(|next| Instant::now() >= next) {
+            state.next_cleanup = Some(Instant::now() + CLEANUP_INTERVAL);
             let _ = stores.delete_old_invitations();
         }
-        is_copied
+        has_sent_part
     }
 
-    /// Serves a cluster at once if another machine has just created it.
+    /// Serves a cluster immediately if another machine has just created it, without waiting for the next
+    /// poll.
     pub(in crate::manager) fn follow_creation(&self, name: &str) {
         if let Some(stores) = self.stores()
             && !self.clusters.has(name)
@@ -72,13 +76,14 @@ impl ClusterManager {
         }
     }
 
-    /// Takes the unserved clusters out of the inventory that are gone from etcd for a known reason. Others
-    /// stay, and count as lost. `names` are the clusters in etcd.
+    /// Handles the unavailable clusters that aren't among `names`, the clusters in etcd. A cluster that was
+    /// deleted on purpose is removed from the inventory. Any other stays listed, and counts as lost.
     pub(in crate::manager) fn remove_deleted_clusters(&self, stores: &SharedStores, names: &[String]) {
         for (name, problem) in self.clusters.problems() {
             if names.contains(&name) || self.has_local_store(&name) {
                 continue;
             }
+
             let Some(fate) = self.fate_of(stores, &name) else { continue };
             let is_deleted = self.is_deleted(&name, fate);
             if !is_deleted && matches!(problem.hint(), RecoveryHint::RestoreOrGiveUp | RecoveryHint::InCause)
@@ -86,7 +91,7 @@ impl ClusterManager {
                 continue;
             }
 
-            // A restore may be creating the cluster.
+            // Reserve the name first, because a restore may be creating the cluster.
             let Ok(mut reservation) = self.clusters.reserve_or_take_over(&name) else { continue };
             if is_deleted {
                 self.remove_cluster_from_inventory(&name);
@@ -98,9 +103,10 @@ impl ClusterManager {
         }
     }
 
-    /// Answers machines that want to join, or to copy a backup. Returns whether it sent a part of an image.
-    fn answer_machines(&self, stores: &SharedStores, messages: &Messages) -> bool {
-        // A machine with the present keys answers instead.
+    /// Responds to machines that want to join or to copy a backup. Returns whether part of an archive was
+    /// sent.
+    fn respond_to_machines(&self, stores: &SharedStores, messages: &Messages) -> bool {
+        // With outdated root keys, leave joining machines to a machine that has the current keys.
         if !self.has_outdated_keys() {
             for message in &messages.joining {
                 if let Err(problem) = stores.answer(&self.home, &self.keys(), message) {
@@ -109,18 +115,18 @@ impl ClusterManager {
             }
         }
 
-        let mut is_copied = false;
+        let mut has_sent_part = false;
         for request in &messages.images {
             match stores.send_part(&self.backups, request) {
-                Ok(was_sent) => is_copied |= was_sent,
+                Ok(was_sent) => has_sent_part |= was_sent,
                 Err(problem) => tracing::warn!("another machine can't copy a backup: {problem}"),
             }
         }
-        is_copied
+        has_sent_part
     }
 
-    /// Ends the clusters that etcd no longer has.
-    fn follow_deletions(&self, stores: &SharedStores, messages: &Messages, followed: &mut FollowerState) {
+    /// Shuts down the clusters that are no longer in etcd.
+    fn follow_deletions(&self, stores: &SharedStores, messages: &Messages, state: &mut FollowerState) {
         for service in self.clusters.all() {
             let name = service.cluster().name().to_owned();
             let is_present = messages.clusters.contains(&name) && !messages.replaced.contains(&name);
@@ -129,43 +135,52 @@ impl ClusterManager {
             }
             let Some(fate) = self.fate_of(stores, &name) else { continue };
 
-            // A move or a removal by this daemon may just have done the same.
-            if service.shut_down_now().is_ok() {
-                tracing::info!("cluster {name} is gone from etcd");
-                drop(service);
-                self.clusters.remove_with(&name, || {
-                    stores.forget(&name);
-                    if self.is_deleted(&name, fate) {
-                        self.remove_cluster_from_inventory(&name);
-                    }
-                });
-                self.register_lost_clusters();
-                followed.stopped.retain(|stopped| *stopped != name);
+            // Shutting down fails if this daemon has just moved or removed the cluster itself.
+            if service.shut_down_now().is_err() {
+                continue;
             }
+            tracing::info!("cluster {name} is gone from etcd");
+            drop(service);
+
+            self.clusters.remove_with(&name, || {
+                stores.forget(&name);
+                if self.is_deleted(&name, fate) {
+                    self.remove_cluster_from_inventory(&name);
+                }
+            });
+            self.register_lost_clusters();
+            state.stopped.retain(|stopped| *stopped != name);
         }
+
         self.remove_deleted_clusters(stores, &messages.clusters);
     }
 
     /// Serves the clusters that other machines have created or repaired.
-    fn follow_creations(&self, stores: &SharedStores, messages: &Messages, followed: &mut FollowerState) {
-        followed.later.retain(|_, later| Instant::now() < *later);
+    fn follow_creations(&self, stores: &SharedStores, messages: &Messages, state: &mut FollowerState) {
+        state.retry_times.retain(|_, retry_time| Instant::now() < *retry_time);
         let problems = self.clusters.problems();
 
         for name in &messages.clusters {
-            // Each attempt counts as a start of the cluster, and would find the same other cluster.
+            // Don't retry if etcd has a different cluster under this name. Each attempt counts as a start of
+            // the cluster, and would have the same result.
             let is_other_cluster =
                 problems.get(name).is_some_and(|problem| problem.hint() == RecoveryHint::AcceptOtherCluster)
                     && !messages.replaced.contains(name);
-            if is_other_cluster || followed.later.contains_key(name) || self.clusters.served(name).is_some() {
+            if is_other_cluster
+                || state.retry_times.contains_key(name)
+                || self.clusters.served(name).is_some()
+            {
                 continue;
             }
+
             if !self.serve_shared(stores, name) {
-                followed.later.insert(name.clone(), Instant::now() + RETRY);
+                state.retry_times.insert(name.clone(), Instant::now() + RETRY_DELAY);
             }
         }
     }
 
-    /// Opens and serves a cluster in etcd. After a failure, registers it as unserved and returns false.
+    /// Opens and serves a cluster in etcd. If that fails, registers the cluster as unavailable and returns
+    /// false.
     pub(crate) fn serve_shared(&self, stores: &SharedStores, name: &str) -> bool {
         let Ok(mut reservation) = self.clusters.reserve_or_take_over(name) else { return true };
         if reservation.replaces_unavailable() && self.has_local_store(name) {
@@ -183,25 +198,29 @@ impl ClusterManager {
         false
     }
 
-    /// Returns why a cluster is gone from etcd; `None` if the cluster is there, or etcd can't tell.
+    /// Returns why a cluster is gone from etcd. Returns `None` if the cluster is there, or the reason is
+    /// unknown.
     fn fate_of(&self, stores: &SharedStores, name: &str) -> Option<Fate> {
         let fate = stores.fate(name, self.inventory().get().serial(name));
-        // After a rollback the store stops by itself, and its changes stay in memory for a backup.
+        // After a rollback of etcd, the cluster's store stops by itself. The cluster must not be removed, so
+        // that its changes stay in memory for a backup.
         fate.ok().filter(|fate| !matches!(fate, Fate::Present | Fate::RolledBack))
     }
 
-    /// Returns whether a cluster is gone on purpose.
+    /// Returns whether a cluster is gone from etcd because it was deleted on purpose.
     fn is_deleted(&self, name: &str, fate: Fate) -> bool {
         let Some(listed) = self.inventory().get().clusters.remove(name) else { return true };
         if fate == Fate::GivenUp {
             return true;
         }
 
-        // The record of a deletion can be older than a lost cluster. KMS and Private CA need their clusters
-        // wherever they are.
+        // For a lost cluster, the deletion that etcd has recorded may be that of an earlier cluster. The
+        // clusters of KMS and Private CA are never given up this way, because these services always need
+        // them.
         if listed.is_lost || !listed.is_shared || is_service_cluster(name) {
             return false;
         }
+
         // Version 0.5 records a deletion only with the cluster's last backup.
         fate != Fate::Missing || self.backups.shows_deletion(name)
     }

@@ -1,4 +1,5 @@
-//! Clusters in etcd, which other machines serve, too.
+//! Clusters in etcd, which several machines serve together: opens them, moves them between etcd and the home
+//! directory, and invites machines. `following.rs` follows the changes of the other machines.
 
 pub(super) mod following;
 
@@ -46,7 +47,8 @@ pub enum MoveError {
     Machines(#[from] MachinesError),
 }
 
-/// Carries out `store accept`, and checks that etcd has all other changes that were acknowledged.
+/// Applies any pending `strongroom store accept`. Then checks that etcd still has all other changes that this
+/// machine has acknowledged.
 pub(super) fn check_histories(
     home: &Home,
     stores: &SharedStores,
@@ -62,6 +64,7 @@ pub(super) fn check_histories(
         }
         stores.accept_history(&name)?;
     }
+
     stores.check_histories()
 }
 
@@ -75,34 +78,37 @@ pub(crate) fn open_shared(
     clocks: &HsmClocks,
     hash_cost: HashCost,
 ) -> Result<Opened, StartError> {
-    let problem = |error| MachinesError::Cluster {
+    let in_etcd = |error| MachinesError::Cluster {
         name: name.to_owned(),
         etcd: stores.settings().etcd.clone(),
         error: Box::new(error),
     };
-    let store = stores.store(name, false).map_err(|error| problem(ClusterError::Store(error)))?;
+
+    let store = stores.store(name, false).map_err(|error| in_etcd(ClusterError::Store(error)))?;
     let cluster = match open_cluster(store, keys, clocks.get(name), hash_cost) {
         Err(ClusterError::Empty) => return Ok(Opened::Incomplete),
-        // Other clusters there can be intact.
+        // The following errors affect only this cluster, so the other clusters in etcd can still be served.
         Err(
             error @ (ClusterError::Damaged { .. }
             | ClusterError::Store(StoreError::Damaged { .. })
             | ClusterError::OtherRoot
             | ClusterError::WornOut { .. }),
         ) => {
-            return Ok(Opened::Unavailable(OpenError::InEtcd(problem(error))));
+            return Ok(Opened::Unavailable(OpenError::InEtcd(in_etcd(error))));
         }
-        cluster => cluster.map_err(problem)?,
+        cluster => cluster.map_err(in_etcd)?,
     };
+
     let accepted = accepted_marker(home, name);
     if accepted.exists() {
-        // Objects and nodes that were lost with the newer state had these numbers.
-        cluster.skip_numbers().map_err(problem)?;
+        // An older state was accepted. Skip the handles and node numbers that the lost changes may have used.
+        cluster.skip_numbers().map_err(in_etcd)?;
         fs::remove_file(&accepted).map_err(|error| HomeError::io("remove", &accepted, error))?;
     }
 
+    // Don't serve a different cluster in place of a listed one that is lost or local. Clusters of the
+    // CloudHSM API are exempt, because their names are IDs that are never used twice.
     let info = cluster.info();
-    // The ID of a cluster of the CloudHSM API is never used twice.
     if let Some(listed) = inventory.get().clusters.get(name)
         && (listed.is_lost || !listed.is_shared)
         && listed.serial.as_ref().is_some_and(|serial| *serial != info.serial)
@@ -110,6 +116,7 @@ pub(crate) fn open_shared(
     {
         return Ok(Opened::Unavailable(OpenError::OtherClusterInEtcd));
     }
+
     tracing::info!(
         "opened cluster {name} in etcd: {} nodes here, {} in all, {} token objects, revision {}",
         cluster.own_nodes().len(),
@@ -120,8 +127,8 @@ pub(crate) fn open_shared(
     Ok(Opened::Cluster(Box::new(cluster)))
 }
 
-/// Decides for each cluster that is in both places where it belongs, because a move was interrupted. Returns
-/// the names of the clusters that are only in etcd.
+/// Finishes or rolls back the interrupted moves, which have left a cluster both in etcd and in the home
+/// directory. Returns the names of the clusters to serve from etcd.
 pub(super) fn finish_moves(
     home: &Home,
     stores: &SharedStores,
@@ -129,46 +136,64 @@ pub(super) fn finish_moves(
 ) -> Result<Vec<String>, StartError> {
     let mut shared = stores.look()?.clusters;
     for name in &cluster_names(home)?.present {
-        if !shared.contains(name) {
-            continue;
-        }
-        let failed = |error: io::Error| HomeError::io("remove", &home.cluster(name), error);
-        let store = stores.store(name, false).map_err(MachinesError::Store)?;
-        let snapshot = store.load().map_err(MachinesError::Store)?;
-        let local = SledStore::open(&home.cluster(name)).and_then(|local| local.load());
-        let Ok(local) = local else {
-            // Opening it again tells what is wrong.
-            shared.retain(|other| other != name);
-            continue;
-        };
-        if !Cluster::is_left_over(&snapshot, &local, &keys.roots()) {
-            tracing::warn!("another machine has created a cluster {name}, too: this one serves its own");
-            shared.retain(|other| other != name);
-            continue;
-        }
-        if moved(home, name).exists() && Cluster::is_complete(&snapshot) {
-            deletion::mark(home, name).map_err(failed)?;
-            deletion::remove(home, name).map_err(failed)?;
-        } else {
-            tracing::warn!(
-                "the move of cluster {name} was interrupted: it's still in {}",
-                home.path().display()
-            );
-            drop(store);
-            stores.remove(name)?;
+        if shared.contains(name) && finish_move(home, stores, keys, name)? == Location::Home {
             shared.retain(|other| other != name);
         }
-        let _ = fs::remove_file(moved(home, name));
     }
     Ok(shared)
 }
 
-/// Exists while the last step of a move to etcd is under way.
-fn moved(home: &Home, name: &str) -> PathBuf {
+/// Where a cluster is served from.
+#[derive(PartialEq, Eq)]
+enum Location {
+    Home,
+    Etcd,
+}
+
+/// Decides which copy to serve of a cluster that is in both places. If a move has left the two copies,
+/// deletes the other one.
+fn finish_move(
+    home: &Home,
+    stores: &SharedStores,
+    keys: &KeyRing,
+    name: &str,
+) -> Result<Location, StartError> {
+    let store = stores.store(name, false).map_err(MachinesError::Store)?;
+    let snapshot = store.load().map_err(MachinesError::Store)?;
+
+    // The error is reported later, when the local store is opened to be served.
+    let Ok(local) = SledStore::open(&home.cluster(name)).and_then(|local| local.load()) else {
+        return Ok(Location::Home);
+    };
+    if !Cluster::is_left_over(&snapshot, &local, &keys.roots()) {
+        tracing::warn!("another machine has created a cluster {name}, too: this one serves its own");
+        return Ok(Location::Home);
+    }
+
+    let marker = move_marker(home, name);
+    let location = if marker.exists() && Cluster::is_complete(&snapshot) {
+        deletion::mark(home, name)
+            .and_then(|()| deletion::remove(home, name))
+            .map_err(|error| HomeError::io("remove", &home.cluster(name), error))?;
+        Location::Etcd
+    } else {
+        tracing::warn!("the move of cluster {name} was interrupted: it's still in {}", home.path().display());
+        drop(store);
+        stores.remove(name)?;
+        Location::Home
+    };
+
+    let _ = fs::remove_file(marker);
+    Ok(location)
+}
+
+/// Returns the path of the file that exists during the last step of a move to etcd.
+fn move_marker(home: &Home, name: &str) -> PathBuf {
     home.clusters().join(format!("{name}.moved"))
 }
 
-/// Shares the backups with other machines. Returns the thread that follows their list.
+/// Shares the list of backups with the other machines. Returns the thread that follows their changes to the
+/// list.
 pub(super) fn share_backups(
     backups: &Arc<Backups>,
     stores: &Arc<SharedStores>,
@@ -176,13 +201,15 @@ pub(super) fn share_backups(
     let mut store = stores.records(BACKUPS)?;
     if matches!(store.load(), Err(StoreError::Damaged { .. })) {
         drop(store);
-        // Each machine has the whole list, and adds what etcd lacks.
+        // An empty list can replace the corrupt one, because each machine has the whole list and adds what is
+        // missing.
         if let Some(damaged) = stores.damaged_records(BACKUPS)? {
             tracing::warn!("the list of backups in etcd is damaged, and is written again");
             damaged.replace(Snapshot::default())?;
         }
         store = stores.records(BACKUPS)?;
     }
+
     backups
         .share(Arc::clone(&store), Arc::<SharedStores>::clone(stores))
         .map_err(|error| MachinesError::Backups(Box::new(error)))?;
@@ -191,35 +218,37 @@ pub(super) fn share_backups(
 }
 
 impl ClusterManager {
-    /// Puts new clusters into etcd from now on, where other machines can serve them.
+    /// Stores all new clusters in etcd, where other machines can serve them.
     ///
     /// # Errors
     ///
-    /// [`ManagerError`] if etcd can't be used, or the home directory uses another one. Then nothing has
-    /// changed.
+    /// [`ManagerError`] if etcd can't be used, or the home directory uses a different etcd. Nothing is
+    /// changed in that case.
     pub fn use_etcd(&self, settings: &StoreSettings) -> Result<(), ManagerError> {
         let mut stores = self.stores.write();
         if stores.as_ref().is_some_and(|stores| stores.settings() == settings) {
             return Ok(());
         }
-        let begun = SharedStores::begin(&self.home, self.keys().first_root(), settings)?;
+        let connected = SharedStores::begin(&self.home, self.keys().first_root(), settings)?;
+
         if let Some(address) = own_address(settings) {
             self.addresses.set_machine(address);
         }
         self.service_certificates.add_etcd(settings);
-        begun.publish_keys(&self.keys(), false)?;
-        let begun = Arc::new(begun);
-        *self.backup_follower.lock() = share_backups(&self.backups, &begun)?;
-        *stores = Some(begun);
+        connected.publish_keys(&self.keys(), false)?;
+
+        let connected = Arc::new(connected);
+        *self.backup_follower.lock() = share_backups(&self.backups, &connected)?;
+        *stores = Some(connected);
         Ok(())
     }
 
-    /// Returns the stores in etcd, if new clusters are there.
+    /// Returns the stores in etcd, or `None` if the daemon doesn't use etcd.
     pub(crate) fn stores(&self) -> Option<Arc<SharedStores>> {
         self.stores.read().clone()
     }
 
-    fn need_stores(&self) -> Result<Arc<SharedStores>, ManagerError> {
+    fn require_stores(&self) -> Result<Arc<SharedStores>, ManagerError> {
         self.stores().ok_or(ManagerError::NoEtcd)
     }
 
@@ -227,53 +256,61 @@ impl ClusterManager {
     ///
     /// # Errors
     ///
-    /// [`ManagerError`] if the clusters aren't in etcd, or it doesn't answer.
+    /// [`ManagerError`] if the clusters aren't in etcd, or etcd doesn't respond.
     pub fn invite(&self) -> Result<Invited, ManagerError> {
         if self.home.has_aws_records() {
             return Err(ManagerError::RecordsNotShared(self.home.path().to_owned()));
         }
         self.check_sealing()?;
-        // The new machine gets its certificates, too.
+
+        // Create the CAs if they don't exist yet, because the new machine receives them too.
         self.authorities.customer()?;
         self.authorities.hardware()?;
-        Ok(self.need_stores()?.invite()?)
+        Ok(self.require_stores()?.invite()?)
     }
 
-    /// Moves a cluster to etcd, or back into the home directory, while its nodes answer. Returns its new
-    /// status.
+    /// Moves a cluster to etcd, or back into the home directory, while its nodes keep serving. Returns the
+    /// cluster's new status.
     ///
     /// # Errors
     ///
-    /// [`ManagerError`]. Then the cluster stays where it is.
+    /// [`ManagerError`] if either store can't be used, or other machines still need the cluster in etcd. The
+    /// cluster stays where it is in that case.
     pub fn move_store(&self, name: &str, to_etcd: bool) -> Result<ClusterStatus, ManagerError> {
         let service = self.clusters.get(name)?;
         if service.cluster().is_shared() == to_etcd {
             return Ok(service.status());
         }
-        let stores = self.need_stores()?;
+
+        let stores = self.require_stores()?;
         let moved =
             if to_etcd { self.move_to_etcd(&service, &stores) } else { self.move_home(&service, &stores) };
         self.add_cluster_to_inventory(&service);
         moved.map_err(|error| ManagerError::NotMoved(name.to_owned(), Box::new(error)))?;
+
         tracing::info!("moved cluster {name} to {}", if to_etcd { "etcd" } else { "the home directory" });
         Ok(service.status())
     }
 
     fn move_to_etcd(&self, service: &ClusterService, stores: &SharedStores) -> Result<(), MoveError> {
         let name = service.cluster().name();
-        let mark = moved(&self.home, name);
+        let marker = move_marker(&self.home, name);
         let store = stores.store(name, true)?;
-        let before_last = || fs::write(&mark, "").map_err(|error| error.to_string());
-        if let Err(error) = service.cluster().move_to(store, &self.keys().roots(), before_last) {
-            // What was copied is incomplete. The next move replaces it, or the next start deletes it.
-            let _ = fs::remove_file(&mark);
+
+        let moved = service.cluster().move_to(store, &self.keys().roots(), || {
+            fs::write(&marker, "").map_err(|error| error.to_string())
+        });
+        if let Err(error) = moved {
+            // The copy in etcd is incomplete. The next move replaces it, or the next start deletes it.
+            let _ = fs::remove_file(&marker);
             return Err(match error {
                 ClusterError::Exists => MoveError::NameTaken,
                 error => error.into(),
             });
         }
+
         let removed = deletion::mark(&self.home, name).and_then(|()| deletion::remove(&self.home, name));
-        if let Err(error) = removed.and_then(|()| fs::remove_file(&mark)) {
+        if let Err(error) = removed.and_then(|()| fs::remove_file(&marker)) {
             tracing::warn!("the next start deletes what is left of cluster {name} here: {error}");
         }
         Ok(service.listen()?)
@@ -284,10 +321,12 @@ impl ClusterManager {
         if (is_managed_cluster(name) || is_service_cluster(name)) && service.cluster().has_other_machines() {
             return Err(MoveError::UsedByOthers);
         }
+
         deletion::finish_removal(&self.home, name).map_err(MoveError::LeftOver)?;
         let store = self.new_store(name)?;
         service.cluster().move_to(store, &self.keys().roots(), || Ok(()))?;
         stores.remove(name)?;
+
         let is_last = stores.look().is_ok_and(|found| found.clusters.is_empty());
         if is_last && let Err(problem) = leave_at_next_start(&self.home) {
             tracing::warn!("this daemon still needs etcd: {problem}");
@@ -295,7 +334,7 @@ impl ClusterManager {
         Ok(())
     }
 
-    /// Moves the clusters of the AWS APIs to etcd, where other machines use them as well.
+    /// Moves the clusters of the AWS APIs to etcd, where the APIs of other machines use them too.
     pub(crate) fn share_managed(&self) -> Result<(), StartError> {
         for service in self.clusters.all() {
             let name = service.cluster().name();
@@ -306,7 +345,8 @@ impl ClusterManager {
         Ok(())
     }
 
-    /// Returns the other machines that run, or have nodes. A lost machine counts until its nodes are removed.
+    /// Returns the other machines that are running or have nodes. A lost machine counts until its nodes are
+    /// removed.
     pub(crate) fn other_machines(&self, stores: &SharedStores) -> BTreeSet<DaemonId> {
         let mut machines = stores.running();
         for service in self.clusters.all() {

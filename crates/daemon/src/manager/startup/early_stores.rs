@@ -10,30 +10,35 @@ use crate::manager::restore_marker::RestoreMarker;
 
 type Opening = JoinHandle<Result<SledStore, StoreError>>;
 
-/// The stores that are being opened.
+/// The threads that are opening stores, one for each API.
 #[derive(Default)]
 pub(crate) struct EarlyStores(Mutex<Vec<(AwsApi, Opening)>>);
 
 impl EarlyStores {
-    /// Begins to open the stores that can be large. The caller has locked the home directory.
+    /// Starts opening the stores that can be large. The caller must have locked the home directory.
     pub(in crate::manager) fn open(home: &Home) -> Self {
-        // Opening would create a lost store, and one that a restore has left unfinished must stay as it is.
-        let is_intact = |api: &AwsApi| {
-            home.records_of(*api).join("db").exists() && RestoreMarker::check(home, None).is_ok()
-        };
-        let openings = [AwsApi::Kms, AwsApi::PrivateCa].into_iter().filter(is_intact).filter_map(|api| {
+        let mut openings = Vec::new();
+        for api in [AwsApi::Kms, AwsApi::PrivateCa] {
+            // Opening a lost store would create an empty one, and the store of an unfinished restore must not
+            // be touched.
             let path = home.records_of(api);
-            Some((
-                api,
-                thread::Builder::new().name("open".to_owned()).spawn(move || SledStore::open(&path)).ok()?,
-            ))
-        });
-        Self(Mutex::new(openings.collect()))
+            if !path.join("db").exists() || RestoreMarker::check(home, None).is_err() {
+                continue;
+            }
+
+            // If no thread can be started, the API opens its store itself later.
+            let builder = thread::Builder::new().name("open".to_owned());
+            if let Ok(opening) = builder.spawn(move || SledStore::open(&path)) {
+                openings.push((api, opening));
+            }
+        }
+        Self(Mutex::new(openings))
     }
 
-    /// Waits for the store of an API. Returns `None` if the caller has to open it.
+    /// Waits until the store of an API is open, and returns it. Returns `None` if the caller has to open the
+    /// store.
     pub(crate) fn take(&self, api: AwsApi) -> Option<Result<SledStore, StoreError>> {
-        let (_, opening) = self.0.lock().extract_if(.., |(of, _)| *of == api).next()?;
+        let (_, opening) = self.0.lock().extract_if(.., |(key, _)| *key == api).next()?;
         opening.join().ok()
     }
 

@@ -1,10 +1,12 @@
-//! The start of a daemon: locks the home directory, finishes interrupted work, and serves the clusters.
+//! Starts the manager: locks the home directory, finishes interrupted work, and opens and serves the
+//! clusters. The submodules open single clusters and stores, at the start or later.
 
 pub(super) mod early_stores;
 pub(crate) mod opening;
 mod reopen;
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
@@ -13,15 +15,17 @@ use parking_lot::{Mutex, RwLock};
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_audit::Logs;
 use strongroom_daemon_backups::{BackupPolicy, Backups};
-use strongroom_daemon_home::{Home, KeySource, ListedFile};
+use strongroom_daemon_home::{Home, KeyRing, KeySource, ListedFile};
 use strongroom_daemon_listener::SharedState;
 use strongroom_daemon_machines::{SharedStores, leave, own_address};
+use strongroom_store::StoreFollower;
 
 use crate::cluster::addresses::{Addresses, Network};
 use crate::manager::certificates::authorities::Authorities;
 use crate::manager::certificates::expiry::ServiceCertificates;
 use crate::manager::confirmed_time::ConfirmedTime;
 use crate::manager::faults::clock::HsmClocks;
+use crate::manager::faults::disk_space::DiskSpace;
 use crate::manager::inventory::local_stores::LocalStores;
 use crate::manager::lifecycle::deletion;
 use crate::manager::machines::{check_histories, finish_moves, open_shared, share_backups};
@@ -31,18 +35,51 @@ use crate::manager::startup::opening::{OpenError, Opened, cluster_names, open, s
 use crate::manager::unavailable::UnavailableError;
 use crate::manager::{ClusterManager, StartError, root_keys};
 
+/// The settings of the daemon that the manager needs at its start.
+pub(crate) struct StartOptions {
+    pub(crate) policy: BackupPolicy,
+    pub(crate) network: Network,
+    pub(crate) hash_cost: HashCost,
+    pub(crate) key_source: KeySource,
+    pub(crate) config_file: PathBuf,
+    /// Whether the AWS APIs will be served, so that it pays to open their stores early.
+    pub(crate) serves_aws: bool,
+}
+
+/// The parts of a manager that is still starting.
+///
+/// The fields are in the reverse order of their creation. After an error they are dropped in that order, so
+/// the stores are closed before the home directory is unlocked.
+struct Startup<'a> {
+    early_stores: EarlyStores,
+    service_certificates: ServiceCertificates,
+    backup_follower: Option<StoreFollower>,
+    stores: Option<Arc<SharedStores>>,
+    /// The clusters that were found, by name, whether or not they can be served.
+    opened: Vec<(String, Opened)>,
+    clocks: HsmClocks,
+    disk_space: Arc<DiskSpace>,
+    local_stores: LocalStores,
+    backups: Arc<Backups>,
+    keys: Arc<KeyRing>,
+    lock: File,
+    hash_cost: HashCost,
+    home: &'a Home,
+}
+
 impl ClusterManager {
     /// Locks a home directory, opens its clusters, and serves them.
     ///
     /// # Errors
     ///
-    /// See [`StartError`]. A damaged cluster isn't one: the others are served, and [`Self::status`] lists it.
+    /// See [`StartError`]. A corrupt cluster isn't an error: the other clusters are served, and
+    /// [`Self::status`] lists the corrupt one.
     pub fn start(home: &Home) -> Result<Self, StartError> {
         Self::start_with(home, BackupPolicy::default(), Network::default(), HashCost::Secure)
     }
 
-    /// Starts as [`ClusterManager::start`] does, with a policy for `run_scheduled_backups`, a configuration of the
-    /// nodes' TCP addresses, and the cost of the password hashes of all clusters.
+    /// Like [`ClusterManager::start`], with a backup policy, the settings for the nodes' TCP addresses, and
+    /// the cost of password hashes in all clusters.
     ///
     /// # Errors
     ///
@@ -53,140 +90,35 @@ impl ClusterManager {
         network: Network,
         hash_cost: HashCost,
     ) -> Result<Self, StartError> {
-        Self::start_configured(home, policy, network, hash_cost, &KeySource::Files, home.config(), false)
+        let options = StartOptions {
+            policy,
+            network,
+            hash_cost,
+            key_source: KeySource::Files,
+            config_file: home.config(),
+            serves_aws: false,
+        };
+        Self::start_configured(home, options)
     }
 
-    pub(crate) fn start_configured(
-        home: &Home,
-        policy: BackupPolicy,
-        network: Network,
-        hash_cost: HashCost,
-        key_source: &KeySource,
-        config_file: PathBuf,
-        serves_aws: bool,
-    ) -> Result<Self, StartError> {
-        home.prepare()?;
-        let lock = home.take()?;
-        let keys = Arc::new(root_keys::open(home, key_source)?);
-        let backups = Arc::new(Backups::open(home, &keys, policy)?);
-        let keys = root_keys::with_lost_ring(home, &keys, &backups).map_or(keys, Arc::new);
-        backups.set_keys(&keys);
-        let root = keys.first_root();
+    /// Like [`ClusterManager::start`], with all settings from the daemon's configuration.
+    pub(crate) fn start_configured(home: &Home, options: StartOptions) -> Result<Self, StartError> {
+        let mut startup = Startup::new(home, &options.key_source, options.policy, options.hash_cost)?;
 
-        deletion::finish_all(home)?;
-        backups.load_inventory();
-        // As late as possible, since an older version can't read the home directory any more. Each cluster
-        // notes its start.
-        home.raise_format()?;
-        backups.compare_with_inventory();
-        let local_stores = LocalStores::new(backups.inventory());
-
-        leave(home, root)?;
-        let (disk_space, clocks) = (Arc::default(), HsmClocks::default());
-        let mut opened = Vec::new();
-        let stores = SharedStores::open(home, root)?.map(Arc::new);
-        let mut backup_follower = None;
-        let service_certificates = ServiceCertificates::default();
-        if let Some(stores) = &stores {
-            service_certificates.add_etcd(stores.settings());
-            check_histories(home, stores, backups.inventory())?;
-            // This finishes a rotation that a crash has interrupted, before any cluster is sealed again.
-            if keys.changed().is_none() {
-                stores.publish_keys(&keys, false)?;
-            }
-            backup_follower = share_backups(&backups, stores)?;
-            for name in finish_moves(home, stores, &keys)? {
-                let cluster =
-                    open_shared(home, stores, backups.inventory(), &name, &keys, &clocks, hash_cost)?;
-                opened.push((name, cluster));
-            }
+        startup.open_shared_clusters()?;
+        if options.serves_aws && startup.stores.is_none() {
+            startup.early_stores = EarlyStores::open(home);
         }
+        startup.open_local_clusters()?;
 
-        let early_stores =
-            if serves_aws && stores.is_none() { EarlyStores::open(home) } else { EarlyStores::default() };
-        let names = cluster_names(home)?;
-        for name in names.present {
-            let cluster = open(home, &name, &keys, &local_stores, &disk_space, &clocks, hash_cost)?;
-            opened.push((name, cluster));
-        }
-        opened.extend(names.missing.into_iter().map(|name| {
-            let problem = OpenError::Lost(home.cluster(&name));
-            (name, Opened::Unavailable(problem))
-        }));
-
-        let found: Vec<_> = opened.iter().map(|(name, _)| name.clone()).collect();
-        let needs_other_root = opened.iter().any(|(_, cluster)| cluster.needs_other_root());
-        let opens_data =
-            !needs_other_root && opened.iter().any(|(_, cluster)| matches!(cluster, Opened::Cluster(_)));
-        let keys = keys.trusting(home).filter(|_| opens_data).map_or_else(|| Arc::clone(&keys), Arc::new);
-        backups.set_keys(&keys);
-        root_keys::remember(home, &keys, || needs_other_root || backups.needs_other_keys());
-
-        home.remove_sockets();
-        let addresses = Arc::new(Addresses::open(home, network)?);
-        if let Some(address) = stores.as_ref().and_then(|stores| own_address(stores.settings())) {
-            addresses.set_machine(address);
-        }
-        let shared_state: Arc<SharedState> = Arc::default();
-        shared_state.recorder.publish(home)?;
-        let logs = Arc::new(Logs::new(home, root)?);
-
-        let (mut served, mut not_served) = (BTreeMap::new(), BTreeMap::new());
-        for (name, cluster) in opened {
-            let problem = match cluster {
-                Opened::Cluster(cluster) => {
-                    match start_service(home, *cluster, &shared_state, &logs, &addresses) {
-                        Ok(service) => {
-                            served.insert(name, service);
-                            continue;
-                        }
-                        Err(error) => OpenError::Service(error),
-                    }
-                }
-                Opened::Incomplete => continue,
-                Opened::Unavailable(problem) => problem,
-            };
-            not_served.insert(name.clone(), UnavailableError::cluster(name, &problem, &backups));
-        }
-
-        let authorities = Authorities::new(home, backups.inventory(), &keys.roots());
-        authorities.repair();
-        let manager = Self {
-            home: home.clone(),
-            authorities,
-            service_certificates,
-            keys: RwLock::new(keys),
-            key_files: Mutex::default(),
-            shared_state,
-            logs,
-            addresses,
-            clusters: Registry::new(served, not_served),
-            confirmed_time: ConfirmedTime::open(home, backups.list(None).last().map(|info| info.created)),
-            backups,
-            backup_follower: Mutex::new(backup_follower),
-            disk_space,
-            local_stores,
-            clocks,
-            aws_recording: RwLock::default(),
-            hash_cost,
-            stores: RwLock::new(stores),
-            unfired: Mutex::default(),
-            allows_plans: AtomicBool::new(true),
-            backup_problem: Mutex::default(),
-            archive_problem: Mutex::default(),
-            early_stores,
-            apis: OnceLock::new(),
-            config_file,
-            configured: OnceLock::new(),
-            maintenance: Mutex::default(),
-            lock,
-        };
-
+        let found: Vec<_> = startup.opened.iter().map(|(name, _)| name.clone()).collect();
+        let manager = startup.finish(options.network, options.config_file)?;
         manager.take_inventory(&found);
         Ok(manager)
     }
 
-    /// Compares the inventory with the clusters whose stores the start has `found`, in any state.
+    /// Reconciles the inventory with the clusters whose stores the start has `found`, in any state, and logs
+    /// the unavailable clusters.
     fn take_inventory(&self, found: &[String]) {
         self.add_files_to_inventory(&ListedFile::OF_AUTHORITIES);
         for service in self.clusters.all() {
@@ -203,4 +135,190 @@ impl ClusterManager {
             problem.log();
         }
     }
+}
+
+impl<'a> Startup<'a> {
+    /// Locks the home directory, loads the root keys, the backups and the inventory, and finishes interrupted
+    /// deletions.
+    fn new(
+        home: &'a Home,
+        key_source: &KeySource,
+        policy: BackupPolicy,
+        hash_cost: HashCost,
+    ) -> Result<Self, StartError> {
+        home.prepare()?;
+        let lock = home.take()?;
+
+        let keys = Arc::new(root_keys::open(home, key_source)?);
+        let backups = Arc::new(Backups::open(home, &keys, policy)?);
+        let keys = root_keys::recover_lost_ring(home, &keys, &backups).map_or(keys, Arc::new);
+        backups.set_keys(&keys);
+
+        deletion::finish_all(home)?;
+        backups.load_inventory();
+
+        // Raise the format as late as possible, because older versions can't read the home directory
+        // afterward. It must be raised before the clusters open, because each cluster records its start.
+        home.raise_format()?;
+        backups.compare_with_inventory();
+
+        Ok(Self {
+            early_stores: EarlyStores::default(),
+            service_certificates: ServiceCertificates::default(),
+            backup_follower: None,
+            stores: None,
+            opened: Vec::new(),
+            clocks: HsmClocks::default(),
+            disk_space: Arc::default(),
+            local_stores: LocalStores::new(backups.inventory()),
+            backups,
+            keys,
+            lock,
+            hash_cost,
+            home,
+        })
+    }
+
+    /// Connects to etcd, if the home directory uses it, and opens the clusters there.
+    fn open_shared_clusters(&mut self) -> Result<(), StartError> {
+        let home = self.home;
+        let keys = &self.keys;
+        let inventory = self.backups.inventory();
+
+        leave(home, keys.first_root())?;
+        self.stores = SharedStores::open(home, keys.first_root())?.map(Arc::new);
+        let Some(stores) = &self.stores else { return Ok(()) };
+        self.service_certificates.add_etcd(stores.settings());
+        check_histories(home, stores, inventory)?;
+
+        // Finish any rotation that a crash has interrupted, before a cluster is resealed with the new keys.
+        if keys.changed().is_none() {
+            stores.publish_keys(keys, false)?;
+        }
+        self.backup_follower = share_backups(&self.backups, stores)?;
+
+        for name in finish_moves(home, stores, keys)? {
+            let cluster = open_shared(home, stores, inventory, &name, keys, &self.clocks, self.hash_cost)?;
+            self.opened.push((name, cluster));
+        }
+        Ok(())
+    }
+
+    /// Opens the clusters in the home directory.
+    fn open_local_clusters(&mut self) -> Result<(), StartError> {
+        let Self { home, keys, local_stores, disk_space, clocks, hash_cost, opened, .. } = self;
+        let names = cluster_names(home)?;
+
+        for name in names.present {
+            let cluster = open(home, &name, keys, local_stores, disk_space, clocks, *hash_cost)?;
+            opened.push((name, cluster));
+        }
+        for name in names.missing {
+            let error = OpenError::Lost(home.cluster(&name));
+            opened.push((name, Opened::Unavailable(error)));
+        }
+        Ok(())
+    }
+
+    /// Decides from the opened clusters whether the root keys are right, and returns the key ring to use.
+    fn confirm_keys(&self) -> Arc<KeyRing> {
+        let needs_other_root = self.opened.iter().any(|(_, cluster)| cluster.needs_other_root());
+        let opens_data =
+            !needs_other_root && self.opened.iter().any(|(_, cluster)| matches!(cluster, Opened::Cluster(_)));
+
+        // A changed root key is trusted if it has opened the data.
+        let keys = match self.keys.trusting(self.home) {
+            Some(trusted) if opens_data => Arc::new(trusted),
+            _ => Arc::clone(&self.keys),
+        };
+
+        self.backups.set_keys(&keys);
+        root_keys::save_key_ids(self.home, &keys, || needs_other_root || self.backups.needs_other_keys());
+        keys
+    }
+
+    /// Starts the nodes of the opened clusters, and assembles the manager.
+    fn finish(self, network: Network, config_file: PathBuf) -> Result<ClusterManager, StartError> {
+        let home = self.home;
+        let keys = self.confirm_keys();
+
+        home.remove_sockets();
+        let addresses = Arc::new(Addresses::open(home, network)?);
+        if let Some(address) = self.stores.as_ref().and_then(|stores| own_address(stores.settings())) {
+            addresses.set_machine(address);
+        }
+
+        let shared_state: Arc<SharedState> = Arc::default();
+        shared_state.recorder.publish(home)?;
+        let logs = Arc::new(Logs::new(home, self.keys.first_root())?);
+        let backups = self.backups;
+        let clusters = serve_clusters(home, self.opened, &shared_state, &logs, &addresses, &backups);
+
+        let authorities = Authorities::new(home, backups.inventory(), &keys.roots());
+        authorities.repair();
+
+        Ok(ClusterManager {
+            home: home.clone(),
+            authorities,
+            service_certificates: self.service_certificates,
+            keys: RwLock::new(keys),
+            key_files: Mutex::default(),
+            shared_state,
+            logs,
+            addresses,
+            clusters,
+            confirmed_time: ConfirmedTime::open(home, backups.list(None).last().map(|info| info.created)),
+            backups,
+            backup_follower: Mutex::new(self.backup_follower),
+            disk_space: self.disk_space,
+            local_stores: self.local_stores,
+            clocks: self.clocks,
+            aws_recording: RwLock::default(),
+            hash_cost: self.hash_cost,
+            stores: RwLock::new(self.stores),
+            unfired: Mutex::default(),
+            allows_plans: AtomicBool::new(true),
+            backup_problem: Mutex::default(),
+            archive_problem: Mutex::default(),
+            early_stores: self.early_stores,
+            apis: OnceLock::new(),
+            config_file,
+            configured: OnceLock::new(),
+            maintenance: Mutex::default(),
+            lock: self.lock,
+        })
+    }
+}
+
+/// Starts the listeners of each opened cluster. A cluster that can't be served is registered as unavailable.
+fn serve_clusters(
+    home: &Home,
+    opened: Vec<(String, Opened)>,
+    shared_state: &Arc<SharedState>,
+    logs: &Arc<Logs>,
+    addresses: &Arc<Addresses>,
+    backups: &Arc<Backups>,
+) -> Registry {
+    let mut served = BTreeMap::new();
+    let mut unavailable = BTreeMap::new();
+
+    for (name, cluster) in opened {
+        let started = match cluster {
+            Opened::Cluster(cluster) => {
+                start_service(home, *cluster, shared_state, logs, addresses).map_err(OpenError::Service)
+            }
+            Opened::Incomplete => continue,
+            Opened::Unavailable(error) => Err(error),
+        };
+
+        match started {
+            Ok(service) => {
+                served.insert(name, service);
+            }
+            Err(error) => {
+                unavailable.insert(name.clone(), UnavailableError::cluster(name, &error, backups));
+            }
+        }
+    }
+    Registry::new(served, unavailable)
 }

@@ -1,5 +1,5 @@
-//! Opening the clusters in the home directory at the daemon's start. One that is damaged doesn't keep the
-//! others from being served.
+//! Opens the clusters in the home directory. A corrupt cluster becomes unavailable, and doesn't keep the
+//! other clusters from being served.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,22 +24,22 @@ use crate::manager::inventory::local_stores::LocalStores;
 
 /// The result of opening a cluster.
 pub(crate) enum Opened {
-    /// It can be served.
+    /// The cluster can be served.
     Cluster(Box<Cluster>),
-    /// Its creation was interrupted, or another machine is creating it.
+    /// The cluster's creation was interrupted, or another machine is still creating it.
     Incomplete,
-    /// It can't be served.
+    /// The cluster exists or has existed, but can't be served.
     Unavailable(OpenError),
 }
 
-/// Why a cluster can't be served, while others can.
+/// Why one cluster can't be served. The other clusters aren't affected.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OpenError {
     #[error(
-        "its name was {former} when it was created: rename {} and its .witness file back, and restart the daemon",
+        "its name was {original} when it was created: rename {} and its .witness file back, and restart the daemon",
         path.display()
     )]
-    Renamed { former: String, path: PathBuf },
+    Renamed { original: String, path: PathBuf },
     #[error(
         "{path} is missing, or a restore of it was interrupted. If you have moved it, stop the daemon, and restore the \
          directory and {path}.witness",
@@ -57,11 +57,11 @@ pub(crate) enum OpenError {
     OtherClusterInEtcd,
     #[error("{} holds another cluster of that name than the one that was served last", .0.display())]
     OtherCluster(PathBuf),
-    #[error("{}{error}", place(path, error))]
+    #[error("{}{error}", path_prefix(path, error))]
     Unreadable { path: PathBuf, error: ClusterError },
     #[error(transparent)]
     InEtcd(MachinesError),
-    /// Its nodes can't start.
+    /// The cluster's nodes can't start.
     #[error(transparent)]
     Service(#[from] ServiceError),
     #[error(transparent)]
@@ -69,20 +69,22 @@ pub(crate) enum OpenError {
 }
 
 impl Opened {
+    /// Returns whether the cluster has failed to open because another root key has sealed it.
     pub(crate) const fn needs_other_root(&self) -> bool {
         matches!(self, Self::Unavailable(OpenError::Unreadable { error: ClusterError::OtherRoot, .. }))
     }
 }
 
 /// The names of the clusters in the home directory.
-pub(crate) struct Names {
-    /// Those that have a directory.
+pub(crate) struct ClusterNames {
+    /// The clusters that have a directory.
     pub(crate) present: Vec<String>,
-    /// Those whose directory is missing, while their commit marker is there.
+    /// The clusters whose directory is missing, although their commit marker exists.
     pub(crate) missing: Vec<String>,
 }
 
-/// Opens a cluster. Fails if another process has its store.
+/// Opens a cluster in the home directory. Fails only if another process has locked the cluster's store; other
+/// errors make the cluster unavailable.
 pub(crate) fn open(
     home: &Home,
     name: &str,
@@ -94,69 +96,87 @@ pub(crate) fn open(
 ) -> Result<Opened, StartError> {
     let path = home.cluster(name);
     let started = Instant::now();
-    // A crash may have come before these changes were listed.
+
+    // Accepting a store or restoring a backup may change the serial number, and a crash may have kept the new
+    // number from reaching the inventory.
     let may_be_other = accepted_marker(home, name).exists() || restoring_marker(home, name).exists();
     let listed_serial = if may_be_other { None } else { local_stores.listed_serial(name) };
 
     let opened = open_store(&path, name, local_stores)
-        .map(|store| disk_space.limit(Arc::new(store), &path))
         .map_err(ClusterError::from)
-        .and_then(|store| open_cluster(store, keys, clocks.get(name), hash_cost))
-        .and_then(|cluster| {
-            let accepted = accepted_marker(home, name);
-            if accepted.exists() {
-                // The store may also have lost what an earlier `store accept` has skipped.
-                for _ in 0..SledStore::times_accepted(&path).max(1) {
-                    cluster.skip_numbers()?;
-                }
-                // If the file stays, the next start only skips more numbers.
-                let _ = files::remove(&accepted);
-            }
-            Ok(cluster)
-        });
-    match opened {
-        Ok(cluster) if cluster.name() == name => {
-            if listed_serial.is_some_and(|listed| listed != cluster.info().serial) {
-                local_stores.unwatch(&Part::Cluster(name.to_owned()));
-                return Ok(Opened::Unavailable(OpenError::OtherCluster(path)));
-            }
+        .and_then(|store| {
+            open_cluster(disk_space.limit(Arc::new(store), &path), keys, clocks.get(name), hash_cost)
+        })
+        .and_then(|cluster| skip_lost_numbers(home, name, &cluster).map(|()| cluster));
+    let cluster = match opened {
+        Ok(cluster) => cluster,
+        Err(error) => return classify_error(name, path, error),
+    };
 
-            let info = cluster.info();
-            tracing::info!(
-                "opened cluster {name}: {} nodes, {} token objects, revision {}, in {} ms",
-                cluster.nodes().len(),
-                info.objects,
-                info.revision,
-                started.elapsed().as_millis()
-            );
-            Ok(Opened::Cluster(Box::new(cluster)))
-        }
-        Ok(cluster) => {
-            Ok(Opened::Unavailable(OpenError::Renamed { former: cluster.name().to_owned(), path }))
-        }
-        Err(ClusterError::Empty) => {
+    if cluster.name() != name {
+        return Ok(Opened::Unavailable(OpenError::Renamed { original: cluster.name().to_owned(), path }));
+    }
+    let info = cluster.info();
+    if listed_serial.is_some_and(|listed| listed != info.serial) {
+        local_stores.unwatch(&Part::Cluster(name.to_owned()));
+        return Ok(Opened::Unavailable(OpenError::OtherCluster(path)));
+    }
+
+    tracing::info!(
+        "opened cluster {name}: {} nodes, {} token objects, revision {}, in {} ms",
+        cluster.nodes().len(),
+        info.objects,
+        info.revision,
+        started.elapsed().as_millis()
+    );
+    Ok(Opened::Cluster(Box::new(cluster)))
+}
+
+/// After `strongroom store accept`, skips the handles and node numbers that the lost changes may have used.
+fn skip_lost_numbers(home: &Home, name: &str, cluster: &Cluster) -> Result<(), ClusterError> {
+    let marker = accepted_marker(home, name);
+    if !marker.exists() {
+        return Ok(());
+    }
+
+    // Skip once for each time that the store was accepted, because it may have lost the earlier skips too.
+    for _ in 0..SledStore::times_accepted(&home.cluster(name)).max(1) {
+        cluster.skip_numbers()?;
+    }
+
+    // If the marker stays, the next start merely skips more numbers.
+    let _ = files::remove(&marker);
+    Ok(())
+}
+
+/// Decides what an error from opening a cluster means for that cluster, and for the daemon's start.
+fn classify_error(name: &str, path: PathBuf, error: ClusterError) -> Result<Opened, StartError> {
+    match error {
+        ClusterError::Empty => {
             tracing::warn!(
                 "cluster {name} isn't served, because the command that creates or restores it was interrupted: repeat it"
             );
             Ok(Opened::Incomplete)
         }
-        Err(error @ ClusterError::Store(StoreError::Locked { .. })) => {
+        ClusterError::Store(StoreError::Locked { .. }) => {
             Err(NotServedError { name: name.to_owned(), path, problem: Box::new(error.into()) }.into())
         }
-        Err(error) => Ok(Opened::Unavailable(OpenError::Unreadable { path, error })),
+        error => Ok(Opened::Unavailable(OpenError::Unreadable { path, error })),
     }
 }
 
 fn open_store(path: &Path, name: &str, local_stores: &LocalStores) -> Result<SledStore, StoreError> {
     let store = SledStore::open(path)?;
-    // The inventory reports a listed cluster with an empty store as lost, which has better advice.
+
+    // An empty store isn't checked here. The inventory reports such a cluster as lost, which gives a better
+    // hint.
     if store.watch().revision() > 0 {
         local_stores.check_and_watch(Part::Cluster(name.to_owned()), &store)?;
     }
     Ok(store)
 }
 
-/// Opens a cluster under any root key of the installation, and finishes a rotation that it has missed.
+/// Opens a cluster with any root key of the installation, and reseals it if it has missed a rotation.
 pub(crate) fn open_cluster(
     store: Arc<dyn Store>,
     keys: &KeyRing,
@@ -168,18 +188,19 @@ pub(crate) fn open_cluster(
     Ok(cluster)
 }
 
-/// Returns the file that exists after `store accept`, until the cluster has skipped the handles of lost objects.
+/// Returns the path of the file that exists from `strongroom store accept` until the cluster has skipped the
+/// handles of lost objects.
 pub(crate) fn accepted_marker(home: &Home, name: &str) -> PathBuf {
     home.clusters().join(format!("{name}.accepted"))
 }
 
-/// Returns the file that exists while a restore creates a cluster, until its nodes have begun their audit
-/// logs. Without it, the start after a crash would take the missing logs for deleted.
+/// Returns the path of the file that exists while a restore creates a cluster, until the nodes have started
+/// their audit logs. Without this file, the start after a crash would treat the missing logs as deleted.
 pub(in crate::manager) fn restoring_marker(home: &Home, name: &str) -> PathBuf {
     home.clusters().join(format!("{name}.restoring"))
 }
 
-/// Serves a cluster that was opened from its store, also if a crash has cut its restore short.
+/// Starts serving a cluster that was opened from its store, even if a crash has interrupted its restore.
 pub(in crate::manager) fn start_service(
     home: &Home,
     cluster: Cluster,
@@ -194,16 +215,17 @@ pub(in crate::manager) fn start_service(
     let service = ClusterService::start(home, cluster, is_restored, shared_state, logs, addresses)
         .inspect_err(|_| logs.forget(&name, false))?;
     if is_restored {
-        // Otherwise the next start removes it.
+        // If the marker can't be removed, the next start removes it.
         let _ = files::remove(&marker);
     }
     Ok(service)
 }
 
 /// Returns the names of all clusters in the home directory.
-pub(crate) fn cluster_names(home: &Home) -> Result<Names, HomeError> {
+pub(crate) fn cluster_names(home: &Home) -> Result<ClusterNames, HomeError> {
     let dir = home.clusters();
     let unreadable = |error| HomeError::io("read", &dir, error);
+
     let mut present = Vec::new();
     let mut missing = Vec::new();
     for entry in fs::read_dir(&dir).map_err(unreadable)? {
@@ -215,17 +237,19 @@ pub(crate) fn cluster_names(home: &Home) -> Result<Names, HomeError> {
             missing.push(name.to_owned());
         }
     }
+
     missing.retain(|name| !present.contains(name));
     present.sort();
     missing.sort();
-    Ok(Names { present, missing })
+    Ok(ClusterNames { present, missing })
 }
 
-/// Returns a cluster's directory as the beginning of a message, unless the error names one of the cluster's
-/// files.
-fn place(path: &Path, error: &ClusterError) -> String {
+/// Returns a cluster's directory as the prefix of an error message, or nothing if the error already names one
+/// of the cluster's files.
+fn path_prefix(path: &Path, error: &ClusterError) -> String {
     match error {
-        // The commit marker is beside the directory, so this compares bytes and not components.
+        // Compare bytes rather than path components, so that the commit marker beside the directory matches
+        // too.
         ClusterError::Store(
             StoreError::Io { file, .. } | StoreError::Damaged { file, .. } | StoreError::Behind { file, .. },
         ) if file.as_os_str().as_encoded_bytes().starts_with(path.as_os_str().as_encoded_bytes()) => {

@@ -1,4 +1,4 @@
-//! Tells why a part isn't served, and serves a cluster that opens after the daemon's start.
+//! Serves clusters that are opened after the daemon's start, and reports why a part is unavailable.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,11 +16,11 @@ use crate::manager::unavailable::{RecoveryHint, UnavailableError};
 use crate::manager::{ClusterManager, ManagerError};
 
 impl ClusterManager {
-    /// Returns whether an API isn't served, and can come back without a command on this machine.
+    /// Returns whether an API is unavailable, but can recover without a command on this machine.
     pub(crate) fn may_recover(&self, api: AwsApi) -> bool {
         match self.problem_of(&Part::Api(api)).map(|problem| problem.hint()) {
             Some(RecoveryHint::Retry) => true,
-            // Another machine may restore records in etcd.
+            // If the records are in etcd, another machine may restore them.
             Some(RecoveryHint::Restore | RecoveryHint::RestoreOrAccept) => {
                 self.stores().is_some() && !self.home.records_of(api).exists()
             }
@@ -28,7 +28,7 @@ impl ClusterManager {
         }
     }
 
-    /// Returns why a part isn't served.
+    /// Returns why a part is unavailable, or `None` if it isn't.
     pub(crate) fn problem_of(&self, part: &Part) -> Option<Arc<UnavailableError>> {
         match part {
             Part::Cluster(name) => self.clusters.problems().remove(name),
@@ -37,7 +37,8 @@ impl ClusterManager {
         }
     }
 
-    /// Opens a cluster in the home directory again.
+    /// Tries again to open an unavailable cluster in the home directory. If that fails, the cluster stays
+    /// unavailable with the new error.
     pub(crate) fn reopen(&self, name: &str) -> Result<(), ManagerError> {
         let mut reservation = self.clusters.reserve_or_take_over(name)?;
         let opened = open(
@@ -49,17 +50,18 @@ impl ClusterManager {
             &self.clocks,
             self.hash_cost,
         );
-        if let Err(error) =
-            opened.map_err(OpenError::from).and_then(|opened| self.serve(&mut reservation, opened))
-        {
+        let served = opened.map_err(OpenError::from).and_then(|opened| self.serve(&mut reservation, opened));
+        if let Err(error) = served {
             reservation.set_unavailable(UnavailableError::cluster(name.to_owned(), &error, &self.backups));
         }
+
         drop(reservation);
         self.register_lost_clusters();
         Ok(())
     }
 
-    /// Serves the cluster that `open` finds or creates in a store at `path`, outside the home directory.
+    /// Serves a cluster whose store is at `path`, outside the home directory. `open` opens or creates the
+    /// cluster.
     pub(crate) fn serve_external<E: From<ManagerError>>(
         &self,
         name: &str,
@@ -69,7 +71,8 @@ impl ClusterManager {
     ) -> Result<(), E> {
         let reservation = self.clusters.reserve(name)?;
         let cluster = open(self.disk_space.limit(store, path), self.clocks.get(name))?;
-        // As after a restore, the cluster is older than its audit logs.
+
+        // Start the cluster as if it were restored, because it's older than its audit logs.
         let service =
             ClusterService::start(&self.home, cluster, true, &self.shared_state, &self.logs, &self.addresses);
         reservation.register(service.map_err(ManagerError::from)?);
@@ -85,7 +88,8 @@ impl ClusterManager {
         let cluster = match opened {
             Opened::Cluster(cluster) => *cluster,
             Opened::Incomplete => {
-                // In etcd, another machine may be restoring it.
+                // Free the name only for a local cluster. In etcd, another machine may be restoring the
+                // cluster.
                 if self.home.cluster(reservation.name()).exists() {
                     reservation.clear_unavailable();
                 }
@@ -93,6 +97,7 @@ impl ClusterManager {
             }
             Opened::Unavailable(problem) => return Err(problem),
         };
+
         self.protect_new_cluster(reservation.name());
         let service = start_service(&self.home, cluster, &self.shared_state, &self.logs, &self.addresses)?;
         self.add_cluster_to_inventory(&service);

@@ -1,9 +1,9 @@
 //! Compares the clusters with the records of the CloudHSM API.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use strongroom_daemon_control::{BackupInfo, Part, Severity, Trouble};
+use strongroom_daemon_backups::Backups;
+use strongroom_daemon_control::{Part, Severity, Trouble};
 use strongroom_daemon_home::AwsApi;
 use strongroom_model::is_managed_cluster;
 
@@ -13,69 +13,83 @@ use crate::manager::unavailable::restore_command;
 /// How a cluster and the records of the CloudHSM API differ.
 #[derive(Debug, PartialEq, Eq)]
 enum Mismatch {
-    /// The record has HSMs, and the cluster doesn't exist.
+    /// The API's record has HSMs, but the cluster doesn't exist.
     Missing,
-    /// The cluster runs, and there is no record, or one without HSMs.
+    /// The cluster is running, but the API has no record of it, or only a record without HSMs.
     Unrecorded,
 }
 
+/// Returns a warning for each cluster that doesn't match the API's records.
 pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
-    // A cluster that opens or closes between the two looks at it isn't reported.
-    let running = || {
-        let services = manager.services().into_iter().filter(|service| service.cluster().has_customer_ca());
-        services.map(|service| service.cluster().name().to_owned()).collect::<Vec<_>>()
-    };
-    let before = running();
+    // List the clusters before and after reading the records, so that a cluster that opens or closes in
+    // between isn't reported.
+    let before = customer_certified_clusters(manager);
     let Some(records) = manager.api_clusters() else { return Vec::new() };
-    let after = running();
-    let runs = before.iter().filter(|name| after.contains(name));
-    let exists = |name: &str| {
+    let after = customer_certified_clusters(manager);
+
+    let running = before.iter().filter(|name| after.contains(name));
+    let mismatches = mismatches(&records, running, |name| {
         before.iter().any(|other| other == name)
             || manager.served(name).is_some()
             || manager.problem_of(&Part::Cluster(name.to_owned())).is_some()
-    };
-    let backups = manager.backups();
-    let describe = |(name, mismatch): (&str, Mismatch)| match mismatch {
-        Mismatch::Missing => Trouble::of_daemon(
-            Severity::Warning,
-            format!("The cluster {name} of the CloudHSM API is missing"),
-            format!(
-                "Its record has HSMs. {} brings it back",
-                restore_command(&Part::Cluster(name.to_owned()), backups)
-            ),
-        ),
-        Mismatch::Unrecorded => {
-            let part = Part::Api(AwsApi::CloudHsm);
-            let has_cluster = |info: Arc<BackupInfo>| info.clusters().any(|cluster| cluster == name);
-            let hint = if records.is_empty() && backups.newest_with(&part).is_some_and(has_cluster) {
-                format!("The API has no records at all. {} brings them back", restore_command(&part, backups))
-            } else {
-                format!(
-                    "Applications can use it, but the API can't manage it. When they no longer need it, `strongroom cluster \
-                     delete --cluster {name}` deletes it after a last backup"
-                )
-            };
-            Trouble::of_daemon(
-                Severity::Warning,
-                format!("The CloudHSM API has no record of the HSMs of {name}"),
-                hint,
-            )
-        }
-    };
-    mismatches(&records, runs, exists).into_iter().map(describe).collect()
+    });
+
+    let problems = mismatches.into_iter().map(|(name, mismatch)| match mismatch {
+        Mismatch::Missing => describe_missing(name, manager.backups()),
+        Mismatch::Unrecorded => describe_unrecorded(name, !records.is_empty(), manager.backups()),
+    });
+    problems.collect()
 }
 
-/// `records` say whether each cluster has HSMs. `running` are the clusters that a customer has certified.
+/// Returns the names of the served clusters that a customer's CA certifies, as it does all clusters of the
+/// API.
+fn customer_certified_clusters(manager: &ClusterManager) -> Vec<String> {
+    let services = manager.services().into_iter().filter(|service| service.cluster().has_customer_ca());
+    services.map(|service| service.cluster().name().to_owned()).collect()
+}
+
+fn describe_missing(name: &str, backups: &Backups) -> Trouble {
+    let text = format!("The cluster {name} of the CloudHSM API is missing");
+    let restore = restore_command(&Part::Cluster(name.to_owned()), backups);
+    Trouble::of_daemon(Severity::Warning, text, format!("Its record has HSMs. {restore} brings it back"))
+}
+
+fn describe_unrecorded(name: &str, api_has_records: bool, backups: &Backups) -> Trouble {
+    let part = Part::Api(AwsApi::CloudHsm);
+    let can_restore_records = !api_has_records
+        && backups.newest_with(&part).is_some_and(|info| info.clusters().any(|cluster| cluster == name));
+
+    let hint = if can_restore_records {
+        format!("The API has no records at all. {} brings them back", restore_command(&part, backups))
+    } else {
+        format!(
+            "Applications can use it, but the API can't manage it. When they no longer need it, `strongroom cluster \
+             delete --cluster {name}` deletes it after a last backup"
+        )
+    };
+    Trouble::of_daemon(
+        Severity::Warning,
+        format!("The CloudHSM API has no record of the HSMs of {name}"),
+        hint,
+    )
+}
+
+/// Compares the API's `records`, which say whether each cluster has HSMs, with the `running` clusters that a
+/// customer has certified.
 fn mismatches<'a>(
     records: &'a BTreeMap<String, bool>,
     running: impl Iterator<Item = &'a String>,
     exists: impl Fn(&str) -> bool,
 ) -> Vec<(&'a str, Mismatch)> {
-    let missing = records.iter().filter(|(name, has_hsms)| **has_hsms && !exists(name));
-    let unrecorded = running.filter(|name| is_managed_cluster(name) && records.get(*name) != Some(&true));
-    (missing.map(|(name, _)| (name.as_str(), Mismatch::Missing)))
-        .chain(unrecorded.map(|name| (name.as_str(), Mismatch::Unrecorded)))
-        .collect()
+    let missing = records
+        .iter()
+        .filter(|(name, has_hsms)| **has_hsms && !exists(name))
+        .map(|(name, _)| (name.as_str(), Mismatch::Missing));
+    let unrecorded = running
+        .filter(|name| is_managed_cluster(name) && records.get(*name) != Some(&true))
+        .map(|name| (name.as_str(), Mismatch::Unrecorded));
+
+    missing.chain(unrecorded).collect()
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Compares the inventory with the disk. Clusters and records that were lost before the daemon's start are
-//! unserved, and have troubles of their own.
+//! Compares the inventory with the files on disk. Clusters and API records that were lost before the daemon's
+//! start aren't reported here, because they are reported as unavailable.
 
 use std::path::Path;
 
@@ -7,27 +7,32 @@ use strongroom_daemon_control::{Part, Severity, Trouble};
 use strongroom_daemon_home::ListedFile;
 
 use crate::manager::ClusterManager;
-use crate::manager::inventory::listed_files::{Loss, damage_of, twin_name};
+use crate::manager::inventory::listed_files::{Loss, describe_corruption, twin_name};
 use crate::manager::unavailable::{restore_command, restore_file_command, restore_or_give_up};
 
 pub(super) const UNUSABLE_CA: &str = "A CA of the home directory can't be used";
 
+/// Reports stores, files and backups that have disappeared or are corrupt, and a rebuilt inventory.
 pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
     let mut problems = Vec::new();
 
-    // A move or a deletion removes the files last, so the look at them comes first.
+    // Check the files before checking that the part is served. A move or a deletion removes the files last,
+    // so in this order it's never mistaken for a loss.
     for (part, file) in manager.local_stores.detached() {
         if is_served_locally(manager, &part) {
-            problems.push(of_store(&part, &file));
+            problems.push(describe_detached_store(&part, &file));
         }
     }
 
-    // Under a wrong root key, every CA seems lost.
+    // With a wrong root key, every CA would seem lost.
     if manager.check_root_key().is_ok() {
-        problems.extend(manager.lost_files().into_iter().map(|(file, loss)| of_file(manager, file, loss)));
+        for (file, loss) in manager.lost_files() {
+            problems.push(describe_lost_file(manager, file, loss));
+        }
     }
-    problems
-        .extend(manager.lost_twins().into_iter().map(|(cluster, file)| of_twin(manager, &cluster, &file)));
+    for (cluster, file) in manager.lost_twins() {
+        problems.push(describe_lost_twin(manager, &cluster, &file));
+    }
 
     let inventory = manager.inventory().get();
     if inventory.has_lost_backups {
@@ -58,7 +63,7 @@ fn is_served_locally(manager: &ClusterManager, part: &Part) -> bool {
     }
 }
 
-fn of_store(part: &Part, file: &Path) -> Trouble {
+fn describe_detached_store(part: &Part, file: &Path) -> Trouble {
     let state = if file.exists() { "was replaced" } else { "has disappeared" };
     let hint = format!(
         "{} isn't the file that the daemon has opened, so the daemon serves the data from memory, and refuses \
@@ -68,15 +73,15 @@ fn of_store(part: &Part, file: &Path) -> Trouble {
     Trouble::of_daemon(Severity::Bad, format!("The store of {part} {state}"), hint)
 }
 
-fn of_file(manager: &ClusterManager, file: ListedFile, loss: Loss) -> Trouble {
+fn describe_lost_file(manager: &ClusterManager, file: ListedFile, loss: Loss) -> Trouble {
     let (state, detail) = match loss {
         Loss::Missing => ("missing", None),
-        Loss::Damaged => ("damaged", damage_of(file, manager.home())),
+        Loss::Corrupt => ("damaged", describe_corruption(file, manager.home())),
         Loss::Incomplete => {
             ("incomplete", Some("it was lost and written again, or lacks a cluster that it had".to_owned()))
         }
     };
-    // A parser's message must not look like a command.
+    // Replace backticks, so that no part of a parser's message looks like a command to run.
     let detail = detail.map(|detail| format!(" ({})", detail.replace('`', "\""))).unwrap_or_default();
 
     let (text, what_works) = match file {
@@ -107,7 +112,7 @@ fn of_file(manager: &ClusterManager, file: ListedFile, loss: Loss) -> Trouble {
     Trouble::of_daemon(Severity::Warning, text, cause)
 }
 
-fn of_twin(manager: &ClusterManager, cluster: &str, file: &Path) -> Trouble {
+fn describe_lost_twin(manager: &ClusterManager, cluster: &str, file: &Path) -> Trouble {
     let hint = format!(
         "{} is missing or damaged. {} restores it, and so does the cluster's `up` line",
         file.display(),

@@ -1,4 +1,5 @@
-//! Compares the records of the AWS APIs with their clusters. They can differ after a restore of only one.
+//! Compares the records of the AWS APIs with the keys in their clusters. The two can differ after only one of
+//! them was restored.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -13,18 +14,21 @@ use strongroom_model::{AttributeType, ObjectClass, Value};
 use crate::manager::ClusterManager;
 use crate::manager::unavailable::restore_command;
 
-/// How long a result is reused, for each key: a minute with 100,000.
-const REUSE_PER_KEY: Duration = Duration::from_micros(600);
-/// The most keys that a trouble names.
+/// How long a result is cached, for each key that was compared. With 100,000 keys, the total is one minute.
+const CACHE_TIME_PER_KEY: Duration = Duration::from_micros(600);
+/// The maximum number of keys that a problem names.
 const MAX_NAMED: usize = 10;
-/// More bytes than a service's labels have.
+/// How many bytes of a label are read, which is more than the services' labels have.
 const MAX_LABEL: usize = 256;
 
-/// The troubles of the last comparison, and until when they're reused.
+/// Compares records and keys, and caches the result, because the comparison reads all keys.
 #[derive(Default)]
-pub(super) struct Comparison(Mutex<Option<(Vec<Trouble>, Instant)>>);
+pub(super) struct Comparison {
+    /// The problems from the last comparison, and when they expire.
+    cache: Mutex<Option<(Vec<Trouble>, Instant)>>,
+}
 
-/// Which material a key has lost.
+/// Which versions of its material a key has lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Loss {
     All,
@@ -34,8 +38,9 @@ enum Loss {
 }
 
 impl Loss {
-    /// Judges a key that should have `total` versions of material.
-    fn of(lost: &[&KeyMaterial], total: usize) -> Option<Self> {
+    /// Classifies the loss of a key that should have `total` versions of material. Returns `None` if there is
+    /// nothing to report.
+    fn classify(lost: &[&KeyMaterial], total: usize) -> Option<Self> {
         if lost.first()?.is_imported {
             return Some(Self::Imported);
         }
@@ -46,48 +51,62 @@ impl Loss {
             return Some(Self::Current);
         }
 
-        // KMS can't delete one version, so a rotation on demand is how an owner accepts its loss.
-        lost.iter()
-            .any(|material| material.version == MaterialVersion::NonCurrent)
-            .then_some(Self::NonCurrent)
+        // KMS can't delete a single version, so an owner accepts its loss by rotating the key on demand.
+        // Versions that were rotated on demand are therefore not reported.
+        if lost.iter().any(|material| material.version == MaterialVersion::NonCurrent) {
+            return Some(Self::NonCurrent);
+        }
+        None
     }
 }
 
 impl Comparison {
+    /// Reports keys whose material is missing, and material that no record refers to.
     pub(super) fn problems(&self, manager: &ClusterManager) -> Vec<Trouble> {
-        let mut last = self.0.lock();
-        if let Some((problems, _)) = last.as_ref().filter(|(_, until)| Instant::now() < *until) {
+        let mut cache = self.cache.lock();
+        if let Some((problems, expiry)) = &*cache
+            && Instant::now() < *expiry
+        {
             return problems.clone();
         }
+
         let mut problems = Vec::new();
         let mut keys = 0;
         for api in manager.hosted_services() {
             let needed = api.key_material();
             keys += needed.len();
-            problems.extend(without_material(manager, &*api, needed));
-            problems.extend(without_records(manager, &*api));
+            problems.extend(find_missing_material(manager, &*api, needed));
+            problems.extend(find_missing_records(manager, &*api));
         }
-        *last = Some((problems.clone(), Instant::now() + REUSE_PER_KEY.mul_f64(keys as f64)));
+
+        *cache = Some((problems.clone(), Instant::now() + CACHE_TIME_PER_KEY.mul_f64(keys as f64)));
         problems
     }
 }
 
-fn without_material(
+/// Returns a problem for each cluster and kind of loss among the `needed` key material.
+fn find_missing_material(
     manager: &ClusterManager,
     api: &dyn HostedService,
     needed: Vec<KeyMaterial>,
 ) -> Vec<Trouble> {
-    let mut clusters = HashMap::new();
-    let is_missing = |key: &KeyMaterial| {
-        let present = clusters.entry(key.cluster.clone()).or_insert_with(|| keys_in(manager, &key.cluster));
-        present.as_ref().is_some_and(|present| !present.contains(&(key.label.clone(), key.id.clone())))
-    };
-    let missing: HashSet<_> = needed.into_iter().filter(is_missing).collect();
+    let mut keys_by_cluster = HashMap::new();
+    let mut missing = HashSet::new();
+    for material in needed {
+        let cluster = &material.cluster;
+        let existing = keys_by_cluster.entry(cluster.clone()).or_insert_with(|| keys_in(manager, cluster));
+        if let Some(existing) = existing
+            && !existing.contains(&(material.label.clone(), material.id.clone()))
+        {
+            missing.insert(material);
+        }
+    }
     if missing.is_empty() {
         return Vec::new();
     }
 
-    // The service may have deleted some meanwhile, which begins with their records.
+    // Read the records again. The service may have deleted keys in the meantime, and it deletes the records
+    // first.
     let mut by_key = BTreeMap::<_, Vec<_>>::new();
     for material in api.key_material() {
         by_key.entry((material.cluster.clone(), material.arn.clone())).or_default().push(material);
@@ -96,7 +115,7 @@ fn without_material(
     let mut by_loss = BTreeMap::<_, Vec<_>>::new();
     for ((cluster, arn), materials) in by_key {
         let lost: Vec<_> = materials.iter().filter(|material| missing.contains(material)).collect();
-        if let Some(loss) = Loss::of(&lost, materials.len()) {
+        if let Some(loss) = Loss::classify(&lost, materials.len()) {
             by_loss.entry((cluster, loss)).or_default().push(arn);
         }
     }
@@ -138,6 +157,7 @@ fn describe(manager: &ClusterManager, cluster: &str, loss: Loss, arns: &[String]
     Trouble::of_daemon(severity, text, cause)
 }
 
+/// Explains how to get the key material of a cluster back from a backup.
 fn hint(manager: &ClusterManager, cluster: &str) -> String {
     if manager.served(cluster).is_some() {
         return format!(
@@ -153,31 +173,44 @@ fn hint(manager: &ClusterManager, cluster: &str) -> String {
     format!("{} brings it back", restore_command(&Part::Cluster(cluster.to_owned()), manager.backups()))
 }
 
-fn without_records(manager: &ClusterManager, service: &dyn HostedService) -> Option<Trouble> {
+/// Warns if a service's cluster has keys, although no record of the service refers to that cluster.
+fn find_missing_records(manager: &ClusterManager, service: &dyn HostedService) -> Option<Trouble> {
     let cluster = service.unused_cluster()?;
     let part = Part::Api(AwsApi::of_cluster(cluster)?);
-    (manager.status_of(cluster)?.objects > 0).then(|| {
-        let text = format!("The API {} has no records of the keys in the cluster {cluster}", service.api().name);
-        let restore = restore_command(&part, manager.backups());
-        let hint = format!("They stay there, but nobody can use them. {restore} brings back the records, if that backup has any");
-        Trouble::of_daemon(Severity::Warning, text, hint)
-    })
+    if manager.status_of(cluster)?.objects == 0 {
+        return None;
+    }
+
+    let text = format!("The API {} has no records of the keys in the cluster {cluster}", service.api().name);
+    let restore = restore_command(&part, manager.backups());
+    let hint = format!(
+        "They stay there, but nobody can use them. {restore} brings back the records, if that backup has any"
+    );
+    Some(Trouble::of_daemon(Severity::Warning, text, hint))
 }
 
-/// Returns the labels of a cluster's secret and private keys, each with its id and with none. Returns `None`
-/// for an unserved cluster, which has its own trouble.
+/// Returns the label and the ID of each secret and private key in a cluster. Each key is also listed with an
+/// empty ID, for records that name only a label.
+///
+/// Returns `None` for an unavailable cluster, which is reported separately.
 fn keys_in(manager: &ClusterManager, cluster: &str) -> Option<HashSet<(String, String)>> {
     let Some(service) = manager.served(cluster) else {
-        return manager.unavailable_clusters().iter().all(|other| other.name != cluster).then(HashSet::new);
+        let is_unavailable = manager.unavailable_clusters().iter().any(|other| other.name == cluster);
+        return if is_unavailable { None } else { Some(HashSet::new()) };
     };
-    // Commits wait while the state is being read.
+
+    // Copy the references first, because commits wait while the state is being read.
     let objects: Vec<_> = service
         .cluster()
         .read(|state| state.objects_after(None).map(|(_, object)| Arc::clone(object)).collect());
+
     let mut keys = HashSet::new();
-    for key in
-        objects.iter().filter(|key| matches!(key.kind().0, ObjectClass::SecretKey | ObjectClass::PrivateKey))
-    {
+    for key in &objects {
+        let (class, ..) = key.kind();
+        if !matches!(class, ObjectClass::SecretKey | ObjectClass::PrivateKey) {
+            continue;
+        }
+
         let label = key.label(MAX_LABEL).into_owned();
         if let Some((_, Value::Bytes(id))) =
             key.shown_attributes().find(|(name, _)| *name == AttributeType::ID)
@@ -206,7 +239,7 @@ mod tests {
         ] {
             let [arn, cluster, label, id] = Default::default();
             let lost = KeyMaterial { arn, cluster, label, id, version, is_imported };
-            assert_eq!(Loss::of(&[&lost], total), expected);
+            assert_eq!(Loss::classify(&[&lost], total), expected);
         }
     }
 }

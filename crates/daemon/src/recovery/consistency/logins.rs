@@ -1,5 +1,6 @@
-//! Compares the passwords that the installation keeps with its clusters: the saved ones, those of key stores,
-//! and that of the XKS proxy. It checks hashes and doesn't log in, so it can't lock a user.
+//! Checks that the passwords which the installation keeps still work: the saved passwords, those of KMS key
+//! stores, and that of the XKS proxy. The check compares hashes instead of logging in, so it can't lock a
+//! user out.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -13,14 +14,17 @@ use strongroom_model::{Hash, Role, UserName};
 
 use crate::manager::ClusterManager;
 
-/// How long one check goes on to further saved passwords. The next check continues with the rest.
-const HASHING_TIME: Duration = Duration::from_secs(2);
+/// How long one check may spend on hashing passwords. The next check continues with the remaining passwords.
+const HASHING_BUDGET: Duration = Duration::from_secs(2);
 
-/// Whether passwords have matched, by a digest of the password and its hash. Hashing is slow on purpose.
+/// Verifies passwords, and caches the results, because password hashing is slow by design.
 #[derive(Default)]
-pub(super) struct Verifier(Mutex<HashMap<Vec<u8>, bool>>);
+pub(super) struct Verifier {
+    /// Whether a password has matched a hash, keyed by a digest of the two.
+    results: Mutex<HashMap<Vec<u8>, bool>>,
+}
 
-/// One check of all passwords.
+/// One check of all passwords. Only the results that it uses are kept for the next round.
 struct Round<'a> {
     manager: &'a ClusterManager,
     earlier: HashMap<Vec<u8>, bool>,
@@ -33,25 +37,27 @@ enum Verdict {
     Right,
     Wrong,
     NoUser,
-    /// The cluster isn't served, or the time is over.
+    /// The cluster isn't served, or the round has used up its time for hashing.
     Unknown,
 }
 
 impl Verifier {
+    /// Returns a problem for each password that no longer works.
     pub(super) fn problems(&self, manager: &ClusterManager) -> Vec<Trouble> {
-        let mut results = self.0.lock();
+        let mut results = self.results.lock();
         let earlier = std::mem::take(&mut *results);
         let mut round =
-            Round { manager, earlier, results: &mut results, deadline: Instant::now() + HASHING_TIME };
-        let mut problems = round.of_key_stores();
-        problems.extend(round.of_xks_proxy());
-        problems.extend(round.of_saved_passwords());
+            Round { manager, earlier, results: &mut results, deadline: Instant::now() + HASHING_BUDGET };
+
+        let mut problems = round.check_key_stores();
+        problems.extend(round.check_xks_proxy());
+        problems.extend(round.check_saved_passwords());
         problems
     }
 }
 
 impl Round<'_> {
-    fn of_key_stores(&mut self) -> Vec<Trouble> {
+    fn check_key_stores(&mut self) -> Vec<Trouble> {
         let mut problems = Vec::new();
         for login in self.manager.hosted_services().iter().flat_map(|service| service.key_store_logins()) {
             let Ok(user) = login.user.parse() else { continue };
@@ -61,31 +67,31 @@ impl Round<'_> {
                 Verdict::NoUser => ("doesn't exist", "create"),
                 Verdict::Right | Verdict::Unknown => continue,
             };
+
             let hint = format!(
                 "The user {user} of {cluster} {state}. Call DisconnectCustomKeyStore, and have an officer run `strongroom \
                  user {command} --cluster {cluster} --username {user} --role crypto-user`. Then call UpdateCustomKeyStore \
                  with that password, and ConnectCustomKeyStore"
             );
-            problems.push(Trouble::of_daemon(
-                Severity::Bad,
-                format!("The key store {} can't log in", login.store),
-                hint,
-            ));
+            let text = format!("The key store {} can't log in", login.store);
+            problems.push(Trouble::of_daemon(Severity::Bad, text, hint));
         }
         problems
     }
 
-    fn of_xks_proxy(&mut self) -> Option<Trouble> {
+    fn check_xks_proxy(&mut self) -> Option<Trouble> {
         let manager = self.manager;
         let (cluster, user, password) = manager.configured.get()?.xks_login.as_ref()?;
         let exists = manager.served(cluster).is_some()
             || manager.problem_of(&Part::Cluster(cluster.clone())).is_some();
+
         let problem = match self.verify(cluster, Role::CryptoUser, user, password) {
             Verdict::Unknown if !exists => format!("There is no cluster {cluster}. Create or restore it"),
             Verdict::NoUser => format!("Cluster {cluster} has no crypto user {user}. Create that user"),
             Verdict::Wrong => format!("The user {user} of cluster {cluster} has another password. Change it"),
             Verdict::Right | Verdict::Unknown => return None,
         };
+
         let hint = format!(
             "{problem}, or correct [xks] in {} and restart the daemon",
             manager.config_file.display()
@@ -93,7 +99,7 @@ impl Round<'_> {
         Some(Trouble::of_daemon(Severity::Warning, "The XKS proxy can't log in", hint))
     }
 
-    fn of_saved_passwords(&mut self) -> Vec<Trouble> {
+    fn check_saved_passwords(&mut self) -> Vec<Trouble> {
         let home = self.manager.home();
         let mut problems = Vec::new();
         for (cluster, secrets) in SavedPasswords::read(home).clusters() {
@@ -117,12 +123,14 @@ impl Round<'_> {
     fn verify(&mut self, cluster: &str, role: Role, user: &UserName, given: &[u8]) -> Verdict {
         let Some(service) = self.manager.served(cluster) else { return Verdict::Unknown };
         let Some(hash) = service.cluster().password_hash(role, user) else { return Verdict::NoUser };
+
         let key = digest(Hash::Sha256, &[hash.as_bytes(), &[0], given]);
         let is_right = match self.earlier.get(&key) {
             Some(is_right) => *is_right,
             None if Instant::now() < self.deadline => password::verify(given, &hash, self.manager.hash_cost),
             None => return Verdict::Unknown,
         };
+
         self.results.insert(key, is_right);
         if is_right { Verdict::Right } else { Verdict::Wrong }
     }

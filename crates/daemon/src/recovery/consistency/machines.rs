@@ -1,4 +1,4 @@
-//! Compares the clusters here with the other machines of an installation in etcd.
+//! Compares this machine's clusters with those of the other machines that share its etcd.
 
 use std::collections::BTreeSet;
 
@@ -10,6 +10,7 @@ use strongroom_store::etcd::DaemonId;
 
 use crate::manager::ClusterManager;
 
+/// Reports clusters whose names conflict across machines, and clusters that depend on a single machine.
 pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
     let Some(stores) = manager.stores() else { return Vec::new() };
     let others = manager.other_machines(&stores);
@@ -25,6 +26,7 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
     problems
 }
 
+/// Warns if another machine, or etcd, has a different cluster with the same name.
 fn name_conflict(
     cluster: &Cluster,
     stores: &SharedStores,
@@ -34,7 +36,7 @@ fn name_conflict(
     let name = cluster.name();
     let here = if cluster.is_shared() { "etcd" } else { "its home directory" };
     let elsewhere = match layout.with_local_cluster(name, others).first() {
-        // No part of a host name may pose as a command to run.
+        // Replace backticks, so that no part of a host name looks like a command to run.
         Some(other) => {
             format!("the machine {} has another in its home directory", other.host.replace('`', "'"))
         }
@@ -49,19 +51,22 @@ fn name_conflict(
     Some(Trouble::of_daemon(Severity::Warning, Trouble::name_conflict_text(name), cause))
 }
 
+/// Warns if all nodes of a cluster in etcd are on one machine, although the installation has several.
 fn on_one_machine(cluster: &Cluster) -> Option<Trouble> {
     let name = cluster.name();
-    // The APIs place the nodes of their clusters, and no application uses a hidden one.
+    // The APIs place the nodes of their clusters themselves, and no application uses a hidden cluster.
     if !cluster.is_shared() || cluster.is_hidden() || AwsApi::of_cluster(name).is_some() {
         return None;
     }
 
-    let machines = BTreeSet::from_iter(cluster.other_nodes().iter().map(|node| node.daemon));
-    let place = match (cluster.own_nodes().is_empty(), machines.len()) {
-        (false, 0) => "on another machine",
-        (true, 1) => "here",
+    let other_machines = BTreeSet::from_iter(cluster.other_nodes().iter().map(|node| node.daemon));
+    let has_local_nodes = !cluster.own_nodes().is_empty();
+    let place = match other_machines.len() {
+        0 if has_local_nodes => "on another machine",
+        1 if !has_local_nodes => "here",
         _ => return None,
     };
+
     let text = format!("All nodes of cluster {name} are on one machine");
     let cause =
         format!("The cluster stops with that machine. Run `strongroom node add --cluster {name}` {place}");

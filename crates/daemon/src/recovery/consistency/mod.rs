@@ -1,6 +1,9 @@
-//! Compares the parts of an installation that can come from different times: clusters, the records of the AWS
-//! APIs, key stores, saved passwords, backups, root keys and machines. Each restore ends with this check,
-//! and `status` shows it. Every disagreement names its remedy.
+//! Checks that the parts of an installation agree, although a restore can bring them back from different
+//! times: clusters, the records of the AWS APIs, key stores, saved passwords, backups, root keys and
+//! machines.
+//!
+//! Each restore ends with this check, and `strongroom status` shows its result. Every problem comes with a
+//! hint on how to fix it.
 
 mod clusters;
 mod inventory;
@@ -13,7 +16,7 @@ use strongroom_daemon_control::Trouble;
 
 use crate::manager::ClusterManager;
 
-/// The check, with the results that are expensive to get again. The console asks each second.
+/// The consistency check. It caches its expensive results, because the console runs the check every second.
 #[derive(Default)]
 pub(crate) struct Consistency {
     key_material: key_material::Comparison,
@@ -21,7 +24,7 @@ pub(crate) struct Consistency {
 }
 
 impl Consistency {
-    /// Returns all disagreements.
+    /// Returns all inconsistencies.
     pub(crate) fn problems(&self, manager: &ClusterManager) -> Vec<Trouble> {
         let mut problems = root_keys::problems(manager);
         problems.extend(inventory::problems(manager));

@@ -1,4 +1,4 @@
-//! Decides what is wrong with the root keys, and with the home directory's CAs, which they seal.
+//! Finds the problems of the root keys, and of the home directory's CAs, which the root keys seal.
 
 use std::fs;
 
@@ -10,6 +10,9 @@ use super::inventory::UNUSABLE_CA;
 use crate::manager::ClusterManager;
 use crate::manager::quarantine::are_keys_linked;
 
+const KEYS_WITH_DATA: &str = "Root keys are still stored with the data";
+
+/// Returns the problems of the root keys. A wrong `root.key` is reported alone.
 pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
     let mut problems = Vec::new();
     match manager.changed_key() {
@@ -17,52 +20,40 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
             return vec![Trouble::of_daemon(Severity::Bad, "root.key is wrong", error)];
         }
         Some((KeyFile::Maker, error)) => {
+            let text = "maker.key is wrong, so the daemon makes no backups";
             let cause = format!(
                 "{error}. If no copy is left, `strongroom root-keys rotate` makes new keys, which can't decrypt the \
                  existing backups"
             );
-            problems.push(Trouble::of_daemon(
-                Severity::Bad,
-                "maker.key is wrong, so the daemon makes no backups",
-                cause,
-            ));
+            problems.push(Trouble::of_daemon(Severity::Bad, text, cause));
         }
         None => {}
     }
+
     if manager.has_outdated_keys() {
-        problems.push(Trouble::of_daemon(
-            Severity::Bad,
-            "This machine's root keys are outdated",
-            OutdatedKeysError,
-        ));
+        let text = "This machine's root keys are outdated";
+        problems.push(Trouble::of_daemon(Severity::Bad, text, OutdatedKeysError));
     } else {
         problems.extend(unreadable_backups(manager));
     }
+
     problems.extend(copies_of_linked_keys(manager));
-    let source = manager.key_source();
-    if source.is_external() && (manager.home().root_key().exists() || manager.home().maker_key().exists()) {
-        let home = manager.home().path().display();
-        let cause = format!(
-            "The keys come from {source}. Delete root.key and maker.key in {home} and in its subdirectory `replaced`"
-        );
-        problems.push(Trouble::of_daemon(
-            Severity::Warning,
-            "Root keys are still stored with the data",
-            cause,
-        ));
-    }
+    problems.extend(copies_of_external_keys(manager));
     if let Some(error) = manager.authority_error() {
         problems.push(Trouble::of_daemon(Severity::Warning, UNUSABLE_CA, error));
     }
     problems
 }
 
+/// Warns of backups that are encrypted under root keys which the daemon doesn't have.
 fn unreadable_backups(manager: &ClusterManager) -> Option<Trouble> {
-    let (count @ 1.., next) = manager.backups().under_other_keys() else { return None };
+    let (count, next) = manager.backups().under_other_keys();
     let text = match count {
+        0 => return None,
         1 => "A backup needs root keys that the daemon lacks".to_owned(),
         count => format!("{count} backups need root keys that the daemon lacks"),
     };
+
     let source = next.map_or_else(|| "--file FILE".to_owned(), |id| format!("--id {id}"));
     let hint = format!(
         "If keyring.json was lost, `strongroom backup restore {source} --only files` brings the former keys back from a \
@@ -71,12 +62,29 @@ fn unreadable_backups(manager: &ClusterManager) -> Option<Trouble> {
     Some(Trouble::of_daemon(Severity::Warning, text, hint))
 }
 
-/// Earlier versions copied linked keys when they set files aside.
+/// Warns if key files remain in the home directory, although the root keys come from an external source.
+fn copies_of_external_keys(manager: &ClusterManager) -> Option<Trouble> {
+    let source = manager.key_source();
+    let home = manager.home();
+    if !source.is_external() || !(home.root_key().exists() || home.maker_key().exists()) {
+        return None;
+    }
+
+    let hint = format!(
+        "The keys come from {source}. Delete root.key and maker.key in {} and in its subdirectory `replaced`",
+        home.path().display()
+    );
+    Some(Trouble::of_daemon(Severity::Warning, KEYS_WITH_DATA, hint))
+}
+
+/// Warns if a quarantine has copies of root keys that the home directory only links to. Earlier versions of
+/// the daemon made such copies.
 fn copies_of_linked_keys(manager: &ClusterManager) -> Option<Trouble> {
     let home = manager.home();
     if !are_keys_linked(home, &manager.keys()) {
         return None;
     }
+
     let mut directories =
         fs::read_dir(home.replaced()).ok()?.flatten().map(|directory| Home::new(directory.path()));
     let copy = directories.find(|directory| directory.root_key().is_file())?;
@@ -84,5 +92,5 @@ fn copies_of_linked_keys(manager: &ClusterManager) -> Option<Trouble> {
         "root.key is a link, but {} has copies of root.key and maker.key. Move them away",
         copy.path().display()
     );
-    Some(Trouble::of_daemon(Severity::Warning, "Root keys are still stored with the data", hint))
+    Some(Trouble::of_daemon(Severity::Warning, KEYS_WITH_DATA, hint))
 }

@@ -26,8 +26,25 @@ fn main() -> ExitCode {
     let softhsm = Peer::softhsm(folder.path());
     let strongroom = Peer::strongroom(&cluster);
     let mut table = Table { peers: [&strongroom, &softhsm], missed: 0 };
+
     println!("| operation | threads | strongroom/s | softhsm/s | ratio | at least |");
     println!("|---|---|---|---|---|---|");
+    signatures_and_ciphers(&mut table);
+    other_operations(&mut table);
+    with_unrelated_plan(&mut table, &cluster);
+    over_tls(&mut table);
+    table.crowd();
+    table.plain("find by label among 1,000 keys", 1, 50.0, |s| assert_eq!(s.find("crowd 500"), 2));
+
+    if table.missed > 0 {
+        println!("{} ratios are below their bounds", table.missed);
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+/// Measures signing and encryption, with session keys and with token keys.
+fn signatures_and_ciphers(table: &mut Table<'_>) {
     for token in [false, true] {
         table.keyed(
             "RSA-2048 sign",
@@ -75,6 +92,10 @@ fn main() -> ExitCode {
             },
         );
     }
+}
+
+/// Measures large messages, key agreement, and operations that need no existing key.
+fn other_operations(table: &mut Table<'_>) {
     table.keyed("AES-GCM 1 MiB", false, &AS_FAST, |s| s.aes(false, "b"), {
         let data = vec![1; 1 << 20];
         move |s, key| {
@@ -104,15 +125,6 @@ fn main() -> ExitCode {
             s.destroy(key);
         });
     }
-    with_unrelated_plan(&mut table, &cluster);
-    over_tls(&mut table);
-    table.crowd();
-    table.plain("find by label among 1,000 keys", 1, 50.0, |s| assert_eq!(s.find("crowd 500"), 2));
-    if table.missed > 0 {
-        println!("{} ratios are below their bounds", table.missed);
-        return ExitCode::FAILURE;
-    }
-    ExitCode::SUCCESS
 }
 
 /// Adds rows for calls that a loaded fault plan can't affect.

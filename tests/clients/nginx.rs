@@ -47,14 +47,18 @@ fn each_worker_serves_alone_with_every_key() {
     let workers = nginx.workers();
     for alone in &workers {
         let others: Vec<u32> = workers.iter().copied().filter(|worker| worker != alone).collect();
-        others.iter().for_each(|other| signal(*other, Signal::STOP));
+        for other in &others {
+            signal(*other, Signal::STOP);
+        }
         let before = nginx.requests().len();
         for label in ["rsa", "ec"] {
             for protocol in PROTOCOLS {
                 assert_eq!(shake_hands(nginx.site(label), protocol, 20, 2).failed, 0, "{label}, {protocol}");
             }
         }
-        others.iter().for_each(|other| signal(*other, Signal::CONT));
+        for other in &others {
+            signal(*other, Signal::CONT);
+        }
         let requests = nginx.requests();
         assert_eq!(requests.len() - before, 80);
         assert!(requests[before..].iter().all(|request| request.worker == *alone));

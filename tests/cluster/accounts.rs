@@ -265,9 +265,9 @@ fn a_login_that_an_officer_ends_says_so_and_leaves_nothing() {
         assert_eq!(session.ecdsa(pair.private, &[1; 32]), Err(ReturnCode::USER_NOT_LOGGED_IN));
         session.login("alice:another-secret").expect("alice's login");
         session.ecdsa(pair.private, &[1; 32]).expect("a signature");
-        [pair.private, pair.public]
-            .into_iter()
-            .for_each(|key| session.destroy(key).expect("C_DestroyObject"));
+        for key in [pair.private, pair.public] {
+            session.destroy(key).expect("C_DestroyObject");
+        }
 
         admin.must(&format!("user delete {user}"));
         admin.must(&format!("user create {user} --password third-secret"));

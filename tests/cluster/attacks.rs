@@ -409,7 +409,9 @@ fn nothing_gets_round_a_keys_quorum() {
             approvers[0].register(&mut alice);
             approvers[1].register(&mut user(&cluster, "bob"));
             alice.must("quorum token-sign generate --service key-management --token un.json --filter attr.label=guarded");
-            approvers.iter().for_each(|approver| approver.approve(&cluster.folder().join("un.json")));
+            for approver in &approvers {
+                approver.approve(&cluster.folder().join("un.json"));
+            }
             alice.fails("key unshare --filter attr.label=guarded --username bob --role crypto-user --approval un.json");
             alice.must("key set-attribute --filter attr.label=guarded --name label --value renamed --approval un.json");
         }

@@ -92,7 +92,9 @@ fn up_leaves_a_cluster_as_it_is() {
     });
     assert_eq!(revision(), before);
     // Without a node nobody can say whether the passwords are right.
-    [0, 1].into_iter().for_each(|node| cluster.stop_node(node));
+    for node in [0, 1] {
+        cluster.stop_node(node);
+    }
     assert!(printed(&mut cluster.strongroom(&["up"]))["crypto_users"][0]["pin"].is_string());
 }
 

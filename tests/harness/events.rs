@@ -53,7 +53,9 @@ fn the_clock_jumps_past_the_expiry_of_a_quorum_token() {
     approvers[1].register(&mut Conversation::of(&cluster, &folder, "admin", "olga", "olgas-secret"));
     admin.must("quorum token-sign set-quorum-value --service quorum --value 2");
     admin.must("quorum token-sign generate --service quorum --token token.json");
-    approvers.iter().for_each(|approver| approver.approve(&folder.join("token.json")));
+    for approver in &approvers {
+        approver.approve(&folder.join("token.json"));
+    }
     let lower = "quorum token-sign set-quorum-value --service quorum --value 1 --approval token.json";
     cluster.load_plan("[[fault]]\nclock = \"+1h\"");
     admin.fails(lower);

@@ -105,14 +105,18 @@ fn the_daemon_keeps_nothing_of_clients_that_are_gone() {
     strongroom_tests::alone_as_root(|| {
         let (cluster, program) = cluster();
         let all = ["no_finalize", "exit_in_thread", "client"];
-        all.iter().for_each(|scenario| drop(play(&cluster, &program, scenario)));
+        for scenario in &all {
+            drop(play(&cluster, &program, scenario));
+        }
         let settled = || {
             std::thread::sleep(Duration::from_millis(100));
             descriptors(cluster.daemon_pid())
         };
         let before = settled();
         for _ in 0..5 {
-            all.iter().for_each(|scenario| drop(play(&cluster, &program, scenario)));
+            for scenario in &all {
+                drop(play(&cluster, &program, scenario));
+            }
         }
         assert_eq!(settled(), before, "descriptors of the daemon");
     });

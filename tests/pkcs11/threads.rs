@@ -276,6 +276,8 @@ fn two_thousand_sessions_at_once_cost_few_connections() {
             sign(*session, pair, [2; 32]).expect("a signature");
         }
         assert!(descriptors(std::process::id()) <= before + 2);
-        sessions.iter().for_each(|session| session.close().expect("C_CloseSession"));
+        for session in &sessions {
+            session.close().expect("C_CloseSession");
+        }
     });
 }

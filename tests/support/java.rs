@@ -112,7 +112,9 @@ fn classes() -> PathBuf {
         .collect();
     files.sort();
     let mut hasher = DefaultHasher::new();
-    files.iter().for_each(|file| fs::read(file).expect("a program").hash(&mut hasher));
+    for file in &files {
+        fs::read(file).expect("a program").hash(&mut hasher);
+    }
     // Beside the running test, so that it goes with the target directory.
     let running = std::env::current_exe().expect("the path of the running program");
     let classes = running.with_file_name(format!("strongroom-tests-java-{:x}", hasher.finish()));

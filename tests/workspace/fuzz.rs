@@ -123,7 +123,9 @@ fn random() -> StdRng {
 
 fn replay(corpus: &str, inputs: usize, target: impl Fn(&[u8])) {
     let kept = kept(corpus);
-    kept.iter().for_each(|input| target(input));
+    for input in &kept {
+        target(input);
+    }
     let mut random = random();
     for at in 0..inputs {
         let mut input = if at % 2 == 0 {

@@ -44,7 +44,9 @@ fn kills_lose_no_record_of_what_was_acknowledged() {
         let mut acknowledged = Acknowledged::default();
         let mut told = Told::default();
         for round in 0..rounds {
-            clients.iter_mut().for_each(|client| client.say("go"));
+            for client in &mut clients {
+                client.say("go");
+            }
             let user = format!("user{round}");
             let mut creation = create_user(&cluster, &user);
             thread::sleep(Duration::from_micros(rng.random_range(0..60_000)));

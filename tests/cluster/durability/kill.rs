@@ -32,7 +32,9 @@ fn kills_lose_nothing_that_was_acknowledged() {
         let mut ledger = Ledger::default();
         let (begun, mut starting, mut most) = (Instant::now(), Duration::ZERO, 0);
         for round in 0..rounds {
-            clients.iter_mut().for_each(|client| client.say("go"));
+            for client in &mut clients {
+                client.say("go");
+            }
             thread::sleep(Duration::from_micros(rng.random_range(0..60_000)));
             cluster.kill();
             assert!(cluster.sockets()[0].exists(), "the next daemon must find the dead one's sockets");

@@ -37,7 +37,9 @@ fn a_node_that_is_added_gets_calls_within_a_second() {
         report.expect_no_failure();
 
         // It has all that the others have, and can do without them.
-        [0, 1].into_iter().for_each(|node| cluster.stop_node(node));
+        for node in [0, 1] {
+            cluster.stop_node(node);
+        }
         let session = raw.open().expect("C_OpenSession");
         (0..4).for_each(|round| drop(keys.sign(&session, round).expect("a signature")));
         session.aes(true, "made by the new one").expect("a token key");

@@ -50,14 +50,18 @@ fn busy_nodes_are_asked_again_and_without_retries_seen() {
         let cluster = Cluster::builder().nodes(2).start();
         let raw = Raw::start(&cluster);
         let keys = Keys::make(&raw.logged_in(&cluster));
-        [0, 1].into_iter().for_each(|node| cluster.throttle(node, 50));
+        for node in [0, 1] {
+            cluster.throttle(node, 50);
+        }
         let (report, ()) = under_load(&raw, keys, 8, |load| load.go_on(1000));
         report.expect_no_failure();
         eprintln!("two nodes that answer half of their calls by busy: {report}");
 
         // Past a short burst nothing hides it, and nothing was done.
         let session = raw.open().expect("C_OpenSession");
-        [0, 1].into_iter().for_each(|node| cluster.throttle(node, 100));
+        for node in [0, 1] {
+            cluster.throttle(node, 100);
+        }
         let begun = Instant::now();
         assert_eq!(keys.sign(&session, 0).unwrap_err(), ReturnCode::FUNCTION_FAILED);
         assert_eq!(session.aes(true, "busy").unwrap_err(), ReturnCode::FUNCTION_FAILED);
@@ -65,7 +69,9 @@ fn busy_nodes_are_asked_again_and_without_retries_seen() {
         thread::scope(|scope| {
             scope.spawn(|| {
                 thread::sleep(Duration::from_millis(500));
-                [0, 1].into_iter().for_each(|node| cluster.throttle(node, 0));
+                for node in [0, 1] {
+                    cluster.throttle(node, 0);
+                }
             });
             session.aes(true, "not busy").expect("a token key");
         });
@@ -96,11 +102,15 @@ fn slow_nodes_are_slow_and_broken_connections_are_hidden() {
         let raw = Raw::start(&cluster);
         let session = raw.logged_in(&cluster);
         let keys = Keys::make(&session);
-        [0, 1].into_iter().for_each(|node| cluster.delay(node, Duration::from_millis(100)));
+        for node in [0, 1] {
+            cluster.delay(node, Duration::from_millis(100));
+        }
         let begun = Instant::now();
         (0..5).for_each(|round| drop(keys.sign(&session, round).expect("a signature")));
         assert!(begun.elapsed() >= Duration::from_millis(500), "{:?}", begun.elapsed());
-        [0, 1].into_iter().for_each(|node| cluster.clear_faults(node));
+        for node in [0, 1] {
+            cluster.clear_faults(node);
+        }
 
         // One of two nodes breaks connections: what may be repeated is, on the other.
         cluster.drop_calls(1, 30);
@@ -129,7 +139,9 @@ fn hung_node_blocks_only_its_own_calls() {
         thread::scope(|scope| {
             scope.spawn(|| {
                 thread::sleep(Duration::from_millis(700));
-                [0, 1].into_iter().for_each(|node| cluster.clear_faults(node));
+                for node in [0, 1] {
+                    cluster.clear_faults(node);
+                }
             });
             keys.sign(&session, 1).expect("a signature");
         });

@@ -33,7 +33,9 @@ fn killed_client_leaks_nothing() {
                     let clients: Vec<_> =
                         (0..2).map(|_| Background::start(command.stdout(Stdio::null()))).collect();
                     thread::sleep(Duration::from_millis(20 + round % 10 * 7));
-                    clients.iter().for_each(|client| client.signal(Signal::KILL));
+                    for client in &clients {
+                        client.signal(Signal::KILL);
+                    }
                 }
 
                 wait_until("what the dead held is released", Duration::from_secs(10), || {

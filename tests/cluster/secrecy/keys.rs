@@ -147,7 +147,9 @@ fn come_and_go(session: Session<'_>, with: CK_OBJECT_HANDLE, key: CK_OBJECT_HAND
         .into_iter()
         .find(|mechanism| session.sign_init(&Mechanism::plain(*mechanism), copy).is_ok());
     assert!(mechanism.is_some() && session.sign(&[1; 32]).is_ok());
-    [back, copy].into_iter().for_each(|key| session.destroy(key).expect("C_DestroyObject"));
+    for key in [back, copy] {
+        session.destroy(key).expect("C_DestroyObject");
+    }
 }
 
 fn bytes(number: &BoxedUint) -> Vec<u8> {

@@ -173,7 +173,7 @@ pub(crate) const FOLDERS: &[Row] = &[
     Row {
         tests: &["workspace"],
         needs: &[BASICS],
-        paths: &[".gitignore", "LICENSE", "fuzz/", "rustfmt.toml"],
+        paths: &[".gitignore", "LICENSE", "clippy.toml", "fuzz/", "rustfmt.toml"],
     },
     // The crates whose own tests start other programs.
     Row {

@@ -19,7 +19,7 @@ use crate::{conda, cpu_time, system, target, warnings};
 /// The packages of end-to-end tests.
 pub(crate) const END_TO_END: [&str; 2] = ["strongroom-tests", "strongroom-sdk-tests"];
 /// The program for the classes of Python's `unittest`. Their names begin with their folder.
-const PYTHON: &str = "python";
+const UNITTEST_RUNNER: &str = "unittest_runner";
 const CONFIGURATION: &str = ".config/nextest.toml";
 /// The variable that selects portable mode; see `crates/os/src/mode.rs`.
 const PORTABLE: &str = "STRONGROOM_TEST_PORTABLE";
@@ -240,7 +240,7 @@ fn find() -> Option<PathBuf> {
 fn id(package: &str, program: &str, name: &str) -> String {
     match program {
         _ if !END_TO_END.contains(&package) => format!("{package} {program} {name}"),
-        PYTHON => name.to_owned(),
+        UNITTEST_RUNNER => name.to_owned(),
         _ => format!("{program}::{name}"),
     }
 }
@@ -286,7 +286,7 @@ mod tests {
             Some(("aws::kms::a".to_owned(), true, String::new()))
         );
         assert_eq!(
-            event(&line("ok", r#""strongroom-tests::python$jce::tools::Tools","exec_time":1.5"#)),
+            event(&line("ok", r#""strongroom-tests::unittest_runner$jce::tools::Tools","exec_time":1.5"#)),
             Some(("jce::tools::Tools".to_owned(), true, String::new()))
         );
         assert_eq!(

@@ -142,6 +142,24 @@ fn every_dependency_has_a_reason() {
 }
 
 #[test]
+fn readmes_describe_every_directory() {
+    let mut missing = BTreeSet::new();
+    for parent in ["crates", "tests"] {
+        let readme = page(&format!("{parent}/README.md"));
+        for path in tracked() {
+            if let [first, directory, _, ..] = path.split('/').collect::<Vec<_>>()[..]
+                && first == parent
+                && !readme.contains(&format!("\n| `{directory}` |"))
+            {
+                missing.insert(format!("{parent}/{directory}"));
+            }
+        }
+    }
+
+    assert_none(&Vec::from_iter(missing), "the README of the parent directory has no row for:");
+}
+
+#[test]
 fn every_return_code_is_explained() {
     let explained = page("docs/reference/errors.md");
     let product = |path: &str| {

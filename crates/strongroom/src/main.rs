@@ -6,31 +6,21 @@
 
 mod args;
 mod attributes;
-mod client_config;
 mod cloudhsm_cli;
 mod commands;
 mod completion;
-mod config_choice;
+mod config;
 mod daemon;
 mod error;
-mod files;
 mod input;
 #[cfg(test)]
 mod interface;
-mod key_length;
-mod module_path;
 mod output;
-mod password;
-mod privileges;
-mod prompt;
-mod secrets;
 mod seed;
 mod session;
 mod shell;
-mod suggestions;
+mod system;
 mod tokens;
-mod twin;
-mod views;
 
 use std::ffi::OsString;
 use std::io::{self, Write};

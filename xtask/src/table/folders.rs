@@ -165,7 +165,7 @@ pub(crate) const FOLDERS: &[Row] = &[
         tests: &["twin"],
         needs: &[BASICS, Python, PythonSuite, SOFTHSM],
         paths: &[
-            "crates/probe/", "crates/strongroom/src/commands/probe/", "crates/strongroom/src/twin.rs",
+            "crates/probe/", "crates/strongroom/src/commands/probe/", "crates/strongroom/src/config/twin.rs",
             "crates/twin/", "pkcs11-shim/", "tests/cloudhsm/",
         ],
     },

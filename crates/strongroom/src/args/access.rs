@@ -7,7 +7,7 @@ use strongroom_daemon_home::Home;
 use strongroom_model::{Role, UserName};
 
 use super::parse;
-use crate::config_choice;
+use crate::config::lookup;
 
 macro_rules! login_help {
     () => {
@@ -31,7 +31,7 @@ pub(crate) struct HomeOption {
 impl HomeOption {
     /// Returns the absolute path of the home directory that commands for the daemon use.
     pub(crate) fn path(&self) -> PathBuf {
-        let file = config_choice::for_daemon(self).path;
+        let file = lookup::for_daemon(self).path;
         Home::of_file(&file).path().to_owned()
     }
 }

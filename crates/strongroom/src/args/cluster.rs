@@ -8,7 +8,7 @@ use strongroom_model::{Error, MtlsEnforcement, ReturnCode};
 
 use super::access::login_help;
 use super::{Access, ApprovalOption, ClusterSelector, HomeOption, parse};
-use crate::password::PasswordArg;
+use crate::input::password::PasswordArg;
 
 pub(super) const HELP: &str = concat!(
     "\

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args, Subcommand};
 
 use super::HomeOption;
-use crate::password::PasswordArg;
+use crate::input::password::PasswordArg;
 
 pub(super) const HELP: &str = "\
 Examples:

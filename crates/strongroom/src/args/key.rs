@@ -6,7 +6,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use strongroom_model::{Role, UserName};
 
 use super::access::login_help;
-use super::key_make::{Import, PairCommand, SymmetricCommand};
+use super::key_generate::{Import, PairCommand, SymmetricCommand};
 use super::key_wrap::{UnwrapCommand, WrapCommand};
 use super::user::ReplicationClusters;
 use super::{Access, ApprovalOption, parse};

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::key_make::{KeyTermsArgs, NewKeyArgs};
+use super::key_generate::{KeyTermsArgs, NewKeyArgs};
 use super::{Access, HashName, KeyTypeClass, MgfName};
 
 #[derive(Debug, Subcommand)]

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use strongroom_model::{Role, UserName};
 
 use super::{ClusterSelector, parse};
-use crate::password::PasswordArg;
+use crate::input::password::PasswordArg;
 
 pub(super) const LOGIN_HELP: &str = "\
 Examples:

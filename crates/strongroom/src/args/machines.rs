@@ -7,7 +7,7 @@ use strongroom_daemon_control::StoreSettings;
 use strongroom_daemon_home::AwsApi;
 
 use super::HomeOption;
-use crate::password::PasswordArg;
+use crate::input::password::PasswordArg;
 
 pub(super) const INVITE_HELP: &str = "\
 Example:

@@ -14,12 +14,11 @@ mod examples;
 mod explore;
 mod fast_path;
 mod fault;
-mod form;
 mod guess;
 mod help;
 mod import;
 mod key;
-mod key_make;
+mod key_generate;
 mod key_type_class;
 mod key_wrap;
 mod ksp;
@@ -28,6 +27,7 @@ mod machines;
 mod names;
 mod new_cluster;
 mod node;
+mod output_format;
 mod probe;
 mod quorum;
 mod quorum_value;
@@ -60,11 +60,10 @@ pub(crate) use crypto::{
 pub(crate) use daemon::{Serve, Status};
 pub(crate) use explore::{Choice, Expect, Explore};
 pub(crate) use fault::{FaultCommand, NodeFault};
-pub(crate) use form::{Form, FormOptions};
 pub(crate) use help::{for_manuals, or_help, with_groups};
 pub(crate) use import::{ImportCommand, ImportSoftHsm, PinArg};
 pub(crate) use key::{Encoding, KeyCommand, OneKey, Share};
-pub(crate) use key_make::{
+pub(crate) use key_generate::{
     Import, ImportFile, KeyTermsArgs, NewKeyArgs, Pair, PairCommand, Symmetric, SymmetricCommand,
 };
 pub(crate) use key_type_class::KeyTypeClass;
@@ -75,6 +74,7 @@ pub(crate) use machines::{AcceptStore, Join, MoveStore, StoreCertificates, Store
 pub(crate) use names::{HashName, MgfName};
 pub(crate) use new_cluster::{NewCluster, NewUser, ProfileArg};
 pub(crate) use node::{ClusterArgs, NodeArgs, NodeCommand};
+pub(crate) use output_format::{Form, FormOptions};
 pub(crate) use probe::{Probe, ProbeCommand};
 pub(crate) use quorum::{Approve, Purpose, QuorumCommand, Scope, SignToken, TokenSignCommand};
 pub(crate) use root_keys::RootKeysCommand;
@@ -136,7 +136,7 @@ pub(crate) fn read(words: &[OsString]) -> (Form, Result<Command, clap::Error>) {
 /// Returns the form and the command of a line that clap has accepted. From now on, messages suggest commands
 /// for its home directory and cluster.
 pub(crate) fn matched(matches: &ArgMatches) -> Result<(Form, Command), clap::Error> {
-    crate::suggestions::select(matches);
+    crate::output::suggestions::select(matches);
     let mut command = Command::from_arg_matches(matches)?;
     audit::forget_default_format(&mut command, matches);
     Ok((Form::of(matches)?, command))

@@ -10,7 +10,7 @@ use clap::error::{ContextKind, ContextValue};
 use strongroom_model::{CloudHsmOptions, Error, HsmType, Mode, Profile, QuirkSwitch, UserName};
 
 use super::parse;
-use crate::password::PasswordArg;
+use crate::input::password::PasswordArg;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct NewCluster {

@@ -7,7 +7,7 @@ use strongroom_model::{Role, UserName};
 
 use super::access::login_help;
 use super::{Access, ApprovalOption, ClusterSelector, parse};
-use crate::password::PasswordArg;
+use crate::input::password::PasswordArg;
 
 pub(super) const HELP: &str = concat!(
     "\

@@ -1,7 +1,7 @@
 //! This program under the name of AWS's `cloudhsm-cli`. It has only that tool's commands, reads that tool's
 //! file, and knows no saved password.
 
-pub(crate) mod layout;
+pub(crate) mod member_order;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

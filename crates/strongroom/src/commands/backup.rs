@@ -21,11 +21,11 @@ use strongroom_os::files::{self, IfExists, PRIVATE};
 use self::text::{deleted, table};
 use self::transfer::{Given, Staged};
 use crate::args::{BackupCommand, BackupImage};
+use crate::config::secrets;
 use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer, Text, say};
-use crate::privileges::as_caller;
-use crate::secrets;
+use crate::system::privileges::as_caller;
 
 /// The exit code after a backup that was made, but lacks a part.
 const INCOMPLETE: u8 = 3;

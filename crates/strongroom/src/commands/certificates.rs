@@ -14,12 +14,12 @@ use strongroom_daemon_home::files::PUBLIC;
 
 use super::node::select;
 use crate::args::{ClusterSelector, Initialize};
-use crate::client_config::anchor_file;
+use crate::config::client_toml::anchor_file;
 use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
-use crate::files;
-use crate::files::read_key_file;
 use crate::output::{Output, Text, say, time};
+use crate::system::files;
+use crate::system::files::read_key_file;
 
 /// Returns the certificates of a cluster, and writes them into a directory if one is given.
 pub(crate) fn show(selector: &ClusterSelector, save: Option<&Path>) -> Result<Output, CliError> {

@@ -13,13 +13,14 @@ use strongroom_wire::{ClusterInfo, Extras, Request, Response};
 
 use super::{certificates, mtls};
 use crate::args::{ClusterCommand, ClusterSelector};
+use crate::config::secrets;
 use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
+use crate::input::password::{self, PasswordArg, blob};
+use crate::input::prompt;
 use crate::output::Column::{Extra, Whole};
 use crate::output::{Output, Row, Text, plain, say};
-use crate::password::{self, PasswordArg, blob};
-use crate::session::SessionManager;
-use crate::{prompt, secrets, views};
+use crate::session::{SessionManager, node_views};
 
 /// Manages a cluster as a whole. Commands that cloudhsm-cli has, too, have its output.
 pub(crate) fn run(sessions: &SessionManager, command: &ClusterCommand) -> Result<Output, CliError> {
@@ -116,7 +117,7 @@ fn confirm_deletion(name: &str, details: &str, is_confirmed: bool) -> Result<(),
 
 fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
     let session = sessions.anonymous(selector)?;
-    let answers = views::ask_all(&session, &Request::Info, Response::into_cluster)?;
+    let answers = node_views::ask_all(&session, &Request::Info, Response::into_cluster)?;
     // Containers use this command as their health check, which must not pass before a seed is loaded.
     secrets::wait_for_up(session.home())?;
 

@@ -150,7 +150,7 @@ fn verified(
                 "--signature isn't base64: give the bytes in a file with --signature-path",
             )
         })?],
-        (None, Some(path)) => meanings(crate::files::read_output(path)?, "signature"),
+        (None, Some(path)) => meanings(crate::system::files::read_output(path)?, "signature"),
         (None, None) => {
             return Err(CliError::new(
                 ErrorCode::Usage,
@@ -277,7 +277,7 @@ fn read(data: &DataOption) -> Result<Blob, CliError> {
         (Some(text), _) => from_base64(text).ok_or_else(|| {
             CliError::new(ErrorCode::Usage, "--data isn't base64: give the bytes in a file with --data-path")
         }),
-        (None, Some(path)) => crate::files::read_data(path),
+        (None, Some(path)) => crate::system::files::read_data(path),
         (None, None) => Err(CliError::new(ErrorCode::Usage, "there is no data: give --data or --data-path")),
     }
 }

@@ -20,9 +20,9 @@ use super::node::show;
 use crate::args::{FaultCommand, NodeArgs, NodeFault};
 use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
-use crate::files;
 use crate::output::Column::{Extra, Prose, Whole};
 use crate::output::{Output, Row, Text, say};
+use crate::system::files;
 
 /// Injects or ends a fault of a node, or manages the fault plan.
 pub(crate) fn run(command: &FaultCommand) -> Result<Output, CliError> {

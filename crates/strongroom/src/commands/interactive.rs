@@ -4,11 +4,12 @@ use clap::error::ErrorKind;
 use zeroize::Zeroizing;
 
 use crate::args::{self, Command, Form, Interactive};
+use crate::cloudhsm_cli;
 use crate::error::{CliError, ErrorCode};
+use crate::input::password;
 use crate::output::{Output, Printer};
 use crate::session::SessionManager;
 use crate::shell::{Grammar, Lines, split};
-use crate::{cloudhsm_cli, password};
 
 const PROMPT: &str = "strongroom> ";
 
@@ -50,7 +51,7 @@ pub(crate) fn run(arguments: &Interactive, printer: Printer) -> Result<Output, C
         };
         password::set_next(None);
         // The history is the caller's file, and the next command may be for another home directory.
-        crate::privileges::leave();
+        crate::system::privileges::leave();
     }
     Ok(Output::Ended { success: success || is_cloudhsm_cli })
 }

@@ -9,8 +9,8 @@ use strongroom_os::places::client::key_storage_folder;
 
 use crate::args::KspCommand;
 use crate::error::{CliError, ErrorCode};
-use crate::module_path::{self, KSP_LIBRARY};
 use crate::output::{Output, say};
+use crate::system::libraries::{self, KSP_LIBRARY};
 
 /// Registers or unregisters the key storage provider.
 pub(crate) fn run(command: &KspCommand) -> Result<Output, CliError> {
@@ -19,7 +19,7 @@ pub(crate) fn run(command: &KspCommand) -> Result<Output, CliError> {
     })?;
     let library = folder.join(KSP_LIBRARY);
     let message = match command {
-        KspCommand::Register => register(&module_path::find_ksp_library()?, &library)?,
+        KspCommand::Register => register(&libraries::find_ksp_library()?, &library)?,
         KspCommand::Unregister => unregister(&library)?,
     };
     Ok(say(format!("{message}.")).with(json!({ "message": message })))

@@ -6,11 +6,12 @@ use strongroom_wire::ChallengeKind;
 use super::second_factor;
 use super::user::named;
 use crate::args::{ClusterSelector, Login, SecondFactor};
+use crate::cloudhsm_cli;
+use crate::config::secrets::Secrets;
 use crate::error::{CliError, ErrorCode};
+use crate::input::password;
 use crate::output::{Output, say};
-use crate::secrets::Secrets;
 use crate::session::{Session, SessionManager};
-use crate::{cloudhsm_cli, password};
 
 /// Logs in; in interactive mode until `logout`.
 pub(crate) fn login(sessions: &SessionManager, arguments: &Login) -> Result<Output, CliError> {

@@ -11,10 +11,11 @@ use strongroom_model::{is_managed_cluster, is_service_cluster};
 
 use super::{node, status};
 use crate::args::{AcceptStore, HomeOption, Join, MoveStore, StoreCommand};
+use crate::config::{client_toml, secrets};
 use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
-use crate::{client_config, module_path, secrets};
+use crate::system::libraries;
 
 /// The word for the home directory as a place of clusters.
 const HOME: &str = "home";
@@ -35,7 +36,7 @@ pub(crate) fn invite(option: &HomeOption) -> Result<Output, CliError> {
 
 /// Adds this machine to an installation.
 pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
-    let module = module_path::find()?;
+    let module = libraries::find()?;
     let home = super::home(&arguments.home)?;
     let invitation = arguments.invitation.read()?;
     let certificates = arguments.certificates.settings(arguments.store.as_deref().unwrap_or_default());
@@ -60,7 +61,7 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
             }
         }
         let status = daemon::running_status(&home)?;
-        client_config::update(&home)?;
+        client_toml::update(&home)?;
 
         let text =
             say(format!("This machine has joined, and serves {}.", count(status.clusters.len(), "cluster")))
@@ -143,7 +144,7 @@ fn move_store(arguments: &MoveStore) -> Result<Output, CliError> {
     let request = ControlRequest::MoveStore { cluster, to_etcd };
     let cluster: ClusterStatus = call(&home, request).map_err(refused(ErrorCode::Store))?;
     let _alone = secrets::lock(&home)?;
-    client_config::update(&home)?;
+    client_toml::update(&home)?;
     let place = if to_etcd { "etcd" } else { "the home directory" };
     Ok(say(format!("The state of cluster {} is in {place} now.", cluster.name))
         .with(status::cluster(&cluster)))

@@ -43,9 +43,9 @@ pub(crate) use probe::CHILD_ARGUMENT as PROBE_CHILD;
 
 use crate::args::{Command, HomeOption};
 use crate::error::CliError;
-use crate::module_path;
 use crate::output::{Output, Printer};
 use crate::session::SessionManager;
+use crate::system::libraries;
 
 /// Runs a command. Those that print while they run, or whose work depends on the form, get the printer.
 pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer) -> Result<Output, CliError> {
@@ -60,7 +60,7 @@ pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer)
         Command::Probe(arguments) => probe::run(&arguments),
         Command::Down(option) => down::run(&option),
         Command::Status(arguments) => status::run(&arguments, printer),
-        Command::ModulePath => Ok(Output::Text(format!("{}\n", module_path::find()?.display()))),
+        Command::ModulePath => Ok(Output::Text(format!("{}\n", libraries::find()?.display()))),
         Command::Serve(arguments) => serve::run(arguments),
         Command::User(command) => user::run(sessions, &command),
         Command::Key(command) => key::run(sessions, &command, printer),
@@ -94,5 +94,5 @@ pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer)
 
 /// Returns the home directory that an option selects. Root acts as its owner from now on.
 pub(crate) fn home(option: &HomeOption) -> Result<Home, CliError> {
-    crate::privileges::enter(option.path())
+    crate::system::privileges::enter(option.path())
 }

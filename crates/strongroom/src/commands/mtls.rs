@@ -10,10 +10,10 @@ use strongroom_wire::{Request, Response, TrustAnchorInfo, UnexpectedResponse};
 
 use crate::args::{Access, ApprovalOption, ClusterSelector, MtlsCommand};
 use crate::error::{CliError, ErrorCode};
-use crate::files::read_key_file;
 use crate::output::{Output, Text, plain, say};
+use crate::session::node_views::{self, coverage};
 use crate::session::{Session, SessionManager};
-use crate::views::{self, coverage};
+use crate::system::files::read_key_file;
 
 const LABEL: &str = "CERTIFICATE";
 const NOT_EVERYWHERE: &str = "A node lacks this trust anchor or doesn't answer: run `strongroom status`.";
@@ -86,7 +86,7 @@ fn list(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output,
     for anchor in &anchors {
         text = text.gap().say(format!("Trust anchor {}:", plain(&anchor["certificate-reference"])));
         text = text.copyable(plain(&anchor["certificate"]));
-        if anchor["cluster-coverage"] == views::INCONSISTENT {
+        if anchor["cluster-coverage"] == node_views::INCONSISTENT {
             text = text.warn(NOT_EVERYWHERE);
         }
     }
@@ -107,7 +107,7 @@ fn enforced(level: MtlsEnforcement) -> Text {
 
 /// Returns the trust anchors by reference, each with true if every node has it.
 fn seen(session: &Session) -> Result<BTreeMap<u32, (TrustAnchorInfo, bool)>, CliError> {
-    let answers = views::ask_all(session, &Request::TrustAnchors, Response::into_trust_anchors)?;
+    let answers = node_views::ask_all(session, &Request::TrustAnchors, Response::into_trust_anchors)?;
     let mut all = BTreeMap::new();
     for anchor in answers.values().flatten().flatten() {
         let everywhere = answers.values().all(|view| view.as_ref().is_some_and(|view| view.contains(anchor)));

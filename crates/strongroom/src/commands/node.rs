@@ -7,12 +7,12 @@ use strongroom_daemon_home::Home;
 use strongroom_model::NodeId;
 
 use crate::args::{ClusterArgs, HomeOption, NodeArgs, NodeCommand};
+use crate::config::{client_toml, secrets};
 use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::Column::{Extra, Label, Prose, Whole};
 use crate::output::{Output, Row, Text, say};
 use crate::session::selector::pick;
-use crate::{client_config, secrets};
 
 /// Lists, adds and removes nodes.
 pub(crate) fn run(command: &NodeCommand) -> Result<Output, CliError> {
@@ -59,7 +59,7 @@ fn remove(of: &NodeArgs) -> Result<Output, CliError> {
 
 /// Writes the addresses of the cluster's nodes to client.toml.
 fn enter(home: &Home, cluster: &ClusterStatus) -> Result<(), CliError> {
-    let entered = secrets::lock(home).and_then(|_alone| client_config::update(home));
+    let entered = secrets::lock(home).and_then(|_alone| client_toml::update(home));
     entered.map_err(|error| error.after(&format!("the nodes of {} were changed", cluster.name)))
 }
 

@@ -13,12 +13,12 @@ use super::second_factor::challenges;
 use crate::args::{Access, ClusterSelector, Purpose, QuorumCommand, Scope, TokenSignCommand};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode, Remedy};
-use crate::files::quoted;
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text, plain, say};
+use crate::session::node_views::{self, INCONSISTENT, Views, coverage};
 use crate::session::{Session, SessionManager};
+use crate::system::files::quoted;
 use crate::tokens::{Form, write_challenges, write_token};
-use crate::views::{self, INCONSISTENT, Views, coverage};
 
 /// Manages quorum tokens, quorum values and approval keys.
 pub(crate) fn run(sessions: &SessionManager, command: &QuorumCommand) -> Result<Output, CliError> {
@@ -170,7 +170,7 @@ fn protected_key(session: &Session, service: Service, filter: &[String]) -> Resu
 
 fn list(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> {
     let session = sessions.login(access, Role::Admin)?;
-    let answers = views::ask_all(&session, &Request::ListQuorumTokens, Response::into_quorum_tokens)?;
+    let answers = node_views::ask_all(&session, &Request::ListQuorumTokens, Response::into_quorum_tokens)?;
     let tokens = merged(&answers);
     let row = |(token, coverage): &(QuorumTokenInfo, &str)| {
         let approvals = format!("{} of {}", token.approvals, token.required);
@@ -224,7 +224,7 @@ fn described(token: &QuorumTokenInfo, coverage: &str) -> Value {
 /// Returns the settings of all nodes that answer.
 fn settings(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Vec<QuorumSettings>, CliError> {
     let session = sessions.anonymous(selector)?;
-    let answers = views::ask_all(&session, &Request::QuorumSettings, Response::into_quorum_settings)?;
+    let answers = node_views::ask_all(&session, &Request::QuorumSettings, Response::into_quorum_settings)?;
     let settings: Vec<QuorumSettings> = answers.into_values().flatten().collect();
     if settings.is_empty() {
         return Err(session.unreachable());

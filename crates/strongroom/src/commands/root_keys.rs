@@ -10,8 +10,8 @@ use strongroom_os::files::PRIVATE_FOLDER;
 use crate::args::RootKeysCommand;
 use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
-use crate::files;
 use crate::output::{Output, say};
+use crate::system::files;
 
 /// Replaces or generates root keys.
 pub(crate) fn run(command: &RootKeysCommand) -> Result<Output, CliError> {

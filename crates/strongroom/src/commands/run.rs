@@ -33,11 +33,13 @@ use super::fault::FaultPlanFile;
 use super::softhsm::run_folder::{Options, RunFolder};
 use super::{console, trace, up};
 use crate::commands::Tool;
+use crate::config::client_toml;
 use crate::daemon::StartOptions;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
 use crate::seed::Seed;
-use crate::{args, client_config, daemon, module_path};
+use crate::system::libraries;
+use crate::{args, daemon};
 use kit_clusters::ClusterOptions;
 use kms_seed::SeedFile;
 use summary::Summary;
@@ -93,7 +95,7 @@ struct TemporaryCluster {
 
 impl TemporaryCluster {
     fn start(arguments: &args::Run) -> Result<Self, CliError> {
-        let module = module_path::find()?;
+        let module = libraries::find()?;
         let seed = Seed::read(&arguments.new)?;
         let kms_seed = arguments.kms_seed.as_deref().map(SeedFile::read).transpose()?;
 
@@ -373,8 +375,7 @@ fn name_inherited_options() {
 /// Sets options of the module.
 pub(super) fn configure(home: &Home, cluster: &str, options: &[(String, Setting)]) -> Result<(), CliError> {
     for (option, value) in options {
-        let changed =
-            client_config::change(home, cluster, |file, slot| file.set(slot, option, value.clone()));
+        let changed = client_toml::change(home, cluster, |file, slot| file.set(slot, option, value.clone()));
         let checked = changed.and_then(|()| Ok(Config::from_file(&home.client_config())?));
         checked.map_err(|error| error.after(&format!("--client set {option}")))?;
     }

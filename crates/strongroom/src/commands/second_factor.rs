@@ -6,9 +6,9 @@ use strongroom_model::{Blob, Role, UserName};
 use strongroom_wire::{ChallengeKind, Request, Response, SignedChallenge};
 
 use crate::error::CliError;
-use crate::session::Session;
+use crate::input::prompt;
+use crate::session::{Session, node_views};
 use crate::tokens::{Form, read_signed, write_challenges};
-use crate::{prompt, views};
 
 const WHERE: &str = "Enter signed token file path (press enter if same as the unsigned token file)";
 
@@ -20,7 +20,7 @@ pub(crate) fn challenges(
     user: &UserName,
 ) -> Result<Vec<Blob>, CliError> {
     let request = Request::Challenge { kind, role, user: user.clone() };
-    let drawn = views::ask_all(session, &request, Response::into_bytes)?;
+    let drawn = node_views::ask_all(session, &request, Response::into_bytes)?;
     let challenges: Vec<Blob> = drawn.into_values().flatten().collect();
     if challenges.is_empty() {
         return Err(session.unreachable());

@@ -6,11 +6,11 @@ use serde_json::json;
 use strongroom_model::UserName;
 
 use crate::args::{Approve, ClusterSelector, SignToken};
+use crate::config::secrets::{Secrets, is_replaced};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, plain, say, time};
-use crate::privileges;
-use crate::secrets::{Secrets, is_replaced};
 use crate::session::selector;
+use crate::system::privileges;
 use crate::tokens::{SigningKey, TokenFile};
 
 /// Signs a token file, and describes what it requests.

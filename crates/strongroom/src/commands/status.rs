@@ -16,9 +16,10 @@ use strongroom_text::CommandTarget;
 
 use self::configuration::Configuration;
 use super::node;
+use crate::config::{secrets, twin};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer, Text};
-use crate::{args, daemon, secrets, twin};
+use crate::{args, daemon};
 
 /// Shows the daemon and its clusters. With `--check`, it's a failure if no daemon runs, or for a
 /// trouble that [fails the check](Trouble::fails_check).

@@ -15,7 +15,7 @@ use strongroom_os::process;
 
 use super::{Service, end_with_service, status};
 use crate::error::{CliError, ErrorCode};
-use crate::privileges;
+use crate::system::privileges;
 
 /// The time limit for starting: the daemon first loads all clusters of the home directory.
 const START_LIMIT: Duration = Duration::from_secs(600);

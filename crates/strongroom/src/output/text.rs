@@ -9,7 +9,7 @@ use unicode_width::UnicodeWidthStr;
 
 use super::{Output, visible};
 use crate::error::Remedy;
-use crate::suggestions;
+use crate::output::suggestions;
 
 /// The width of a terminal that doesn't tell its own, in cells.
 const USUAL_WIDTH: usize = 80;

@@ -19,9 +19,9 @@ pub(crate) use self::public_files::remove as remove_public_files;
 use crate::args::{NewCluster, NewUser};
 use crate::commands::import::cluster_name;
 use crate::error::{CliError, ErrorCode};
-use crate::files;
-use crate::password::PasswordArg;
+use crate::input::password::PasswordArg;
 use crate::session::Session;
+use crate::system::files;
 
 /// The tokens to create, in the order of their slots. Without `--seed`, that is one token without keys.
 pub(crate) struct Seed {

@@ -12,7 +12,7 @@ use strongroom_model::{Hash, hex};
 
 use crate::commands::key::percent_encoded;
 use crate::error::{CliError, ErrorCode};
-use crate::files;
+use crate::system::files;
 
 /// The longest name of a file without its extension, in bytes. File systems allow 255.
 const MAX_STEM: usize = 200;

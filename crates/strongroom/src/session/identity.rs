@@ -9,8 +9,8 @@ use zeroize::Zeroizing;
 
 use super::Session;
 use crate::args::Access;
+use crate::config::secrets::Secrets;
 use crate::error::{CliError, ErrorCode};
-use crate::secrets::Secrets;
 use crate::{cloudhsm_cli, input};
 
 /// The environment variables for a login: `user:password` and the role. The second pair is that of cloudhsm-cli.

@@ -7,8 +7,10 @@ use strongroom_daemon_home::{ClientFile, Home, InventoryFile, ListedFile, defaul
 use strongroom_text::CommandTarget;
 
 use crate::args::ClusterSelector;
+use crate::cloudhsm_cli;
+use crate::config::{client_toml, lookup};
 use crate::error::{CliError, ErrorCode};
-use crate::{client_config, cloudhsm_cli, config_choice, privileges};
+use crate::system::privileges;
 
 /// Returns the home directory and the client configuration. The directory of another configuration can also have a
 /// `secrets.json`.
@@ -19,13 +21,13 @@ pub(crate) fn find(selector: &ClusterSelector) -> Result<(Home, Config), CliErro
 
     // The configuration is the caller's, and can name files that only root reads.
     privileges::leave();
-    let Choice { path, step } = config_choice::for_keys(&selector.home)?;
+    let Choice { path, step } = lookup::for_keys(&selector.home)?;
     let folder = Home::of_file(&path);
 
     match step {
         Step::Argument | Step::HomeVariable | Step::HomeOfConfig | Step::DefaultHome => {
             let home = privileges::enter(folder.path())?;
-            let config = client_config::load(&home, selector.cluster.as_deref())?;
+            let config = client_toml::load(&home, selector.cluster.as_deref())?;
             let config = config.map_or_else(|| load(&home.client_config()), Ok)?;
             Ok((home, config))
         }

@@ -16,7 +16,7 @@ use super::signing::SigningKey;
 use super::subject::{self, PART, Subject};
 use crate::args::Purpose;
 use crate::error::{CliError, ErrorCode};
-use crate::files::read_text;
+use crate::system::files::read_text;
 
 const VERSION: &str = "2.0";
 

@@ -13,7 +13,7 @@ use super::encoding::{from_base64, to_base64, to_json, write_new};
 use super::signing::SigningKey;
 use super::subject::Subject;
 use crate::error::{CliError, ErrorCode};
-use crate::files::read_text;
+use crate::system::files::read_text;
 
 const VERSION: &str = "2.0";
 /// The length of an RSA-2048 signature in bytes.

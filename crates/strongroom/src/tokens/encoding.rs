@@ -48,7 +48,7 @@ pub(super) fn to_json(file: &impl serde::Serialize) -> Result<Vec<u8>, CliError>
 
 /// Creates a file. Never overwrites one, because it could have signatures or a key.
 pub(crate) fn write_new(path: &Path, mode: u32, content: &[u8]) -> Result<(), CliError> {
-    let written = crate::privileges::as_caller(path, || create(path, mode, IfExists::Fail))
+    let written = crate::system::privileges::as_caller(path, || create(path, mode, IfExists::Fail))
         .and_then(|mut file| file.write_all(content).and_then(|()| file.sync_all()));
     written.map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => CliError::new(
@@ -62,7 +62,7 @@ pub(crate) fn write_new(path: &Path, mode: u32, content: &[u8]) -> Result<(), Cl
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::files::read_small;
+    use crate::system::files::read_small;
 
     #[test]
     fn base64_survives_lines_and_nothing_else() {

@@ -17,10 +17,9 @@ use super::encoding::{to_base64, to_json};
 use super::subject::{PART, Subject};
 use super::{approval, challenges};
 use crate::args::Purpose;
+use crate::config::secrets::ApprovalKey;
 use crate::error::{CliError, ErrorCode};
-use crate::files::read_key_file;
-use crate::files::read_text;
-use crate::secrets::ApprovalKey;
+use crate::system::files::{read_key_file, read_text};
 
 /// The private key of an approver or of a second factor.
 pub(crate) struct SigningKey(Key);

@@ -16,8 +16,8 @@ use strongroom_model::NodeId;
 
 use crate::args::{AuditCommand, AuditFormat, AuditLogs, Form};
 use crate::error::{CliError, ErrorCode};
-use crate::files;
 use crate::output::{Output, Printer, say};
+use crate::system::files;
 
 /// Shows, checks and exports audit logs.
 pub(crate) fn run(command: &AuditCommand, printer: Printer) -> Result<Output, CliError> {

@@ -14,9 +14,9 @@ use super::LogLocation;
 use crate::args::AuditLogs;
 use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
-use crate::files;
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text};
+use crate::system::files;
 
 /// The maximum number of problems in a message; a log can have one for each byte.
 const MAX_TOLD: usize = 20;

@@ -15,23 +15,24 @@ use strongroom_text::CommandTarget;
 use super::transfer::Given;
 use super::{disagreements, failed, key_ring, restore_text};
 use crate::args::Restore;
+use crate::config::client_toml;
+use crate::config::secrets::{self, Secrets};
 use crate::daemon::{self, Service, StartOptions, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::Output;
-use crate::privileges::as_caller;
-use crate::secrets::{self, Secrets};
-use crate::{client_config, module_path};
+use crate::system::libraries;
+use crate::system::privileges::as_caller;
 
 /// Restores an installation or a cluster.
 pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
     // What is missing must be reported before the restore, not after it.
-    let module = module_path::find()?;
+    let module = libraries::find()?;
     let home = &crate::commands::home(&options.home)?;
     let mut given = Given::open(&options.selection)?;
 
     if options.no_slot
         && let Some(name) = &options.name
-        && client_config::slot_of(home, name).is_some()
+        && client_toml::slot_of(home, name).is_some()
     {
         let message =
             format!("client.toml already has a slot for {name}: with --no-slot, choose another --name");
@@ -57,7 +58,7 @@ pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
     restored.warnings.extend(disagreements(home));
 
     let Some(name) = &options.name else {
-        client_config::update(home)?;
+        client_toml::update(home)?;
         return restore_text::of_parts(home, &module, &restored, &status);
     };
     let cluster = status
@@ -68,9 +69,9 @@ pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
 
     let mut slot = None;
     if options.no_slot {
-        client_config::set_hidden(home, name, true)?;
+        client_toml::set_hidden(home, name, true)?;
     } else if !is_service_cluster(name) {
-        slot = Some(client_config::slot_id(cluster, client_config::give_slot(home, name)?));
+        slot = Some(client_toml::slot_id(cluster, client_toml::give_slot(home, name)?));
     }
     Ok(restore_text::of_cluster(home, &module, &restored, cluster, slot))
 }
@@ -147,7 +148,7 @@ fn request(
 /// Restores the files that commands write.
 fn restore_files(home: &Home, restored: &Restored) -> Result<(), CliError> {
     if let Some(content) = &restored.client_config {
-        client_config::restore(home, content)?;
+        client_toml::restore(home, content)?;
     }
     if let Some(content) = &restored.secrets {
         Secrets::restore(home, content)?;

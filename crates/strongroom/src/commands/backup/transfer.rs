@@ -13,7 +13,7 @@ use super::unusable;
 use crate::args::BackupImage;
 use crate::commands::root_keys;
 use crate::error::{CliError, ErrorCode};
-use crate::privileges::as_caller;
+use crate::system::privileges::as_caller;
 
 /// The disk space that a copy of an image leaves.
 const SPARE_BYTES: u64 = 1024 * 1024;

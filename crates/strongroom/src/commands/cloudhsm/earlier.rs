@@ -8,7 +8,7 @@ use super::layout::{
     COMMAND, COPIES, MODULE, OPENSSL_LIBRARIES, OWN_DIRECTORY, PACKAGE_DIRECTORIES, PROGRAMS, ROOT,
     TOOLS_WITH_FILE, at, entries, jars, openssl_links, own,
 };
-use crate::files;
+use crate::system::files;
 
 /// Records an earlier installation in an empty journal.
 pub(super) fn adopt_installation(journal: &mut Journal) {

@@ -14,8 +14,9 @@ use super::layout::{
     at, jars, openssl_links, own,
 };
 use super::{draft, earlier, failure, header, replace_file};
+use crate::cloudhsm_cli;
 use crate::error::{CliError, ErrorCode};
-use crate::{cloudhsm_cli, files, module_path};
+use crate::system::{files, libraries};
 
 /// The versions that the builds of AWS's samples name, and the newest.
 const JAR_VERSIONS: [&str; 3] = ["5.10.0", "5.18.0", "5.18.1"];
@@ -31,7 +32,7 @@ pub(super) struct Installation {
 
 /// Installs everything whose path is free. Fails afterward if that doesn't include the module and the CLI.
 pub(super) fn install(jar: Option<&Path>, versions: &[String]) -> Result<Installation, CliError> {
-    let module = module_path::content()?;
+    let module = libraries::content()?;
     let mut journal = Journal::create()?;
     earlier::adopt_installation(&mut journal);
     earlier::adopt_replaced_copies(&mut journal);
@@ -97,7 +98,7 @@ impl Installation {
     }
 
     fn add_openssl(&mut self) -> Result<(), CliError> {
-        let Ok(library) = module_path::find_openssl_library() else {
+        let Ok(library) = libraries::find_openssl_library() else {
             let warning =
                 "This installation has no OpenSSL engine and provider: `cargo xtask install` adds them.";
             self.warnings.push(warning.to_owned());

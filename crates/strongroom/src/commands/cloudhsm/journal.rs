@@ -15,7 +15,7 @@ use strongroom_os::files::{self as system, User};
 use super::failure;
 use super::layout::ROOT;
 use crate::error::{CliError, ErrorCode};
-use crate::files;
+use crate::system::files;
 
 const FILE: &str = "/opt/cloudhsm/.strongroom.json";
 

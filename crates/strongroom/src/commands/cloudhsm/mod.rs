@@ -17,8 +17,8 @@ use self::layout::ROOT;
 use super::Tool;
 use crate::args::CloudHsmCommand;
 use crate::error::{CliError, ErrorCode};
-use crate::module_path;
 use crate::output::{Output, Text, say};
+use crate::system::libraries;
 
 pub(crate) fn run(command: &CloudHsmCommand) -> Result<Output, CliError> {
     if !strongroom_os::IS_LINUX {
@@ -30,7 +30,7 @@ pub(crate) fn run(command: &CloudHsmCommand) -> Result<Output, CliError> {
 
     match command {
         CloudHsmCommand::On { jar, versions } => {
-            on(jar.clone().or_else(module_path::find_jar).as_deref(), versions)
+            on(jar.clone().or_else(libraries::find_jar).as_deref(), versions)
         }
         CloudHsmCommand::Off { conflicting: false } => off(),
         CloudHsmCommand::Off { conflicting: true } => {

@@ -8,7 +8,7 @@ use strongroom_daemon_home::ClientFile;
 
 use super::{Change, Tool};
 use crate::error::{CliError, ErrorCode};
-use crate::files;
+use crate::system::files;
 
 /// A configuration, including members that this code doesn't know.
 #[derive(Debug)]

@@ -15,7 +15,7 @@ use strongroom_client::Endpoint;
 use strongroom_model::DEFAULT_PORT;
 
 use crate::args::{Configure, ConfigureCommand, HomeOption, Settings};
-use crate::config_choice;
+use crate::config::lookup;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
 use file::Document;
@@ -108,8 +108,8 @@ fn change(settings: &Settings, adds: bool) -> Result<Output, CliError> {
     }
     if settings.config.is_none()
         && Tool::invoked().is_none()
-        && let Ok(of_commands) = config_choice::for_keys(&HomeOption::default())
-        && let Some(warning) = config_choice::mismatch(&of_commands.path, None)
+        && let Ok(of_commands) = lookup::for_keys(&HomeOption::default())
+        && let Some(warning) = lookup::mismatch(&of_commands.path, None)
     {
         text = text.gap().warn(format!("{warning}."));
         written["warning"] = warning.into();

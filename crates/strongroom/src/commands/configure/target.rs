@@ -8,7 +8,7 @@ use strongroom_daemon_home::files::PUBLIC;
 
 use super::{Document, Tool, absolute};
 use crate::error::{CliError, ErrorCode};
-use crate::files;
+use crate::system::files;
 
 /// Applications of other users must be able to read the file.
 const MODE: u32 = PUBLIC;

@@ -16,9 +16,9 @@ use crate::commands::run::kms_seed::SeedFile;
 use crate::commands::softhsm::homes;
 use crate::commands::softhsm::run_folder::{Options, Report, RunFolder, ignored_options};
 use crate::commands::{run, trace, up};
+use crate::config::secrets::Secrets;
 use crate::daemon::{self, StartOptions};
 use crate::error::{CliError, ErrorCode};
-use crate::secrets::Secrets;
 use crate::seed::Seed;
 
 /// The options for the cluster of each run, and for its clients.

@@ -23,7 +23,7 @@ use crate::commands::run::kms_seed::SeedFile;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer, visible};
 use crate::seed::Seed;
-use crate::{files, module_path};
+use crate::system::{files, libraries};
 
 const DEFAULT_BUDGET: Duration = Duration::from_secs(600);
 const DEFAULT_RECOVERY: Duration = Duration::from_secs(10);
@@ -147,7 +147,7 @@ fn prepare(mut arguments: Explore) -> Result<(Options, Clusters), CliError> {
         debugger: arguments.under.map(Debugger::Under).or(arguments.shell.then(shell)),
         layout: text::progress,
     };
-    Ok((options, Clusters { module: module_path::find()?, seed, client, openssl, jce, aws, kms_seed }))
+    Ok((options, Clusters { module: libraries::find()?, seed, client, openssl, jce, aws, kms_seed }))
 }
 
 fn shell() -> Debugger {

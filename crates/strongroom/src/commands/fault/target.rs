@@ -15,7 +15,7 @@ use strongroom_wire::Stream;
 
 use crate::args::{ClusterArgs, ClusterSelector};
 use crate::commands::node::cluster_of;
-use crate::config_choice;
+use crate::config::lookup;
 use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
 use crate::output::warn;
@@ -89,7 +89,7 @@ pub(super) fn send<T: FromResponse>(
 fn warn_of_mismatch(file: &Path, cluster: &str) {
     // Only the daemon itself uses the clusters of KMS and Private CA.
     if !is_service_cluster(cluster)
-        && let Some(warning) = config_choice::mismatch(file, Some(cluster))
+        && let Some(warning) = lookup::mismatch(file, Some(cluster))
     {
         warn(warning);
     }

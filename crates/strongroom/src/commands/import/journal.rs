@@ -13,7 +13,7 @@ use strongroom_daemon_home::files::PRIVATE;
 
 use super::source::Source;
 use crate::error::{CliError, ErrorCode};
-use crate::files;
+use crate::system::files;
 
 /// The tokens, by the names of their clusters. Its user holds the lock of the secrets.
 pub(super) struct Journal {

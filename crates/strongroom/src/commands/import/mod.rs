@@ -15,9 +15,11 @@ use self::journal::Journal;
 use self::source::Source;
 pub(crate) use self::source::cluster_name;
 use crate::args::{ImportCommand, ImportSoftHsm};
+use crate::config::secrets;
+use crate::daemon;
 use crate::error::CliError;
 use crate::output::{Output, Text};
-use crate::{daemon, module_path, secrets};
+use crate::system::libraries;
 
 /// What to change in applications, after the path of the module.
 const NEXT: &str = "In applications, replace libsofthsm2.so with this module, and remove `serial`, `model` and \
@@ -31,7 +33,7 @@ pub(crate) fn run(command: &ImportCommand) -> Result<Output, CliError> {
 }
 
 fn softhsm(arguments: &ImportSoftHsm) -> Result<Output, CliError> {
-    let module = module_path::find()?;
+    let module = libraries::find()?;
     // All tokens are read before the first cluster is created.
     let sources = source::find(arguments)?;
     let home = super::home(&arguments.home)?;

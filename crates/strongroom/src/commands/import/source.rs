@@ -11,7 +11,8 @@ use zeroize::Zeroizing;
 use crate::args::{ImportSoftHsm, PinArg};
 use crate::commands::softhsm::unseen;
 use crate::error::{CliError, ErrorCode};
-use crate::{files, password};
+use crate::input::password;
+use crate::system::files;
 
 /// The option of `softhsm2.conf` that names the directory of the tokens.
 const TOKENDIR: &str = "directories.tokendir";

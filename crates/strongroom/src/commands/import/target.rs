@@ -16,11 +16,13 @@ use super::journal::Journal;
 use super::objects::{self, Imported};
 use super::source::Source;
 use crate::commands::up::request_cluster;
+use crate::config::client_toml;
+use crate::config::secrets::{ClusterSecrets, Secrets, UserSecret};
+use crate::daemon;
 use crate::error::{CliError, ErrorCode};
-use crate::password::blob;
-use crate::secrets::{ClusterSecrets, Secrets, UserSecret};
+use crate::input::password;
+use crate::input::password::blob;
 use crate::session::Session;
-use crate::{client_config, daemon, password};
 
 /// The cluster that a token becomes.
 pub(super) struct Target {
@@ -82,7 +84,7 @@ fn is_unfinished(
     if !journal.has_begun(cluster) {
         return Ok(false);
     }
-    client_config::give_slot(home, &cluster.name)?;
+    client_toml::give_slot(home, &cluster.name)?;
     let find = Request::Find { template: mark(), after: None, limit: 1 };
     let found = Session::at(home, &cluster.name)?.call(&find)?.into_found()?;
     Ok(!found.objects.is_empty())
@@ -114,9 +116,9 @@ pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Target,
         request_cluster(home, &mut secrets, request, None, None)?;
     }
 
-    let slot = client_config::give_slot(home, &source.cluster)?;
+    let slot = client_toml::give_slot(home, &source.cluster)?;
     // Applications read public keys on Edwards and Montgomery curves in SoftHSM's form, also new ones.
-    client_config::change(home, &source.cluster, |file, slot| file.set(slot, "ec_point", "der"))?;
+    client_toml::change(home, &source.cluster, |file, slot| file.set(slot, "ec_point", "der"))?;
     Ok(Target { slot, session: Session::at(home, &source.cluster)?, officer })
 }
 

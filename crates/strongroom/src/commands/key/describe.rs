@@ -1,11 +1,11 @@
-//! Keys for people, from the JSON of [`crate::views::key`].
+//! Keys for people, from the JSON of [`crate::session::node_views::key`].
 
 use serde_json::Value;
 use strongroom_model::{AttributeType, Handle};
 
 use crate::output::{Text, limited, plain, quoted_label};
 use crate::session::Session;
-use crate::views::INCONSISTENT;
+use crate::session::node_views::INCONSISTENT;
 
 /// The flags that say what a key can do.
 pub(super) const USES: [&str; 7] = ["encrypt", "decrypt", "sign", "verify", "wrap", "unwrap", "derive"];

@@ -10,10 +10,10 @@ use strongroom_wire::Request;
 use super::template::{self, KeyOrigin};
 use super::{describe, id, namesakes, usages};
 use crate::args::{Pair, PairCommand, Symmetric, SymmetricCommand};
+use crate::attributes;
 use crate::error::CliError;
 use crate::output::{Output, Text};
-use crate::session::SessionManager;
-use crate::{attributes, views};
+use crate::session::{SessionManager, node_views};
 
 /// Generates a secret key.
 pub(super) fn symmetric(sessions: &SessionManager, command: &SymmetricCommand) -> Result<Output, CliError> {
@@ -92,8 +92,8 @@ fn make_pair(
         usages::missing(&public, "--public-attributes", &pair.public_attributes),
         usages::missing(&private, "--private-attributes", &pair.private_attributes),
     ];
-    let public = views::key(&session, &public)?;
-    let private = views::key(&session, &private)?;
+    let public = node_views::key(&session, &public)?;
+    let private = node_views::key(&session, &private)?;
 
     let mut text =
         describe::new_key(describe::new_key(Text::new(), "Generated", &public), "Generated", &private);

@@ -16,9 +16,9 @@ use super::{file, find_one, id, made};
 use crate::args::{KeyTypeClass, NewKeyArgs};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
-use crate::files::read_key_file;
 use crate::output::Output;
 use crate::session::{Session, SessionManager};
+use crate::system::files::read_key_file;
 
 pub(super) const VERB: &str = "Imported";
 /// The mechanism that wraps a private key under an AES key. It accepts any length (RFC 5649).

@@ -6,11 +6,11 @@ use strongroom_model::{AttributeType, Handle, ObjectInfo, Quirk, Role};
 use super::{describe, find};
 use crate::args::Access;
 use crate::attributes::{self, Filter};
+use crate::cloudhsm_cli;
 use crate::error::{CliError, ErrorCode};
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text, plain};
-use crate::session::{Session, SessionManager};
-use crate::{cloudhsm_cli, views};
+use crate::session::{Session, SessionManager, node_views};
 
 /// The number of keys on a page, as in cloudhsm-cli.
 const PAGE: usize = 10;
@@ -66,7 +66,7 @@ pub(super) fn run(
     if is_text {
         if verbose && !shown.is_empty() {
             for key in shown {
-                text = describe::whole_key(text.gap(), &views::key(&session, key)?);
+                text = describe::whole_key(text.gap(), &node_views::key(&session, key)?);
             }
         } else {
             let rows = shown.iter().map(|key| row(&session, key)).collect::<Result<Vec<_>, _>>()?;
@@ -91,7 +91,7 @@ pub(super) fn run(
     }
     let described = shown
         .iter()
-        .map(|key| if verbose { views::key(&session, key) } else { briefly(&session, key) })
+        .map(|key| if verbose { node_views::key(&session, key) } else { briefly(&session, key) })
         .collect::<Result<Vec<_>, _>>()?;
     let mut data = json!({
         "matched_keys": described,

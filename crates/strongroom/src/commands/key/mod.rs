@@ -27,8 +27,7 @@ use crate::args::{Import, KeyCommand, OneKey, Share};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer, Text, say};
-use crate::session::{Session, SessionManager};
-use crate::views;
+use crate::session::{Session, SessionManager, node_views};
 
 /// Manages keys. The output is that of cloudhsm-cli.
 pub(crate) fn run(
@@ -67,7 +66,7 @@ pub(crate) fn run(
 /// `--attributes`.
 fn made(verb: &str, session: &Session, key: &ObjectInfo, given: &[String]) -> Result<Output, CliError> {
     namesakes::warn_of_collisions(session, key, None);
-    let view = views::key(session, key)?;
+    let view = node_views::key(session, key)?;
     let mut data = json!({"key": view});
     if verb == import::VERB {
         data["message"] = "Successfully imported key".into();

@@ -9,8 +9,7 @@ use crate::args::{OneKey, ReplicationClusters};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{self, Output, say};
-use crate::session::{Session, SessionManager};
-use crate::views;
+use crate::session::{Session, SessionManager, node_views};
 
 /// Copies a key to a clone, and names the users who get it there. The source can be a restored backup, whose
 /// shares may have been revoked since.
@@ -32,7 +31,7 @@ pub(super) fn run(
              token --value true`",
         ));
     }
-    if !views::is_everywhere(&session, key.handle)? {
+    if !node_views::is_everywhere(&session, key.handle)? {
         return Err(CliError::verbatim("The selected key is not synchronized throughout the cluster"));
     }
 

@@ -9,9 +9,9 @@ use super::{find_one, id, made};
 use crate::args::{Unwrap, UnwrapCommand};
 use crate::attributes::{Filter, parse_hex};
 use crate::error::{CliError, ErrorCode};
-use crate::files::read_output;
 use crate::output::Output;
 use crate::session::SessionManager;
+use crate::system::files::read_output;
 use crate::tokens::{from_base64, meanings, read_tokens};
 
 /// Unwraps a key.

@@ -7,9 +7,9 @@ use strongroom_explore::report::count;
 use strongroom_twin::{Answer, Answers, Difference, DifferenceKind, Subject, compare};
 
 use crate::args::ProfileArg;
+use crate::config::twin;
 use crate::error::CliError;
 use crate::output::{Output, Text, say};
-use crate::twin;
 
 /// Without `--all`, the most groups of each kind, and the most names in a list.
 const MAX_REFUSALS: usize = 50;

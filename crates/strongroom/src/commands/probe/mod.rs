@@ -21,9 +21,9 @@ use strongroom_twin::{Answers, FileError};
 use self::pin::PinSource;
 use crate::args::{Probe, ProbeCommand};
 use crate::error::{CliError, ErrorCode};
-use crate::files::{self, quoted};
+use crate::input::prompt;
 use crate::output::{Output, Text, beside, say, visible};
-use crate::prompt;
+use crate::system::files::{self, quoted};
 
 /// The only argument of a child process. It's no part of the command line's grammar.
 pub(crate) const CHILD_ARGUMENT: &str = "--probe-child";

@@ -11,7 +11,8 @@ use strongroom_probe::{Options, TokenDescription};
 use zeroize::Zeroizing;
 
 use crate::error::{CliError, ErrorCode};
-use crate::{module_path, password};
+use crate::input::password;
+use crate::system::libraries;
 
 /// The variable with the device's PIN.
 const OF_DEVICE: &str = "STRONGROOM_PROBE_PIN";
@@ -98,7 +99,7 @@ pub(super) fn hide_variables(command: &mut Command) {
 
 /// Goes by the file, because a token can claim any maker.
 fn is_own_module(module: &Path) -> bool {
-    module_path::find().is_ok_and(|own| canonical(module).is_ok_and(|module| module == own))
+    libraries::find().is_ok_and(|own| canonical(module).is_ok_and(|module| module == own))
 }
 
 /// A device whose PINs are `user:password` may state the lengths of the password.

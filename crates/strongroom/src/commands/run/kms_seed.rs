@@ -12,8 +12,8 @@ use strongroom_model::{Hash, hex};
 
 use super::aws_client::{chosen_account, chosen_region};
 use crate::error::{CliError, ErrorCode};
-use crate::files;
 use crate::output::warn;
+use crate::system::files;
 
 /// A seed file without mistakes, for the account and the region that AWS clients find in the environment.
 pub(crate) struct SeedFile {

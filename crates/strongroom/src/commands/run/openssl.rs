@@ -9,7 +9,7 @@ use serde_json::Value;
 use strongroom_os::files::{create_link, set_mode};
 
 use crate::error::{CliError, ErrorCode};
-use crate::module_path;
+use crate::system::libraries;
 
 /// The file that OpenSSL loads for the name `cloudhsm`.
 const NAME: &str = "cloudhsm.so";
@@ -18,7 +18,7 @@ const FOLDERS: [(&str, &str); 2] = [("OPENSSL_ENGINES", "-e"), ("OPENSSL_MODULES
 
 /// Returns the variables for a cluster that `up` has described. Makes OpenSSL's folders in `within`, unless they exist.
 pub(crate) fn environment(within: &Path, described: &Value) -> Result<Vec<(&'static str, String)>, CliError> {
-    let library = module_path::find_openssl_library()?;
+    let library = libraries::find_openssl_library()?;
     let mut variables = Vec::new();
     for (variable, option) in FOLDERS {
         let folder = within.join(variable.to_lowercase());

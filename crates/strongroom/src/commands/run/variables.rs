@@ -12,8 +12,8 @@ use strongroom_os::files::stamp;
 
 use super::aws_client::{self, AwsClient};
 use super::{aws_settings, not_written};
+use crate::config::secrets::Secrets;
 use crate::error::CliError;
-use crate::secrets::Secrets;
 
 /// Returns the variables by which `strongroom` and common clients find the cluster.
 pub(crate) fn environment(

@@ -21,8 +21,8 @@ use strongroom_softhsm_files::Switch;
 use self::switch::State;
 use crate::args::{SoftHsmCommand, SoftHsmLibrary};
 use crate::error::{CliError, ErrorCode};
-use crate::files::quoted;
 use crate::output::{self, Output, Text};
+use crate::system::files::quoted;
 
 /// Runs one of the commands.
 pub(crate) fn run(command: &SoftHsmCommand) -> Result<Output, CliError> {
@@ -42,7 +42,7 @@ pub(crate) fn run(command: &SoftHsmCommand) -> Result<Output, CliError> {
 
 fn on(library: &SoftHsmLibrary, force: bool, is_strict: bool) -> Result<Output, CliError> {
     let switches = switch::find(library.path.as_deref())?;
-    let module = crate::module_path::find()?;
+    let module = crate::system::libraries::find()?;
     let mut text = Text::new();
     let mut warnings = Vec::new();
     let mut switched = Vec::new();
@@ -179,7 +179,7 @@ fn problem(switch: &Switch, command: Option<&Path>) -> Option<String> {
         Some(format!("The command {} is gone", command.display()))
     } else if switch::is_of_root(&switch.library) && !switch::is_of_root(command) {
         Some(format!("Root runs {}, which another user can replace", command.display()))
-    } else if crate::module_path::find().is_ok_and(|module| !switch::has_module(switch, &module)) {
+    } else if crate::system::libraries::find().is_ok_and(|module| !switch::has_module(switch, &module)) {
         Some("The module is from another version of Strongroom".to_owned())
     } else {
         None

@@ -16,7 +16,7 @@ use strongroom_softhsm_files::{BuildDefaults, Switch};
 use super::homes::STICKY;
 use super::{dpkg, failure, file_failure};
 use crate::error::CliError;
-use crate::files;
+use crate::system::files;
 
 /// Where distributions and `make install` put the library, or a link to it.
 const SYSTEM_LIBRARIES: [&str; 7] = [

@@ -11,10 +11,11 @@ use strongroom_os::process::Foreground;
 use strongroom_softhsm_files::{Config, Header, Switch, TokenDirectory, header};
 
 use super::{failure, file_failure, lossy, own_path, switch, unseen};
+use crate::config::{client_toml, secrets};
 use crate::error::CliError;
 use crate::output::Column::{Extra, Prose, Whole};
 use crate::output::{Output, Row, Text};
-use crate::{client_config, privileges, secrets};
+use crate::system::privileges;
 
 /// Fails if the system's or the user's own configuration has a token that SoftHSM wrote. Those under
 /// `SOFTHSM2_CONF` belong to tests.
@@ -106,7 +107,7 @@ pub(super) fn run_with(wanted: &str, words: &[OsString]) -> Result<Output, CliEr
     let _ = client.probe();
 
     let home = privileges::enter(&admitted.home)?;
-    secrets::lock(&home).and_then(|_alone| client_config::update(&home))?;
+    secrets::lock(&home).and_then(|_alone| client_toml::update(&home))?;
     privileges::leave();
     let child = Foreground::spawn(program.as_os_str(), None, |command| {
         command.args(words).env("STRONGROOM_HOME", &admitted.home)

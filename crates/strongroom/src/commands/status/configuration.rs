@@ -7,7 +7,7 @@ use strongroom_client::{Choice, Config};
 use strongroom_daemon_home::Home;
 
 use crate::args::HomeOption;
-use crate::config_choice;
+use crate::config::lookup;
 use crate::output::Text;
 
 /// The files that are in use in this environment.
@@ -20,20 +20,20 @@ pub(super) struct Configuration {
 impl Configuration {
     /// Searches as commands for keys and the module do. A running daemon checks its own file.
     pub(super) fn find(option: &HomeOption, home: &Home, is_running: bool) -> Self {
-        let commands = config_choice::for_keys(option).ok();
-        let applications = config_choice::for_module().ok();
+        let commands = lookup::for_keys(option).ok();
+        let applications = lookup::for_module().ok();
 
         let own = home.client_config();
         let mut warnings = Vec::new();
         if own.exists() {
-            warnings.extend(config_choice::mismatch(&own, None));
+            warnings.extend(lookup::mismatch(&own, None));
         }
 
         let mut errors = Vec::new();
         if let Some(choice) = &applications
             && absolute(&choice.path).is_ok_and(|file| file != own)
         {
-            errors.extend(config_choice::load_as_module(choice).err());
+            errors.extend(lookup::load_as_module(choice).err());
         }
         if !is_running && own.exists() {
             errors.extend(Config::from_file(&own).err());

@@ -6,9 +6,9 @@ use strongroom_daemon_control::{ClusterStatus, ClusterTroubles, NodeState, Sever
 use strongroom_explore::report::{count, duration};
 
 use crate::commands::node;
+use crate::config::{secrets, twin};
 use crate::output::Column::{Label, Prose, Whole};
 use crate::output::{Row, Text, time};
-use crate::{secrets, twin};
 
 /// The most clusters for which a terminal also shows the nodes of those without trouble.
 const FEW_CLUSTERS: usize = 2;

@@ -6,11 +6,12 @@ use strongroom_daemon_home::Home;
 use super::create::create;
 use super::{DEFAULT_NODES, existing, find};
 use crate::commands::fault::FaultPlanFile;
+use crate::config::client_toml;
+use crate::config::secrets::Secrets;
+use crate::daemon;
 use crate::error::{CliError, ErrorCode};
-use crate::secrets::Secrets;
 use crate::seed::loader::Loader;
 use crate::seed::{Seed, Token};
-use crate::{client_config, daemon};
 
 /// The clusters of one command.
 pub(super) struct Clusters<'a> {
@@ -65,7 +66,7 @@ impl<'a> Clusters<'a> {
         let new = &token.new;
 
         existing::check_same(new, home, cluster, self.secrets.of(&new.cluster))?;
-        client_config::give_slot(home, &new.cluster)?;
+        client_toml::give_slot(home, &new.cluster)?;
         existing::check_quorum(new, home)?;
         self.warnings.extend(existing::check_passwords(new, home, &mut self.secrets)?);
 
@@ -85,7 +86,7 @@ impl<'a> Clusters<'a> {
 
             // Clusters that get their slots at once would get them in the order of their names.
             if index + 1 < seed.tokens.len() {
-                client_config::give_slot(self.home, name)?;
+                client_toml::give_slot(self.home, name)?;
             }
         }
         Ok(())

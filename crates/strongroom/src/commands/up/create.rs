@@ -8,12 +8,13 @@ use strongroom_model::{Blob, Profile, UserName};
 
 use super::DEFAULT_NODES;
 use crate::args::{NewCluster, NewUser};
+use crate::config::secrets::{ClusterSecrets, Secrets, UserSecret};
+use crate::config::twin;
 use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
-use crate::password::{self, blob};
-use crate::secrets::{ClusterSecrets, Secrets, UserSecret};
+use crate::input::password::{self, blob};
+use crate::seed;
 use crate::tokens::SigningKey;
-use crate::{seed, twin};
 
 /// Creates the cluster. It saves the passwords first, so that a crash can't lose them.
 ///

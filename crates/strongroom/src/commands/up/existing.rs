@@ -6,9 +6,10 @@ use strongroom_model::{Blob, Role, Service, UserName};
 use zeroize::Zeroizing;
 
 use crate::args::{NewCluster, ProfileArg};
+use crate::config::secrets::{self, ClusterSecrets, Secrets, UserSecret};
+use crate::config::twin;
 use crate::error::{CliError, ErrorCode};
-use crate::secrets::{self, ClusterSecrets, Secrets, UserSecret};
-use crate::{password, twin};
+use crate::input::password;
 
 fn refuse<T>(cluster: &str, what: &str) -> Result<T, CliError> {
     Err(CliError::new(

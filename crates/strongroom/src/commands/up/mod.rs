@@ -27,14 +27,15 @@ use super::fault::FaultPlanFile;
 use super::run::kit_clusters::ClusterOptions;
 use super::run::kms_seed::SeedFile;
 use crate::args::{self, NewCluster};
+use crate::config::secrets::{self, ClusterSecrets, Secrets};
+use crate::config::twin::{self, TwinFile};
+use crate::config::{client_toml, lookup};
 use crate::daemon::{self, StartOptions, refused};
 use crate::error::{CliError, ErrorCode};
+use crate::input::password::PORTABLE_PIN_LEN;
 use crate::output::{Output, Printer};
-use crate::password::PORTABLE_PIN_LEN;
-use crate::secrets::{self, ClusterSecrets, Secrets};
 use crate::seed::Seed;
-use crate::twin::{self, TwinFile};
-use crate::{client_config, config_choice, module_path};
+use crate::system::libraries;
 
 pub(super) const DEFAULT_NODES: u16 = 2;
 /// How often `--foreground` looks for the daemon's end.
@@ -42,7 +43,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// Starts the daemon and creates a cluster. Changes nothing that exists.
 pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliError> {
-    let module = module_path::find()?;
+    let module = libraries::find()?;
     let seed = Seed::read(&arguments.new)?;
     let kms_seed = arguments.kms_seed.as_deref().map(SeedFile::read).transpose()?;
     let home = super::home(&arguments.home)?;
@@ -55,14 +56,11 @@ pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliE
         described["console"] = super::console::url(&status);
         described["metrics"] = super::console::metrics_url(&status);
     }
-    add_warnings(
-        &mut described,
-        config_choice::mismatch(&home.client_config(), Some(&arguments.new.cluster)),
-    );
+    add_warnings(&mut described, lookup::mismatch(&home.client_config(), Some(&arguments.new.cluster)));
     add_warnings(&mut described, super::status::inactive_apis(&home));
 
     let mut text = text::describe(&described);
-    if arguments.new.own_ca && client_config::anchor_file(&home, &arguments.new.cluster)?.is_none() {
+    if arguments.new.own_ca && client_toml::anchor_file(&home, &arguments.new.cluster)?.is_none() {
         text = text::with_certification(text, &arguments.new.cluster);
     }
     let described = text.with(described);
@@ -198,7 +196,7 @@ pub(super) fn bring_up(
     let mut tokens = Vec::new();
     for new in seed.tokens.iter().map(|token| &token.new) {
         if let Some(file) = &twin_file {
-            client_config::give_slot(home, &new.cluster)?;
+            client_toml::give_slot(home, &new.cluster)?;
             file.install(home, new)?;
         }
         if let Some(plan) = plan {
@@ -238,7 +236,7 @@ pub(super) fn activate(
         status = daemon::running_status(home)?;
     }
 
-    let slot_index = client_config::give_slot(home, &new.cluster)?;
+    let slot_index = client_toml::give_slot(home, &new.cluster)?;
     let cluster = find(&status, &new.cluster).ok_or(ControlError::UnexpectedResponse)?;
     let secrets = secrets.of(&cluster.name);
     let mut described = describe(home, module, slot_index, cluster, secrets, status.pid);
@@ -249,7 +247,7 @@ pub(super) fn activate(
         add_warnings(&mut described, super::status::name_conflict(home, &cluster.name));
     }
     if cluster.nodes.iter().any(|node| node.address.is_some()) {
-        described["hsm_ca_cert"] = json!(client_config::anchor_file(home, &cluster.name)?);
+        described["hsm_ca_cert"] = json!(client_toml::anchor_file(home, &cluster.name)?);
     }
 
     if let Some(port) = new.remote_faults {
@@ -358,8 +356,8 @@ fn describe(
         "module": module,
         "config": home.client_config(),
         "cluster": cluster.name,
-        "slot": client_config::slot_id(cluster, slot_index),
-        "slot_id": client_config::slot_id(cluster, slot_index).to_string(),
+        "slot": client_toml::slot_id(cluster, slot_index),
+        "slot_id": client_toml::slot_id(cluster, slot_index).to_string(),
         "slot_index": slot_index,
         "token_label": cluster.label,
         "profile": cluster.profile.to_string(),

@@ -6,9 +6,9 @@ use serde_json::Value;
 use strongroom_explore::report::count;
 use strongroom_os::terminal::command_to_export;
 
-use crate::files::quoted;
-use crate::output::{Text, quoted_label, say};
-use crate::{secrets, suggestions, twin};
+use crate::config::{secrets, twin};
+use crate::output::{Text, quoted_label, say, suggestions};
+use crate::system::files::quoted;
 
 /// Describes a cluster, from the JSON that `up` prints otherwise.
 pub(crate) fn describe(cluster: &Value) -> Text {

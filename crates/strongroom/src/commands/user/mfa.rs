@@ -9,10 +9,10 @@ use super::{described, is_registered, name_and_role, named, set_password, with_s
 use crate::args::{ApprovalOption, User};
 use crate::commands::second_factor;
 use crate::error::{CliError, ErrorCode};
-use crate::files::read_key_file;
+use crate::input::{password, prompt};
 use crate::output::{Output, say};
 use crate::session::{LoggedInUser, SessionManager};
-use crate::{password, prompt};
+use crate::system::files::read_key_file;
 
 /// Sets up the second factor of the logged-in user, who also approves with its key.
 pub(crate) fn register(

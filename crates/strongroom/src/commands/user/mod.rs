@@ -16,14 +16,14 @@ use crate::args::{
     Access, ApprovalOption, ChangeMfa, ChangeQuorum, ChangeQuorumTokenSign, ReplicationClusters, User,
     UserCommand, UserWithPassword,
 };
+use crate::cloudhsm_cli;
+use crate::config::secrets::Secrets;
 use crate::error::CliError;
+use crate::input::password::{self, PasswordArg, blob};
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text, plain, say};
-use crate::password::{self, PasswordArg, blob};
-use crate::secrets::Secrets;
-use crate::session::{Session, SessionManager};
+use crate::session::{Session, SessionManager, node_views};
 use crate::tokens::read_tokens;
-use crate::{cloudhsm_cli, views};
 
 /// Manages users. The output is that of cloudhsm-cli.
 pub(crate) fn run(sessions: &SessionManager, command: &UserCommand) -> Result<Output, CliError> {
@@ -158,7 +158,7 @@ fn with_saved(text: Text, mut data: Value, saved: Option<PathBuf>) -> Output {
 
 fn list(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> {
     let session = sessions.anonymous(&access.selector)?;
-    let users = views::users(&views::ask_all(&session, &Request::ListUsers, Response::into_users)?);
+    let users = node_views::users(&node_views::ask_all(&session, &Request::ListUsers, Response::into_users)?);
     let columns =
         [Label("username"), Whole("role"), Whole("locked"), Extra("mfa"), Extra("quorum"), Whole("coverage")];
     Ok(Text::new()
@@ -172,7 +172,7 @@ fn row(user: &Value) -> Row {
         ["username", "role", "locked", "cluster-coverage"].map(|member| plain(&user[member]));
     let [mfa, quorum] = ["mfa", "quorum"].map(|member| plain(&user[member][0]["status"]));
     let is_trouble = locked != "false"
-        || [&role, &coverage, &mfa, &quorum].iter().any(|cell| *cell == views::INCONSISTENT);
+        || [&role, &coverage, &mfa, &quorum].iter().any(|cell| *cell == node_views::INCONSISTENT);
     let role = if role == Role::Appliance.name() { "internal" } else { &role };
     let locked = locked.parse().map_or(locked.as_str(), |is_locked| if is_locked { "yes" } else { "no" });
     Row::new(&[&name, &role, &locked, &mfa, &quorum, &coverage]).in_trouble(is_trouble)

@@ -8,11 +8,11 @@ use strongroom_wire::{ChallengeKind, Extras, OwnKey, Request};
 use super::{name_and_role, named};
 use crate::args::Access;
 use crate::commands::second_factor::challenges;
+use crate::config::secrets::Secrets;
 use crate::error::CliError;
-use crate::files::read_key_file;
 use crate::output::{Output, say};
-use crate::secrets::Secrets;
 use crate::session::{Session, SessionManager};
+use crate::system::files::read_key_file;
 use crate::tokens::{SigningKey, read_signed};
 
 /// Registers the key with which the logged-in user approves.

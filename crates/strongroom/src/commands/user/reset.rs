@@ -7,8 +7,8 @@ use crate::args;
 use crate::commands::node::select;
 use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
+use crate::input::password::{self, blob};
 use crate::output::{Output, say};
-use crate::password::{self, blob};
 
 /// Sets a password over the control socket, which only the daemon's owner can use.
 pub(super) fn run(arguments: &args::ResetPassword) -> Result<Output, CliError> {

@@ -12,8 +12,10 @@ use strongroom_daemon_home::files::PUBLIC;
 use strongroom_daemon_home::{ClientFile, Home, ListedFile};
 use strongroom_model::{NodeId, ProfileSettings, is_managed_cluster, is_service_cluster};
 
+use crate::config::secrets;
+use crate::daemon;
 use crate::error::{CliError, ErrorCode};
-use crate::{daemon, files, secrets};
+use crate::system::files;
 
 /// Writes the addresses of the daemon's clusters, and adds those that are for applications. The caller must
 /// hold the home directory's lock.

@@ -10,7 +10,7 @@ use strongroom_seed::KeyFile;
 use zeroize::Zeroizing;
 
 use crate::error::{CliError, ErrorCode};
-use crate::privileges::as_caller;
+use crate::system::privileges::as_caller;
 
 /// The maximum size of a file with tokens, keys or signatures, in MiB.
 const MAX_SMALL_MIB: u64 = 1;

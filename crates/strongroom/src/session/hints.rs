@@ -10,10 +10,10 @@ use strongroom_wire::{Extras, Ownership, Request, UserInfo};
 
 use super::Session;
 use crate::args::Access;
+use crate::config::secrets::{Secrets, is_replaced};
 use crate::error::{CliError, Remedy};
-use crate::files::quoted;
-use crate::secrets::{Secrets, is_replaced};
-use crate::suggestions;
+use crate::output::suggestions;
+use crate::system::files::quoted;
 use crate::tokens::QuorumToken;
 
 /// The parts of the user's command that an advised command repeats.

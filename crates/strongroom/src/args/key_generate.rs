@@ -8,7 +8,7 @@ use strongroom_model::UserName;
 use super::names::MlDsaName;
 use super::quorum_value::{QuorumValue, QuorumValueParser};
 use super::{Access, KeyTypeClass, parse};
-use crate::password::PasswordArg;
+use crate::input::password::PasswordArg;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PairCommand {

@@ -53,7 +53,7 @@ pub(crate) fn content() -> Result<Vec<u8>, CliError> {
     if env::var_os("STRONGROOM_MODULE").is_none() {
         return Ok(bundled::MODULE.into());
     }
-    crate::files::read_program(&find()?)
+    crate::system::files::read_program(&find()?)
 }
 
 /// Returns the absolute path of the OpenSSL engine and provider: beside this program, or where packages have it.
@@ -112,7 +112,7 @@ mod bundled {
     use std::path::Path;
 
     use crate::error::{CliError, ErrorCode};
-    use crate::files;
+    use crate::system::files;
 
     /// `build.rs` builds it there.
     pub(super) const MODULE: &[u8] =

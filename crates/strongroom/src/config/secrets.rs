@@ -15,9 +15,10 @@ use strongroom_os::files::{IfExists, PRIVATE, access, command_to_restrict, creat
 use strongroom_wire::QuorumSettings;
 use zeroize::Zeroizing;
 
+use crate::daemon;
 use crate::error::{CliError, ErrorCode};
+use crate::system::files;
 use crate::tokens::SigningKey;
-use crate::{daemon, files};
 
 /// Locks the secrets of a home directory until the file is closed.
 pub(crate) fn lock(home: &Home) -> Result<File, CliError> {

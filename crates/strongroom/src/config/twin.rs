@@ -11,9 +11,10 @@ use strongroom_model::{Blob, CloudHsmOptions};
 use strongroom_twin::{Answers, Twin};
 
 use crate::args::NewCluster;
+use crate::config::client_toml;
 use crate::error::{CliError, ErrorCode};
 use crate::output::warn;
-use crate::{client_config, files};
+use crate::system::files;
 
 /// The descriptions of twins, by the names of their clusters.
 pub(crate) type Twins = BTreeMap<String, Value>;
@@ -41,7 +42,7 @@ impl TwinFile {
         }
         warn_of_ineffective_rules(
             path,
-            &crate::privileges::as_caller(path, || load(path, new.weak_defaults))?,
+            &crate::system::privileges::as_caller(path, || load(path, new.weak_defaults))?,
         );
         Ok(Some(Self {
             name: path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
@@ -52,7 +53,7 @@ impl TwinFile {
     /// Makes the cluster a twin of this file.
     pub(crate) fn install(&self, home: &Home, new: &NewCluster) -> Result<(), CliError> {
         let path = home.write_twin(&new.cluster, &self.name, &self.content)?;
-        client_config::change(home, &new.cluster, |file, slot| {
+        client_toml::change(home, &new.cluster, |file, slot| {
             file.set(slot, "twin", path.as_str());
             file.set(slot, "weak_defaults", new.weak_defaults);
         })?;
@@ -63,7 +64,7 @@ impl TwinFile {
 /// Keeps a new cluster from inheriting the twin of a deleted one, which has stayed for a restore.
 pub(crate) fn forget(home: &Home, cluster: &str) -> Result<(), CliError> {
     if describe_all(home).contains_key(cluster) {
-        client_config::change(home, cluster, |file, slot| {
+        client_toml::change(home, cluster, |file, slot| {
             file.unset(slot, "twin");
             file.unset(slot, "weak_defaults");
         })?;

@@ -1,7 +1,8 @@
 //! Connections to clusters, for commands that manage users and keys.
 
+mod hints;
 mod identity;
-mod remedies;
+pub(crate) mod node_views;
 pub(crate) mod selector;
 
 use std::cell::{Cell, RefCell};
@@ -19,15 +20,16 @@ use strongroom_model::{
 };
 use strongroom_wire::{AttributeResult, Extras, Login, Request, Response, SignedChallenge};
 
+use self::hints::Invocation;
 use self::identity::{Identity, Password};
-use self::remedies::Invocation;
 use self::selector::{find, load, pick};
 use crate::args::{Access, ApprovalOption, ClusterSelector, ReplicationClusters};
+use crate::config::client_toml;
+use crate::config::secrets::Secrets;
 use crate::error::{CliError, ErrorCode};
-use crate::password::{self, blob};
-use crate::secrets::Secrets;
+use crate::input::password::{self, blob};
 use crate::tokens::read_tokens;
-use crate::{client_config, cloudhsm_cli, daemon};
+use crate::{cloudhsm_cli, daemon};
 
 /// The number of the only PKCS#11 session of this process.
 const SESSION: u64 = 1;
@@ -209,7 +211,7 @@ impl Session {
             return Err(CliError::new(ErrorCode::Login, message));
         };
 
-        let session = Self::new(home.clone(), pick(client_config::unsaved(home, cluster)?, Some(cluster))?);
+        let session = Self::new(home.clone(), pick(client_toml::unsaved(home, cluster)?, Some(cluster))?);
         session.log_in(Role::CryptoUser, user, &saved.password, None)?;
         session.0.skips_logout.set(true);
         Ok(session)

@@ -1,5 +1,6 @@
 //! Prints results: text for people on a terminal, else JSON in the format of cloudhsm-cli.
 
+pub(crate) mod suggestions;
 mod table;
 mod text;
 
@@ -14,8 +15,8 @@ use text::Screen;
 pub(crate) use text::{Text, beside, limited, quoted_label, say};
 
 use crate::args::Form;
+use crate::cloudhsm_cli;
 use crate::error::{CliError, ErrorCode, Remedy};
-use crate::{cloudhsm_cli, suggestions};
 
 /// The output of a command that succeeded.
 #[derive(Debug)]
@@ -169,7 +170,7 @@ fn json(error_code: u8, data: &Value, remedy: Option<&Remedy>, style: Style) -> 
     let text = match style {
         Style::Line => format!("{{\"error_code\":{error_code},\"data\":{data}{}}}\n", member(",\"remedy\":")),
         Style::Pretty => indented(format!("{data:#}{}", member(",\n\"remedy\": "))),
-        Style::CloudHsmCli => indented(cloudhsm_cli::layout::format(data)),
+        Style::CloudHsmCli => indented(cloudhsm_cli::member_order::format(data)),
     };
     // People read it on terminals. Strings have all hidden characters but the ends of lines, so the value stays the same.
     let is_escaped = |character: char| is_hidden(character) && character != '\n';

@@ -12,9 +12,10 @@ use strongroom_model::{
 };
 use strongroom_wire::{AttributeResult, Ownership, Request, Response, UnexpectedResponse, UserInfo};
 
+use crate::attributes;
+use crate::attributes::key_length;
 use crate::error::CliError;
 use crate::session::Session;
-use crate::{attributes, key_length};
 
 /// The word of cloudhsm-cli for a value that differs between nodes.
 pub(crate) const INCONSISTENT: &str = "inconsistent";

@@ -1,5 +1,7 @@
 //! Attributes with the names and formats of cloudhsm-cli.
 
+pub(crate) mod key_length;
+
 use serde_json::{Value as Json, json};
 use strongroom_model::{AttributeType, Attributes, Blob, KeyType, ObjectClass, ObjectInfo, Value};
 

@@ -1,5 +1,8 @@
 //! Reads lines of standard input, in any encoding that editors save.
 
+pub(crate) mod password;
+pub(crate) mod prompt;
+
 use std::cell::Cell;
 use std::io::{self, BufRead, Read};
 

@@ -9,7 +9,7 @@ use strongroom_os::files::canonical;
 use strongroom_os::places::default_home;
 
 use crate::args::HomeOption;
-use crate::privileges::{as_caller, with_callers_rights};
+use crate::system::privileges::{as_caller, with_callers_rights};
 
 /// Returns the `client.toml` of the home directory that commands for the daemon use.
 pub(crate) fn for_daemon(option: &HomeOption) -> Choice {

@@ -113,27 +113,27 @@ impl fmt::Display for ErrorCode {
 pub(crate) struct CliError {
     message: String,
     code: Code,
-    remedy: Option<Box<Remedy>>,
+    remedy: Option<Box<Hint>>,
 }
 
 /// What the user can do about a failure. It's apart from the message, which scripts compare.
 #[derive(Debug)]
-pub(crate) struct Remedy {
-    pub(crate) sentence: String,
+pub(crate) struct Hint {
+    pub(crate) message: String,
     /// Command lines to copy.
     pub(crate) commands: Vec<String>,
 }
 
-impl Remedy {
+impl Hint {
     /// Returns a remedy without commands to copy.
-    pub(crate) const fn of(sentence: String) -> Self {
-        Self { sentence, commands: Vec::new() }
+    pub(crate) const fn new(message: String) -> Self {
+        Self { message, commands: Vec::new() }
     }
 }
 
-impl fmt::Display for Remedy {
+impl fmt::Display for Hint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.sentence)?;
+        f.write_str(&self.message)?;
         self.commands.iter().try_for_each(|command| write!(f, "\n  {command}"))
     }
 }
@@ -158,7 +158,7 @@ impl CliError {
     }
 
     /// A failure that another process has printed, with its code.
-    pub(crate) fn printed(text: String) -> Self {
+    pub(crate) fn forwarded(text: String) -> Self {
         Self { message: text, code: Code::None, remedy: None }
     }
 
@@ -168,39 +168,39 @@ impl CliError {
     }
 
     /// Returns what the user can do, if the message doesn't say it.
-    pub(crate) fn remedy(&self) -> Option<&Remedy> {
+    pub(crate) fn hint(&self) -> Option<&Hint> {
         self.remedy.as_deref()
     }
 
     /// Adds a remedy if there is one, and leaves the message as it is.
-    pub(crate) fn with_remedy(self, remedy: impl Into<Option<Remedy>>) -> Self {
+    pub(crate) fn with_hint(self, remedy: impl Into<Option<Hint>>) -> Self {
         Self { remedy: remedy.into().map(Box::new), ..self }
     }
 
     /// Returns whether the failure has this code.
-    pub(crate) fn is(&self, code: ErrorCode) -> bool {
+    pub(crate) fn has_code(&self, code: ErrorCode) -> bool {
         self.code == Code::Command(code)
     }
 
     /// Returns whether the cluster refused with this code.
-    pub(crate) fn is_refusal(&self, code: ReturnCode) -> bool {
+    pub(crate) fn has_return_code(&self, code: ReturnCode) -> bool {
         self.code == Code::Pkcs11(code)
     }
 
     /// Puts in front of the message what succeeded before the failure.
-    pub(crate) fn after(mut self, done: &str) -> Self {
+    pub(crate) fn after_success(mut self, done: &str) -> Self {
         self.message = format!("{done}, but {}", self.message);
         self
     }
 
     /// Puts in front of the message what it's about, such as a line of a file.
-    pub(crate) fn at(mut self, place: &str) -> Self {
+    pub(crate) fn at_location(mut self, place: &str) -> Self {
         self.message = format!("{place}: {}", self.message);
         self
     }
 
     /// Adds to the message what the user can do.
-    pub(crate) fn then(mut self, remedy: &str) -> Self {
+    pub(crate) fn with_advice(mut self, remedy: &str) -> Self {
         self.message = format!("{}. {remedy}", self.message);
         self
     }
@@ -300,7 +300,7 @@ mod tests {
         let unread = CliError::new(ErrorCode::File, "the file a can't be read");
         assert_eq!(unread.to_string(), "the file a can't be read (SR-FILE)");
         assert_eq!(
-            unread.after("the key was made").to_string(),
+            unread.after_success("the key was made").to_string(),
             "the key was made, but the file a can't be read (SR-FILE)"
         );
     }

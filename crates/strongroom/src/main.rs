@@ -28,7 +28,7 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 
-use args::Form;
+use args::OutputFormat;
 use commands::Tool;
 use output::{Output, Printer};
 use session::SessionManager;
@@ -51,13 +51,13 @@ fn main() -> ExitCode {
     let (printer, parsed) = if cloudhsm_cli::is_invoked() {
         (Printer::CLOUDHSM_CLI, cloudhsm_cli::read(&words))
     } else {
-        let (form, parsed) = args::read(&words);
+        let (form, parsed) = args::parse_command_line(&words);
         // AWS's tools have no text for terminals.
-        (Printer::new(if Tool::invoked().is_some() { Form::Json } else { form }), parsed)
+        (Printer::new(if Tool::invoked().is_some() { OutputFormat::Json } else { form }), parsed)
     };
 
     let success = match parsed {
-        Ok(command) => match commands::run(&SessionManager::of_one_command(), command, printer) {
+        Ok(command) => match commands::run(&SessionManager::single_command(), command, printer) {
             Ok(Output::Exit(code)) => return ExitCode::from(code),
             outcome => printer.print(outcome),
         },
@@ -67,10 +67,12 @@ fn main() -> ExitCode {
         }
         Err(error) if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => error.exit(),
         Err(error) => {
-            let names =
-                args::names_in(&args::command(), words.iter().skip(1).filter_map(|word| word.to_str()));
+            let names = args::subcommand_path(
+                &args::command(),
+                words.iter().skip(1).filter_map(|word| word.to_str()),
+            );
             let help = ["strongroom", &names, "--help"].join(" ").replace("  ", " ");
-            printer.refuse(&error.to_string(), &help)
+            printer.print_usage_error(&error.to_string(), &help)
         }
     };
     if success { ExitCode::SUCCESS } else { ExitCode::FAILURE }

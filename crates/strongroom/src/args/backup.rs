@@ -55,12 +55,12 @@ pub(crate) enum BackupCommand {
         #[command(flatten)]
         home: HomeOption,
         #[command(flatten)]
-        selection: Image,
+        selection: BackupSelector,
     },
     /// Copy a backup to one that never expires, or to a file
     Copy {
         #[command(flatten)]
-        of: OneBackup,
+        backup: OneBackup,
         /// File to write; it must not exist
         #[arg(long, value_name = "FILE")]
         to: Option<PathBuf>,
@@ -72,7 +72,7 @@ pub(crate) enum BackupCommand {
     /// Keep a backup from expiring
     Keep {
         #[command(flatten)]
-        of: OneBackup,
+        backup: OneBackup,
         /// Let the backup expire again
         #[arg(long)]
         no_longer: bool,
@@ -90,7 +90,7 @@ pub(crate) struct Restore {
     #[command(flatten)]
     pub(crate) home: HomeOption,
     #[command(flatten)]
-    pub(crate) selection: Image,
+    pub(crate) selection: BackupSelector,
     /// Restore one cluster under this name; it must not belong to a working cluster
     #[arg(long, value_name = "NAME")]
     pub(crate) name: Option<String>,
@@ -152,7 +152,7 @@ pub(crate) struct OneBackup {
 /// A backup in the home or in a file.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("image").required(true).args(["id", "file"]))]
-pub(crate) struct Image {
+pub(crate) struct BackupSelector {
     /// ID of the backup
     #[arg(long, value_name = "ID")]
     pub(crate) id: Option<String>,

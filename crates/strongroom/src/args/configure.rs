@@ -106,7 +106,7 @@ pub(crate) struct Settings {
     #[command(flatten)]
     pub(crate) library: LibraryOptions,
     #[command(flatten)]
-    pub(crate) fixed: IneffectiveOptions,
+    pub(crate) ineffective: IneffectiveOptions,
     /// File to change
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
@@ -138,7 +138,7 @@ pub(crate) struct LibraryOptions {
 impl LibraryOptions {
     /// Returns, for an option that was given, what users of other libraries than the Java provider do
     /// instead.
-    pub(crate) fn only_for_java(&self) -> Option<&'static str> {
+    pub(crate) fn java_only_message(&self) -> Option<&'static str> {
         const EXTRACTION: &str = "only the Java provider CloudHSM honors the option for key extraction. Other libraries, such as \
              SunPKCS11, read the value of a key that is extractable and not sensitive";
         (self.enable_clear_key_extraction_in_software || self.disable_clear_key_extraction_in_software)
@@ -163,7 +163,7 @@ pub(crate) struct IneffectiveOptions {
 impl IneffectiveOptions {
     /// Returns why an option that was given has no effect, and what to do. Scripts for AWS's tools must run unchanged, so
     /// `is_aws_tool` accepts the options that applications can do without.
-    pub(crate) fn problem(&self, is_aws_tool: bool) -> Option<&'static str> {
+    pub(crate) fn rejection_message(&self, is_aws_tool: bool) -> Option<&'static str> {
         const VALIDATION: &str = "the module always checks a key when an operation begins, which costs no call: leave \
              --disable-validate-key-at-init out";
         const SDK_3: &str = "the key storage provider always opens keys by their label, and reads no key reference files: leave \

@@ -221,7 +221,7 @@ pub(crate) struct Pss {
 
 impl Pss {
     /// The mask generation function's hash, and the salt's length.
-    pub(crate) fn complete(self, hash: Hash) -> (Hash, u32) {
+    pub(crate) fn with_defaults(self, hash: Hash) -> (Hash, u32) {
         let usual = u32::try_from(hash.len()).unwrap_or_default();
         (self.mgf.map_or(hash, MgfName::hash), self.salt_length.unwrap_or(usual))
     }

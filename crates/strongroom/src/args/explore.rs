@@ -115,7 +115,7 @@ pub(crate) struct Explore {
     #[arg(long, value_name = "FILE")]
     pub(crate) junit: Option<PathBuf>,
     #[command(flatten)]
-    pub(crate) new: NewCluster,
+    pub(crate) new_cluster: NewCluster,
     /// Also serve AWS CloudHSM, KMS and Private CA, and fail their calls
     #[arg(long)]
     pub(crate) aws: bool,

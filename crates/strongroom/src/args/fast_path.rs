@@ -5,7 +5,7 @@ use std::ffi::OsString;
 
 use clap::{ArgMatches, Args, Command};
 
-use super::{FormOptions, HomeOption, Run, Serve, Up};
+use super::{FormatOptions, HomeOption, Run, Serve, Up};
 
 /// Returns the matches that the whole definition would give. For other commands, errors and helps, it returns
 /// `None`.
@@ -17,14 +17,14 @@ pub(super) fn matches(words: &[OsString]) -> Option<ArgMatches> {
         "down" => HomeOption::augment_args(Command::new("down")),
         _ => return None,
     };
-    let top = FormOptions::augment_args(HomeOption::augment_args(Command::new("strongroom")));
+    let top = FormatOptions::augment_args(HomeOption::augment_args(Command::new("strongroom")));
     top.subcommand(command).try_get_matches_from(words).ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::{command, matched};
+    use crate::args::{command, from_matches};
 
     #[test]
     fn fast_path_agrees_with_the_whole_definition() {
@@ -40,7 +40,7 @@ mod tests {
             let words: Vec<_> =
                 ["strongroom"].into_iter().chain(line.split(' ')).map(OsString::from).collect();
             let [fast, whole] = [matches(&words), command().try_get_matches_from(&words).ok()]
-                .map(|matches| format!("{:?}", matches.as_ref().map(matched)));
+                .map(|matches| format!("{:?}", matches.as_ref().map(from_matches)));
             assert_eq!(fast, whole, "{line}");
         }
     }

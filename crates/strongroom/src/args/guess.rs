@@ -137,7 +137,7 @@ mod tests {
     #[test]
     fn guesses_lead_from_unknown_commands_to_known_ones() {
         let top = args::command();
-        let exists = |line: &str| args::names_in(&top, line.split(' ')) == line;
+        let exists = |line: &str| args::subcommand_path(&top, line.split(' ')) == line;
         for (guesses, commands) in GUESSES {
             assert!(!guesses.iter().any(|guess| exists(guess)), "{guesses:?}");
             assert!(

@@ -87,7 +87,7 @@ pub(crate) struct Symmetric {
     #[arg(long, value_name = "N")]
     pub(crate) key_length_bytes: u32,
     #[command(flatten)]
-    pub(crate) terms: KeyTermsArgs,
+    pub(crate) acl: KeyAclArgs,
 }
 
 /// What any one new key is given.
@@ -108,7 +108,7 @@ pub(crate) struct NewKeyArgs {
 
 /// Who else may use the key, and how many must agree.
 #[derive(Debug, Args)]
-pub(crate) struct KeyTermsArgs {
+pub(crate) struct KeyAclArgs {
     /// Crypto users who can also use the key
     #[arg(long, value_name = "NAME", num_args = 1.., value_parser = parse::<UserName>)]
     pub(crate) share_crypto_users: Vec<UserName>,

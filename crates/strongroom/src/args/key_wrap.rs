@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::key_generate::{KeyTermsArgs, NewKeyArgs};
+use super::key_generate::{KeyAclArgs, NewKeyArgs};
 use super::{Access, HashName, KeyTypeClass, MgfName};
 
 #[derive(Debug, Subcommand)]
@@ -128,7 +128,7 @@ pub(crate) struct Unwrap {
     #[arg(long, value_name = "FILE", conflicts_with = "data")]
     pub(crate) data_path: Option<PathBuf>,
     #[command(flatten)]
-    pub(crate) terms: KeyTermsArgs,
+    pub(crate) acl: KeyAclArgs,
     /// Signed quorum token for key-management of the unwrapping key
     #[arg(long, value_name = "FILE")]
     pub(crate) approval: Option<PathBuf>,

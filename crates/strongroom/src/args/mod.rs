@@ -47,7 +47,7 @@ use strongroom_model::Error;
 
 pub(crate) use access::{Access, ApprovalOption, ClusterSelector, HomeOption};
 pub(crate) use audit::{AuditCommand, Format as AuditFormat, Logs as AuditLogs};
-pub(crate) use backup::{BackupCommand, Image as BackupImage, Restore};
+pub(crate) use backup::{BackupCommand, BackupSelector, Restore};
 pub(crate) use clock::ClockCommand;
 pub(crate) use cloudhsm::CloudHsmCommand;
 pub(crate) use cluster::{ClusterCommand, Initialize, MtlsCommand};
@@ -60,11 +60,11 @@ pub(crate) use crypto::{
 pub(crate) use daemon::{Serve, Status};
 pub(crate) use explore::{Choice, Expect, Explore};
 pub(crate) use fault::{FaultCommand, NodeFault};
-pub(crate) use help::{for_manuals, or_help, with_groups};
+pub(crate) use help::{for_manuals, with_groups, with_help_or_tip};
 pub(crate) use import::{ImportCommand, ImportSoftHsm, PinArg};
 pub(crate) use key::{Encoding, KeyCommand, OneKey, Share};
 pub(crate) use key_generate::{
-    Import, ImportFile, KeyTermsArgs, NewKeyArgs, Pair, PairCommand, Symmetric, SymmetricCommand,
+    Import, ImportFile, KeyAclArgs, NewKeyArgs, Pair, PairCommand, Symmetric, SymmetricCommand,
 };
 pub(crate) use key_type_class::KeyTypeClass;
 pub(crate) use key_wrap::{Gcm, Oaep, Unwrap, UnwrapCommand, Wrap, WrapCommand};
@@ -74,7 +74,7 @@ pub(crate) use machines::{AcceptStore, Join, MoveStore, StoreCertificates, Store
 pub(crate) use names::{HashName, MgfName};
 pub(crate) use new_cluster::{NewCluster, NewUser, ProfileArg};
 pub(crate) use node::{ClusterArgs, NodeArgs, NodeCommand};
-pub(crate) use output_format::{Form, FormOptions};
+pub(crate) use output_format::{FormatOptions, OutputFormat};
 pub(crate) use probe::{Probe, ProbeCommand};
 pub(crate) use quorum::{Approve, Purpose, QuorumCommand, Scope, SignToken, TokenSignCommand};
 pub(crate) use root_keys::RootKeysCommand;
@@ -112,7 +112,7 @@ pub(crate) struct Arguments {
     #[command(flatten)]
     _home: HomeOption,
     #[command(flatten)]
-    _form: FormOptions,
+    _form: FormatOptions,
     #[command(subcommand)]
     pub(crate) command: Command,
 }
@@ -123,27 +123,33 @@ pub(crate) fn command() -> clap::Command {
 }
 
 /// Parses a command line, whose first word is the program. An error has a form, too.
-pub(crate) fn read(words: &[OsString]) -> (Form, Result<Command, clap::Error>) {
+pub(crate) fn parse_command_line(words: &[OsString]) -> (OutputFormat, Result<Command, clap::Error>) {
     let parse_whole = || command().try_get_matches_from(words).map_err(new_cluster::without_password);
     let matches = fast_path::matches(words).map_or_else(parse_whole, Ok);
-    let parsed = matches.map_err(|error| or_help(error, command, words)).and_then(|matches| {
+    let parsed = matches.map_err(|error| with_help_or_tip(error, command, words)).and_then(|matches| {
         run::check(&matches)?;
-        matched(&matches)
+        from_matches(&matches)
     });
-    parsed.map_or_else(|error| (Form::among(words.iter()), Err(error)), |(form, command)| (form, Ok(command)))
+    parsed.map_or_else(
+        |error| (OutputFormat::among(words.iter()), Err(error)),
+        |(form, command)| (form, Ok(command)),
+    )
 }
 
 /// Returns the form and the command of a line that clap has accepted. From now on, messages suggest commands
 /// for its home directory and cluster.
-pub(crate) fn matched(matches: &ArgMatches) -> Result<(Form, Command), clap::Error> {
+pub(crate) fn from_matches(matches: &ArgMatches) -> Result<(OutputFormat, Command), clap::Error> {
     crate::output::suggestions::select(matches);
     let mut command = Command::from_arg_matches(matches)?;
     audit::forget_default_format(&mut command, matches);
-    Ok((Form::of(matches)?, command))
+    Ok((OutputFormat::of(matches)?, command))
 }
 
 /// Returns the names of the commands among the words: `user create` for `user create --rloe x`.
-pub(crate) fn names_in<'w>(mut command: &clap::Command, words: impl Iterator<Item = &'w str>) -> String {
+pub(crate) fn subcommand_path<'w>(
+    mut command: &clap::Command,
+    words: impl Iterator<Item = &'w str>,
+) -> String {
     let mut names = Vec::new();
     for word in words {
         if let Some(inner) = command.find_subcommand(word) {

@@ -7,16 +7,16 @@ use clap::{ArgMatches, Args};
 
 /// The form in which the user wants a result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum OutputFormat {
     /// Text on a terminal, else JSON.
     #[default]
-    ByTerminal,
+    Auto,
     Json,
     Human,
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct FormOptions {
+pub(crate) struct FormatOptions {
     /// Print JSON, as in a pipe
     #[arg(long, global = true)]
     json: bool,
@@ -25,11 +25,11 @@ pub(crate) struct FormOptions {
     human: bool,
 }
 
-impl Form {
+impl OutputFormat {
     /// Returns the form that a parsed command line asks for. Clap misses a conflict if the name of a command stands between the options.
     pub(super) fn of(matches: &ArgMatches) -> Result<Self, clap::Error> {
         match (matches.get_flag("json"), matches.get_flag("human")) {
-            (false, false) => Ok(Self::ByTerminal),
+            (false, false) => Ok(Self::Auto),
             (true, false) => Ok(Self::Json),
             (false, true) => Ok(Self::Human),
             (true, true) => Err(clap::Error::raw(
@@ -58,22 +58,24 @@ mod tests {
     use super::*;
     use crate::args::{self, Command};
 
-    fn read(line: &str) -> (Form, Result<Command, clap::Error>) {
-        args::read(&["strongroom"].into_iter().chain(line.split(' ')).map(OsString::from).collect::<Vec<_>>())
+    fn read(line: &str) -> (OutputFormat, Result<Command, clap::Error>) {
+        args::parse_command_line(
+            &["strongroom"].into_iter().chain(line.split(' ')).map(OsString::from).collect::<Vec<_>>(),
+        )
     }
 
     #[test]
     fn the_form_can_stand_before_and_after_each_name_but_only_one() {
         for (line, form, is_valid) in [
-            ("key list", Form::ByTerminal, true),
-            ("--json key list", Form::Json, true),
-            ("key --human list", Form::Human, true),
-            ("configure -a 127.0.0.1 --json", Form::Json, true),
-            ("--json configure add-cluster", Form::Json, true),
-            ("key list --json --human", Form::Json, false),
-            ("--human key list --json", Form::Human, false),
-            ("key lsit --json", Form::Json, false),
-            ("run --nodes none -- pytest --json", Form::ByTerminal, false),
+            ("key list", OutputFormat::Auto, true),
+            ("--json key list", OutputFormat::Json, true),
+            ("key --human list", OutputFormat::Human, true),
+            ("configure -a 127.0.0.1 --json", OutputFormat::Json, true),
+            ("--json configure add-cluster", OutputFormat::Json, true),
+            ("key list --json --human", OutputFormat::Json, false),
+            ("--human key list --json", OutputFormat::Human, false),
+            ("key lsit --json", OutputFormat::Json, false),
+            ("run --nodes none -- pytest --json", OutputFormat::Auto, false),
         ] {
             let (found, command) = read(line);
             assert_eq!((found, command.is_ok()), (form, is_valid), "{line}");
@@ -84,8 +86,8 @@ mod tests {
     fn the_options_of_the_users_command_stay_its_own() {
         for line in ["run pytest --json", "run -- pytest --json", "explore -- pytest --json"] {
             let words = match read(line) {
-                (Form::ByTerminal, Ok(Command::Run(run))) => run.command,
-                (Form::ByTerminal, Ok(Command::Explore(explore))) => explore.command,
+                (OutputFormat::Auto, Ok(Command::Run(run))) => run.command,
+                (OutputFormat::Auto, Ok(Command::Explore(explore))) => explore.command,
                 other => panic!("{line}: {other:?}"),
             };
             assert_eq!(words, ["pytest", "--json"]);

@@ -58,7 +58,7 @@ framework in any language can have clusters that never outlive it.";
 #[derive(Debug, Args)]
 pub(crate) struct Run {
     #[command(flatten)]
-    pub(crate) new: NewCluster,
+    pub(crate) new_cluster: NewCluster,
     /// Also serve AWS CloudHSM, KMS and Private CA, at a free port by default
     #[arg(long, value_name = "ADDRESS", value_parser = socket_address, num_args = 0..=1, default_missing_value = "127.0.0.1:0")]
     #[arg(default_value_if("aws_https", "true", "127.0.0.1:0"))]

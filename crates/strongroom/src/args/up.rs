@@ -45,7 +45,7 @@ pub(crate) struct Up {
     #[command(flatten)]
     pub(crate) home: HomeOption,
     #[command(flatten)]
-    pub(crate) new: NewCluster,
+    pub(crate) new_cluster: NewCluster,
     /// Put new clusters into etcd, for several machines: etcd://HOST:PORT
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) store: Option<String>,

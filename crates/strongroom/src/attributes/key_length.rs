@@ -11,7 +11,11 @@ const ML_DSA: [(&str, u32, u32); 3] =
 
 /// Returns the length of a key in bytes: of the modulus, the curve's field or the secret, or that of
 /// cloudhsm-cli. `curve` is the name of an EC key's curve.
-pub(crate) fn of(key: &ObjectInfo, curve: Option<&str>, profile_settings: ProfileSettings) -> Option<u32> {
+pub(crate) fn in_bytes(
+    key: &ObjectInfo,
+    curve: Option<&str>,
+    profile_settings: ProfileSettings,
+) -> Option<u32> {
     let length = attributes::bits(key).map(|bits| bits.div_ceil(8));
     if (key.class, key.key_type, profile_settings.profile)
         == (ObjectClass::PublicKey, Some(KeyType::Rsa), Profile::CloudHsm)
@@ -25,8 +29,8 @@ pub(crate) fn of(key: &ObjectInfo, curve: Option<&str>, profile_settings: Profil
     // A private key has the length of its PKCS #8 encoding, and a public EC key that of its uncompressed
     // point.
     match (key.class, key.key_type?, curve) {
-        (ObjectClass::PublicKey, KeyType::MlDsa, _) => ml_dsa(key).map(|(_, public, _)| public),
-        (ObjectClass::PrivateKey, KeyType::MlDsa, _) => ml_dsa(key).map(|(_, _, private)| private),
+        (ObjectClass::PublicKey, KeyType::MlDsa, _) => ml_dsa_parameters(key).map(|(_, public, _)| public),
+        (ObjectClass::PrivateKey, KeyType::MlDsa, _) => ml_dsa_parameters(key).map(|(_, _, private)| private),
         (ObjectClass::PublicKey, KeyType::Ec, _) => length.map(|length| 2 * length + 1),
         (ObjectClass::PrivateKey, KeyType::Ec, Some("secp224r1")) => Some(122),
         (ObjectClass::PrivateKey, KeyType::Ec, Some("secp256k1")) => Some(135),
@@ -40,7 +44,7 @@ pub(crate) fn of(key: &ObjectInfo, curve: Option<&str>, profile_settings: Profil
 }
 
 /// Returns the name of an ML-DSA key's parameter set, and the lengths of its keys.
-pub(crate) fn ml_dsa(key: &ObjectInfo) -> Option<(&'static str, u32, u32)> {
+pub(crate) fn ml_dsa_parameters(key: &ObjectInfo) -> Option<(&'static str, u32, u32)> {
     let index = key.size.checked_sub(1).filter(|_| key.key_type == Some(KeyType::MlDsa))?;
     ML_DSA.get(index as usize).copied()
 }

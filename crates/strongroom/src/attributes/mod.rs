@@ -5,7 +5,7 @@ pub(crate) mod key_length;
 use serde_json::{Value as Json, json};
 use strongroom_model::{AttributeType, Attributes, Blob, KeyType, ObjectClass, ObjectInfo, Value};
 
-use crate::error::{CliError, ErrorCode, Remedy};
+use crate::error::{CliError, ErrorCode, Hint};
 
 /// The format of an attribute's value.
 #[derive(Clone, Copy)]
@@ -92,12 +92,12 @@ const CURVES: [(&str, &[u8]); 13] = [
 ];
 
 /// Returns the types of all attributes that [`shown`] formats.
-pub(crate) fn all() -> Vec<AttributeType> {
+pub(crate) fn known_types() -> Vec<AttributeType> {
     KNOWN.iter().map(|(_, attribute, _)| *attribute).collect()
 }
 
 /// Formats an attribute as a JSON member. Returns `None` for attributes that commands don't show.
-pub(crate) fn shown(attribute: AttributeType, value: &Value) -> Option<(&'static str, Json)> {
+pub(crate) fn to_json_member(attribute: AttributeType, value: &Value) -> Option<(&'static str, Json)> {
     let (name, _, form) = KNOWN.iter().find(|(_, known, _)| *known == attribute)?;
     let json = match (form, value) {
         (Form::Class, Value::Ulong(class)) => {
@@ -158,7 +158,7 @@ fn wrong_value(name: &str, value: &str) -> CliError {
     } else {
         format!("Write one of: {}.", choices(name).join(", "))
     };
-    error.with_remedy(Remedy::of(sentence))
+    error.with_hint(Hint::new(sentence))
 }
 
 /// Parses a list of `NAME=VALUE` into a template.
@@ -340,7 +340,7 @@ mod tests {
                 Form::KeyType => Value::Ulong(KeyType::Aes.to_ck()),
                 Form::Curve => Value::from(CURVES[1].1),
             };
-            let (shown_name, json) = shown(*attribute, &value).unwrap();
+            let (shown_name, json) = to_json_member(*attribute, &value).unwrap();
             assert_eq!(shown_name, *name);
             let text = json.as_str().map_or_else(|| json.to_string(), str::to_string);
             let filter = parse(&[&format!("attr.{name}={text}")]).unwrap();

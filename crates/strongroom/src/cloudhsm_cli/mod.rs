@@ -11,7 +11,7 @@ use clap::{Arg, Args, Command, value_parser};
 use strongroom_client::{CLOUDHSM_CLI_FILE, Caller, Config, ConfigError};
 use strongroom_os::places;
 
-use crate::args::{self, ClusterSelector, FormOptions};
+use crate::args::{self, ClusterSelector, FormatOptions};
 
 pub(crate) const NAME: &str = "cloudhsm-cli";
 pub(crate) const CONFIGURE: &str = "configure-cli";
@@ -57,7 +57,7 @@ pub(crate) fn read(words: &[OsString]) -> Result<args::Command, clap::Error> {
     let matches = command().arg(config).get_matches_from(words);
 
     NAMED_CONFIG.get_or_init(|| matches.get_one("config").cloned());
-    args::matched(&matches).map(|(_, command)| command)
+    args::from_matches(&matches).map(|(_, command)| command)
 }
 
 /// Reads its configuration.
@@ -73,7 +73,7 @@ pub(crate) fn command() -> Command {
     let all = args::command();
     let commands = all.get_subcommands().filter(|command| COMMANDS.contains(&command.get_name()));
 
-    let top = FormOptions::augment_args(ClusterSelector::augment_args(Command::new(NAME)));
+    let top = FormatOptions::augment_args(ClusterSelector::augment_args(Command::new(NAME)));
     let top = top.version(VERSION).about(ABOUT).subcommand_required(true).arg_required_else_help(true);
     without_own_help(top.subcommands(commands.map(without_own_commands)))
 }
@@ -123,7 +123,7 @@ mod tests {
             ("down", false),
         ] {
             let matches = command().no_binary_name(true).try_get_matches_from(line.split(' '));
-            assert_eq!(matches.and_then(|matches| args::matched(&matches)).is_ok(), is_valid, "{line}");
+            assert_eq!(matches.and_then(|matches| args::from_matches(&matches)).is_ok(), is_valid, "{line}");
         }
     }
 }

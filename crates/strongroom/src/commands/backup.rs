@@ -20,11 +20,11 @@ use strongroom_os::files::{self, IfExists, PRIVATE};
 
 use self::text::{deleted, table};
 use self::transfer::{Given, Staged};
-use crate::args::{BackupCommand, BackupImage};
+use crate::args::{BackupCommand, BackupSelector};
 use crate::config::secrets;
-use crate::daemon::{self, refused};
+use crate::daemon::{self, map_rejection};
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, Printer, Text, say};
+use crate::output::{Output, Printer, Text, paragraph};
 use crate::system::privileges::as_caller;
 
 /// The exit code after a backup that was made, but lacks a part.
@@ -34,31 +34,33 @@ const INCOMPLETE: u8 = 3;
 pub(crate) fn run(command: &BackupCommand, printer: Printer) -> Result<Output, CliError> {
     match command {
         BackupCommand::Create { home, cluster, to } => {
-            create(&super::home(home)?, cluster.clone(), to.as_deref(), printer)
+            create(&super::enter_home(home)?, cluster.clone(), to.as_deref(), printer)
         }
-        BackupCommand::List { home, cluster } => list(&super::home(home)?, cluster.clone()),
-        BackupCommand::Verify { home, selection } => verify(&super::home(home)?, selection),
-        BackupCommand::Copy { of, to } => {
-            let home = super::home(&of.home)?;
+        BackupCommand::List { home, cluster } => list(&super::enter_home(home)?, cluster.clone()),
+        BackupCommand::Verify { home, selection } => verify(&super::enter_home(home)?, selection),
+        BackupCommand::Copy { backup, to } => {
+            let home = super::enter_home(&backup.home)?;
             match to {
-                Some(to) => export(&home, &of.id, to),
-                None => changed(&home, Ask::Copy { id: of.id.clone(), to: None }, |copy| {
-                    format!("Copied {} to {}.", of.id, copy.id)
+                Some(to) => export(&home, &backup.id, to),
+                None => changed(&home, Ask::Copy { id: backup.id.clone(), to: None }, |copy| {
+                    format!("Copied {} to {}.", backup.id, copy.id)
                 }),
             }
         }
-        BackupCommand::Delete(of) => {
-            changed(&super::home(&of.home)?, Ask::Delete { id: of.id.clone() }, deleted)
+        BackupCommand::Delete(backup) => {
+            changed(&super::enter_home(&backup.home)?, Ask::Delete { id: backup.id.clone() }, deleted)
         }
-        BackupCommand::Undelete(of) => {
-            changed(&super::home(&of.home)?, Ask::Undelete { id: of.id.clone() }, |_| {
-                format!("Undeleted {}.", of.id)
+        BackupCommand::Undelete(backup) => {
+            changed(&super::enter_home(&backup.home)?, Ask::Undelete { id: backup.id.clone() }, |_| {
+                format!("Undeleted {}.", backup.id)
             })
         }
-        BackupCommand::Keep { of, no_longer } => {
+        BackupCommand::Keep { backup, no_longer } => {
             let effect = if *no_longer { "expires as other backups do" } else { "never expires" };
-            let ask = Ask::Keep { id: of.id.clone(), forever: !no_longer };
-            changed(&super::home(&of.home)?, ask, |_| format!("From now on, {} {effect}.", of.id))
+            let ask = Ask::Keep { id: backup.id.clone(), forever: !no_longer };
+            changed(&super::enter_home(&backup.home)?, ask, |_| {
+                format!("From now on, {} {effect}.", backup.id)
+            })
         }
         BackupCommand::Restore(options) => restore::run(options),
     }
@@ -75,17 +77,18 @@ fn create(
     let mut data = json(&made);
 
     if let Some(to) = to {
-        export(home, &made.id, to).map_err(|error| error.after(&format!("{} was created", made.id)))?;
-        text = text.say(format!("Copied it to {}.", to.display()));
+        export(home, &made.id, to)
+            .map_err(|error| error.after_success(&format!("{} was created", made.id)))?;
+        text = text.paragraph(format!("Copied it to {}.", to.display()));
         data["file"] = json!(absolute(to)?);
     }
 
     // No key depends on these files, and users may have deleted them on purpose.
     let harmless = ListedFile::OF_USERS.map(ListedFile::name);
     if made.parts.missing.iter().all(|part| harmless.contains(&part.as_str())) {
-        return Ok(text.with(data));
+        return Ok(text.with_json(data));
     }
-    printer.print(Ok(text.with(data)));
+    printer.print(Ok(text.with_json(data)));
     Ok(Output::Exit(INCOMPLETE))
 }
 
@@ -93,8 +96,8 @@ fn create(
 /// damage would bring back the former key.
 pub(super) fn after_new_key(text: Text, home: &Home, cluster: &str) -> Text {
     match one(home, Ask::Create { cluster: cluster.to_owned() }) {
-        Ok(made) => text.say(format!("Earlier backups keep the former key, and {} has the new one.", made.id)),
-        Err(error) => text.warn(format!(
+        Ok(made) => text.paragraph(format!("Earlier backups keep the former key, and {} has the new one.", made.id)),
+        Err(error) => text.warning(format!(
             "Earlier backups keep the former key, and a new one has failed: {}. Then run `strongroom backup create`.",
             error.message()
         )),
@@ -113,11 +116,12 @@ pub(super) fn disagreements(home: &Home) -> Vec<String> {
 
 fn list(home: &Home, cluster: Option<String>) -> Result<Output, CliError> {
     let all: Vec<BackupInfo> = call(home, ControlRequest::Backup(Ask::List { cluster: cluster.clone() }))
-        .map_err(refused(ErrorCode::Backup))?;
-    Ok(table(&all, cluster.as_deref()).with(json!({ "backups": all.iter().map(json).collect::<Vec<_>>() })))
+        .map_err(map_rejection(ErrorCode::Backup))?;
+    Ok(table(&all, cluster.as_deref())
+        .with_json(json!({ "backups": all.iter().map(json).collect::<Vec<_>>() })))
 }
 
-fn verify(home: &Home, selection: &BackupImage) -> Result<Output, CliError> {
+fn verify(home: &Home, selection: &BackupSelector) -> Result<Output, CliError> {
     let mut given = Given::open(selection)?;
     let needs_no_home = selection.file.is_some() && given.keys.is_some();
     let verified = if needs_no_home || daemon::status(home)?.is_none() {
@@ -126,13 +130,13 @@ fn verify(home: &Home, selection: &BackupImage) -> Result<Output, CliError> {
         let _alone = secrets::lock(home)?;
         let (source, _staged) = given.source(home)?;
         call(home, ControlRequest::Backup(Ask::Verify { source, keys: given.keys }))
-            .map_err(refused(ErrorCode::Backup))?
+            .map_err(map_rejection(ErrorCode::Backup))?
     };
     let cluster = |(name, users, objects): &(String, u64, u64)| json!({ "name": (!name.is_empty()).then_some(name), "users": users, "objects": objects });
     let api = |(name, inventory): &(String, Vec<(String, u64)>)| {
         (name.clone(), inventory.iter().map(|(kind, count)| (kind.replace(' ', "-"), *count)).collect())
     };
-    Ok(text::verified(&verified).with(json!({
+    Ok(text::verified(&verified).with_json(json!({
         "message": "The backup is intact",
         "id": verified.id,
         "cluster-serial": verified.serial,
@@ -150,7 +154,7 @@ fn verify(home: &Home, selection: &BackupImage) -> Result<Output, CliError> {
 /// Verifies an image without a daemon.
 fn verify_here(
     home: &Home,
-    selection: &BackupImage,
+    selection: &BackupSelector,
     given: Option<&KeyCopies>,
 ) -> Result<VerifiedBackup, CliError> {
     let keys = key_ring(home, given)?;
@@ -166,7 +170,7 @@ fn key_ring(home: &Home, given: Option<&KeyCopies>) -> Result<KeyRing, CliError>
     match given.map(|keys| RootKeys::from_copies(&keys.root, &keys.maker)) {
         Some(keys) => Ok(KeyRing::new(Arc::new(keys.map_err(failed)?), &[])),
         None => super::serve::key_ring(home)
-            .map_err(|error| error.then("Name the backup's root keys with --keys FOLDER")),
+            .map_err(|error| error.with_advice("Name the backup's root keys with --keys FOLDER")),
     }
 }
 
@@ -176,11 +180,11 @@ fn failed(error: impl std::error::Error) -> CliError {
 
 fn changed(home: &Home, ask: Ask, sentence: impl Fn(&BackupInfo) -> String) -> Result<Output, CliError> {
     let info = one(home, ask)?;
-    Ok(say(sentence(&info)).with(json(&info)))
+    Ok(paragraph(sentence(&info)).with_json(json(&info)))
 }
 
 fn one(home: &Home, ask: Ask) -> Result<BackupInfo, CliError> {
-    call(home, ControlRequest::Backup(ask)).map_err(refused(ErrorCode::Backup))
+    call(home, ControlRequest::Backup(ask)).map_err(map_rejection(ErrorCode::Backup))
 }
 
 /// Writes the image of a backup to a new file.
@@ -203,14 +207,17 @@ fn export(home: &Home, id: &str, to: &Path) -> Result<Output, CliError> {
         written.map(|()| copy).map_err(|error| unusable(to, "written", &error))
     };
     let copy = write().inspect_err(|_| drop(as_caller(to, || fs::remove_file(to))))?;
-    Ok(say(format!("Copied {id} to {}.", to.display())).with(json!({ "id": copy.id, "file": absolute(to)? })))
+    Ok(paragraph(format!("Copied {id} to {}.", to.display()))
+        .with_json(json!({ "id": copy.id, "file": absolute(to)? })))
 }
 
 /// Locks a home directory, in which a daemon must run.
 fn lock(home: &Home) -> Result<File, CliError> {
     match daemon::status(home)? {
         Some(_) => secrets::lock(home),
-        None => Err(refused(ErrorCode::Backup)(ControlError::NotRunning { home: home.path().to_owned() })),
+        None => {
+            Err(map_rejection(ErrorCode::Backup)(ControlError::NotRunning { home: home.path().to_owned() }))
+        }
     }
 }
 

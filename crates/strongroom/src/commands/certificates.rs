@@ -15,9 +15,9 @@ use strongroom_daemon_home::files::PUBLIC;
 use super::node::select;
 use crate::args::{ClusterSelector, Initialize};
 use crate::config::client_toml::anchor_file;
-use crate::daemon::refused;
+use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, Text, say, time};
+use crate::output::{Output, Text, format_time, paragraph};
 use crate::system::files;
 use crate::system::files::read_key_file;
 
@@ -28,7 +28,7 @@ pub(crate) fn show(selector: &ClusterSelector, save: Option<&Path>) -> Result<Ou
     let parts = parts(&found);
     let mut text = Text::new();
     if let Some(folder) = save {
-        files::create_folders(folder)?;
+        files::create_directories(folder)?;
         let folder = std::path::absolute(folder).map_err(|error| {
             CliError::new(
                 ErrorCode::File,
@@ -39,18 +39,18 @@ pub(crate) fn show(selector: &ClusterSelector, save: Option<&Path>) -> Result<Ou
             files::replace(&folder.join(file), PUBLIC, pem.as_bytes())?;
         }
         let written = parts.iter().map(|(_, file, _)| format!("  {file}\n")).collect::<String>();
-        text = text.say(format!("Wrote these files to {}:", folder.display())).copyable(written);
+        text = text.paragraph(format!("Wrote these files to {}:", folder.display())).copyable(written);
     } else {
         for (_, file, pem) in &parts {
-            text = text.gap().say(format!("{file}:")).copyable(pem);
+            text = text.blank_line().paragraph(format!("{file}:")).copyable(pem);
         }
     }
     if parts.is_empty() {
-        text = say("The cluster has no certificates.");
+        text = paragraph("The cluster has no certificates.");
     }
     let shown: Map<String, Value> =
         parts.into_iter().map(|(name, _, pem)| (name.to_owned(), Value::from(pem))).collect();
-    Ok(text.with(Value::Object(shown)))
+    Ok(text.with_json(Value::Object(shown)))
 }
 
 /// Installs the certificate that the customer's CA has signed.
@@ -66,9 +66,9 @@ pub(crate) fn initialize(arguments: &Initialize) -> Result<Output, CliError> {
         signed_cert: signed.to_pem(),
         trust_anchor: chain.iter().map(|authority| authority.to_pem()).collect(),
     };
-    call::<()>(&home, request).map_err(refused(ErrorCode::Cluster))?;
+    call::<()>(&home, request).map_err(map_rejection(ErrorCode::Cluster))?;
 
-    let text = say(match former_anchor {
+    let text = paragraph(match former_anchor {
         None => format!("Initialized cluster {cluster}. Next, run `strongroom cluster activate`."),
         Some(_) => format!("Replaced the certificate of cluster {cluster}."),
     });
@@ -79,47 +79,48 @@ pub(crate) fn initialize(arguments: &Initialize) -> Result<Output, CliError> {
         warnings.push(format!(
             "The {which} expires within a year, at {}. Before that, install a new one with \
              `strongroom cluster initialize`.",
-            time(end)
+            format_time(end)
         ));
     }
     if former_anchor.is_some_and(|former| former != anchor.to_pem()) {
         warnings.push("Clients need the new trust anchor for their next connections over TLS.".to_owned());
-        anchor_file(&home, &cluster).map_err(|error| error.after("the certificate was replaced"))?;
+        anchor_file(&home, &cluster).map_err(|error| error.after_success("the certificate was replaced"))?;
     }
 
     let mut data = json!({"message": "Cluster initialization successful"});
     if !warnings.is_empty() {
         data["warnings"] = json!(warnings);
     }
-    Ok(warnings.iter().fold(text, Text::warn).with(data))
+    Ok(warnings.iter().fold(text, Text::warning).with_json(data))
 }
 
 /// Renews a certificate of the home directory's CA, or prints the request for the customer's.
 pub(crate) fn renew(selector: &ClusterSelector, renewal: Renewal) -> Result<Output, CliError> {
     let (home, cluster) = select(&selector.home, selector.cluster.as_deref())?;
     let request = ControlRequest::RenewCertificate { cluster: cluster.clone(), renewal };
-    let found: ClusterCertificates = call(&home, request).map_err(refused(ErrorCode::Cluster))?;
+    let found: ClusterCertificates = call(&home, request).map_err(map_rejection(ErrorCode::Cluster))?;
     if let Some(csr) = found.csr {
-        let text = say(format!(
+        let text = paragraph(format!(
             "Your own CA certifies cluster {cluster}. Sign this request, and install the certificate with \
              `strongroom cluster initialize`."
         ));
         return Ok(text
             .copyable(&csr)
-            .with(json!({"cluster": cluster, "renewed": false, "cluster_csr": csr})));
+            .with_json(json!({"cluster": cluster, "renewed": false, "cluster_csr": csr})));
     }
     let end = Certificate::from_pem(&found.cluster.ok_or(ControlError::UnexpectedResponse)?)?.not_after();
-    let anchor = anchor_file(&home, &cluster).map_err(|error| error.after("the certificate was renewed"))?;
-    let text = say(format!("Renewed the certificate of cluster {cluster} until {}.", time(end)))
+    let anchor =
+        anchor_file(&home, &cluster).map_err(|error| error.after_success("the certificate was renewed"))?;
+    let text = paragraph(format!("Renewed the certificate of cluster {cluster} until {}.", format_time(end)))
         .fields(anchor.iter().map(|path| ("clients trust", path.to_string_lossy())));
     let text =
         if renewal.new_key { crate::commands::backup::after_new_key(text, &home, &cluster) } else { text };
-    Ok(text.with(json!({"cluster": cluster, "renewed": true, "expires": end, "hsm_ca_cert": anchor})))
+    Ok(text.with_json(json!({"cluster": cluster, "renewed": true, "expires": end, "hsm_ca_cert": anchor})))
 }
 
 fn of(home: &Home, cluster: &str) -> Result<ClusterCertificates, CliError> {
     call(home, ControlRequest::Certificates { cluster: cluster.to_owned() })
-        .map_err(refused(ErrorCode::Cluster))
+        .map_err(map_rejection(ErrorCode::Cluster))
 }
 
 /// Returns the member name, file name and text of each certificate that exists.

@@ -14,12 +14,12 @@ use strongroom_wire::{ClusterInfo, Extras, Request, Response};
 use super::{certificates, mtls};
 use crate::args::{ClusterCommand, ClusterSelector};
 use crate::config::secrets;
-use crate::daemon::refused;
+use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
 use crate::input::password::{self, PasswordArg, blob};
 use crate::input::prompt;
-use crate::output::Column::{Extra, Whole};
-use crate::output::{Output, Row, Text, plain, say};
+use crate::output::Column::{Fixed, Optional};
+use crate::output::{Output, Row, Text, paragraph, plain_text};
 use crate::session::{SessionManager, node_views};
 
 /// Manages a cluster as a whole. Commands that cloudhsm-cli has, too, have its output.
@@ -32,7 +32,7 @@ pub(crate) fn run(sessions: &SessionManager, command: &ClusterCommand) -> Result
             certificates::renew(selector, Renewal { new_key: *new_key, new_ca: *new_ca })
         }
         ClusterCommand::RotateMaskingKey { selector } => rotate_masking_key(selector),
-        ClusterCommand::Delete { home, cluster, yes } => delete(&super::home(home)?, cluster, *yes),
+        ClusterCommand::Delete { home, cluster, yes } => delete(&super::enter_home(home)?, cluster, *yes),
         ClusterCommand::Mtls(command) => mtls::run(sessions, command),
         ClusterCommand::HsmInfo { selector } => hsm_info(sessions, selector),
     }
@@ -43,20 +43,22 @@ fn activate(
     selector: &ClusterSelector,
     password: Option<&PasswordArg>,
 ) -> Result<Output, CliError> {
-    let session = sessions.anonymous(selector)?;
-    let password = password::new("the password of the officer admin", password)?;
-    session.done(&Extras::default(), &Request::Activate { password: blob(&password) })?;
-    let text = say(format!("Activated cluster {}. The officer admin can log in now.", session.cluster()));
-    Ok(text.with("Cluster activation successful".into()))
+    let session = sessions.connect(selector)?;
+    let password = password::read_new("the password of the officer admin", password)?;
+    session.execute(&Extras::default(), &Request::Activate { password: blob(&password) })?;
+    let text =
+        paragraph(format!("Activated cluster {}. The officer admin can log in now.", session.cluster()));
+    Ok(text.with_json("Cluster activation successful".into()))
 }
 
 fn rotate_masking_key(selector: &ClusterSelector) -> Result<Output, CliError> {
     let (home, cluster) = super::node::select(&selector.home, selector.cluster.as_deref())?;
-    let ClusterStatus { name, objects, .. } =
-        call(&home, ControlRequest::RotateMaskingKey { cluster }).map_err(refused(ErrorCode::Cluster))?;
+    let ClusterStatus { name, objects, .. } = call(&home, ControlRequest::RotateMaskingKey { cluster })
+        .map_err(map_rejection(ErrorCode::Cluster))?;
     let sealed = count(objects as usize, "token object");
-    let text = say(format!("Cluster {name} has a new masking key, which seals its {sealed}."));
-    Ok(super::backup::after_new_key(text, &home, &name).with(json!({"cluster": name, "objects": objects})))
+    let text = paragraph(format!("Cluster {name} has a new masking key, which seals its {sealed}."));
+    Ok(super::backup::after_new_key(text, &home, &name)
+        .with_json(json!({"cluster": name, "objects": objects})))
 }
 
 /// Deletes a cluster. Its table stays in `client.toml`, because the tables' positions are the slots, and its
@@ -76,34 +78,36 @@ fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliErro
     let place = if cluster.is_shared { " on all machines" } else { "" };
     confirm_deletion(name, &format!("with {objects}{place}"), is_confirmed)?;
     let request = ControlRequest::DeleteCluster { cluster: name.to_owned() };
-    let BackupInfo { id, .. } = call(home, request).map_err(refused(ErrorCode::Cluster))?;
+    let BackupInfo { id, .. } = call(home, request).map_err(map_rejection(ErrorCode::Cluster))?;
     let config = Config::from_file(&home.client_config());
     let is_first =
         config.is_ok_and(|config| matches!(&config.clusters[..], [first, _, ..] if first.name == name));
     let disagreements = super::backup::disagreements(home);
     let restore = format!("backup restore --id {id} --name {name} --nodes {}", cluster.nodes.len());
     let restore = CommandTarget::of_home(&status.home).command(&restore);
-    let mut text = say(format!("Deleted cluster {name}. To restore it:"))
+    let mut text = paragraph(format!("Deleted cluster {name}. To restore it:"))
         .copyable(format!("  {restore}"))
-        .say(format!("The backup expires as others do, unless you run `strongroom backup keep --id {id}`."));
+        .paragraph(format!(
+            "The backup expires as others do, unless you run `strongroom backup keep --id {id}`."
+        ));
     if is_first {
-        text = text.warn("It keeps slot 0, so commands still need --cluster for the other clusters.");
+        text = text.warning("It keeps slot 0, so commands still need --cluster for the other clusters.");
     }
     for warning in &disagreements {
-        text = text.warn(format!("{warning}."));
+        text = text.warning(format!("{warning}."));
     }
-    Ok(text.with(json!({"cluster": name, "backup": id, "restore": restore, "warnings": disagreements})))
+    Ok(text.with_json(json!({"cluster": name, "backup": id, "restore": restore, "warnings": disagreements})))
 }
 
 fn delete_unserved(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliError> {
     confirm_deletion(name, "without a last backup, since it can't be served", is_confirmed)?;
     let request = ControlRequest::DeleteUnserved { cluster: name.to_owned() };
-    let folder: PathBuf = call(home, request).map_err(refused(ErrorCode::Cluster))?;
+    let folder: PathBuf = call(home, request).map_err(map_rejection(ErrorCode::Cluster))?;
 
     let folder = folder.display().to_string();
-    Ok(say(format!("Deleted cluster {name}. It couldn't be served, so it has no last backup."))
-        .say(format!("Its files and audit logs are in {folder}. Its backups expire as others do."))
-        .with(json!({"cluster": name, "set_aside": folder})))
+    Ok(paragraph(format!("Deleted cluster {name}. It couldn't be served, so it has no last backup."))
+        .paragraph(format!("Its files and audit logs are in {folder}. Its backups expire as others do."))
+        .with_json(json!({"cluster": name, "set_aside": folder})))
 }
 
 fn confirm_deletion(name: &str, details: &str, is_confirmed: bool) -> Result<(), CliError> {
@@ -116,8 +120,8 @@ fn confirm_deletion(name: &str, details: &str, is_confirmed: bool) -> Result<(),
 }
 
 fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
-    let session = sessions.anonymous(selector)?;
-    let answers = node_views::ask_all(&session, &Request::Info, Response::into_cluster)?;
+    let session = sessions.connect(selector)?;
+    let answers = node_views::query_all_nodes(&session, &Request::Info, Response::into_cluster)?;
     // Containers use this command as their health check, which must not pass before a seed is loaded.
     secrets::wait_for_up(session.home())?;
 
@@ -125,17 +129,22 @@ fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Out
         answers.iter().filter_map(|(node, info)| Some(described(*node, info.as_ref()?))).collect();
     let row = |hsm: &Value| {
         let [serial, vendor, model, firmware] =
-            ["serial-number", "vendor", "model", "firmware-id"].map(|name| plain(&hsm[name]));
+            ["serial-number", "vendor", "model", "firmware-id"].map(|name| plain_text(&hsm[name]));
         let state = if hsm["fips-state"] == FIPS_STATE { "FIPS" } else { "non-FIPS" };
         Row::new(&[&serial, &firmware, &state, &vendor, &model])
     };
-    let columns =
-        [Whole("serial-number"), Whole("firmware-id"), Extra("fips-state"), Extra("vendor"), Extra("model")];
+    let columns = [
+        Fixed("serial-number"),
+        Fixed("firmware-id"),
+        Optional("fips-state"),
+        Optional("vendor"),
+        Optional("model"),
+    ];
     let mut text = Text::new().table(&columns, hsms.iter().map(row));
     for (node, _) in answers.iter().filter(|(_, info)| info.is_none()) {
-        text = text.warn(format!("Node {} doesn't answer.", node.0));
+        text = text.warning(format!("Node {} doesn't answer.", node.0));
     }
-    Ok(text.with(json!({"hsms": hsms})))
+    Ok(text.with_json(json!({"hsms": hsms})))
 }
 
 const FIPS_STATE: &str = "2 [FIPS mode with single factor authentication]";

@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use clap_complete::{Shell, generate};
 
 use crate::args::{self, Completions};
-use crate::completion::{self, Line, Offer, Word};
+use crate::completion::{self, Candidate, Candidates, Line};
 use crate::output::Output;
 
 /// The most bytes that a script can send.
@@ -37,20 +37,20 @@ fn answer(shell: Shell) -> String {
     let _ = io::stdin().take(LONGEST_QUESTION).read_to_end(&mut question);
     let question = String::from_utf8_lossy(&question);
     let (typed, replaced) = question.split_once('\0').unwrap_or((&question, ""));
-    let line = Line::read(typed).expanded();
-    let kept = Line::read(typed.strip_suffix(replaced).unwrap_or(typed));
-    let (selector, before) = completion::of_shell(&line.before);
+    let line = Line::parse(typed).expanded();
+    let kept = Line::parse(typed.strip_suffix(replaced).unwrap_or(typed));
+    let (selector, before) = completion::split_shell_words(&line.words);
     let (kind, words) =
-        match completion::offer(&args::with_groups(args::command()), &selector, before, &line.begun) {
-            Offer::Words(words) => ("words", words),
-            Offer::Beginnings(words) => ("beginnings", words),
-            Offer::Files => ("files", Vec::new()),
-            Offer::Folders => ("folders", Vec::new()),
-            Offer::Programs => ("programs", Vec::new()),
+        match completion::complete(&args::with_groups(args::command()), &selector, before, &line.partial) {
+            Candidates::Words(words) => ("words", words),
+            Candidates::Prefixes(words) => ("beginnings", words),
+            Candidates::Files => ("files", Vec::new()),
+            Candidates::Directories => ("folders", Vec::new()),
+            Candidates::Programs => ("programs", Vec::new()),
         };
     // Zsh and fish quote what they insert. Bash inserts it as it is.
-    let shown = |Word { text, about }: Word| match shell {
-        Shell::Bash => kept.quoted(text.strip_prefix(&kept.begun)?),
+    let shown = |Candidate { text, about }: Candidate| match shell {
+        Shell::Bash => kept.quoted(text.strip_prefix(&kept.partial)?),
         Shell::Zsh => {
             let text = text.replace('\\', "\\\\").replace(':', "\\:");
             Some(if about.is_empty() { text } else { format!("{text}:{}", about.replace('\\', "\\\\")) })

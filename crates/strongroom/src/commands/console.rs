@@ -8,26 +8,25 @@ use strongroom_daemon_home::Home;
 use strongroom_text::CommandTarget;
 
 use crate::args::{self, METRICS_ADDRESS};
-use crate::daemon::refused;
+use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, say};
+use crate::output::{Output, paragraph};
 
 /// A free port on the loopback.
 pub(super) const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 /// Starts the console, unless it runs, and returns its address. Or stops it.
 pub(crate) fn run(arguments: &args::Console) -> Result<Output, CliError> {
-    let home = super::home(&arguments.home)?;
+    let home = super::enter_home(&arguments.home)?;
     if arguments.stop {
-        call::<()>(&home, ControlRequest::StopConsole).map_err(refused(ErrorCode::Daemon))?;
-        return Ok(
-            say("The console is stopped, and its token is no longer valid.").with(json!({ "url": null }))
-        );
+        call::<()>(&home, ControlRequest::StopConsole).map_err(map_rejection(ErrorCode::Daemon))?;
+        return Ok(paragraph("The console is stopped, and its token is no longer valid.")
+            .with_json(json!({ "url": null })));
     }
     let url = url(&start(&home, Some(arguments.listen), None)?);
-    let text = say("The console is running. Open this address in a browser:")
+    let text = paragraph("The console is running. Open this address in a browser:")
         .copyable(url.as_str().unwrap_or_default());
-    Ok(text.with(json!({ "url": url })))
+    Ok(text.with_json(json!({ "url": url })))
 }
 
 /// Starts the console and the server for metrics, as far as they are wanted. Each has one address until the daemon ends.
@@ -42,10 +41,11 @@ pub(super) fn start(
         Err(error @ ControlError::Refused(_)) => {
             let option = if metrics.is_some() { "--metrics" } else { "--listen" };
             let remedy = format!("Choose another address, or a free port with `{option} 127.0.0.1:0`");
-            let failure = refused(ErrorCode::Daemon)(error).after("the daemon and its clusters run");
-            return Err(failure.then(&remedy));
+            let failure =
+                map_rejection(ErrorCode::Daemon)(error).after_success("the daemon and its clusters run");
+            return Err(failure.with_advice(&remedy));
         }
-        Err(error) => return Err(refused(ErrorCode::Daemon)(error)),
+        Err(error) => return Err(map_rejection(ErrorCode::Daemon)(error)),
     };
     let console_address = status.console.as_ref().map(|(address, _)| *address);
     check_address("the console", console, console_address, home)?;

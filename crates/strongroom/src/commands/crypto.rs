@@ -16,9 +16,9 @@ use crate::args::{
 };
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, say};
+use crate::output::{Output, paragraph};
 use crate::session::SessionManager;
-use crate::tokens::{from_base64, meanings, to_base64};
+use crate::tokens::{from_base64, possible_decodings, to_base64};
 
 /// Signs data and verifies signatures. The output is that of cloudhsm-cli.
 pub(crate) fn run(sessions: &SessionManager, command: &CryptoCommand) -> Result<Output, CliError> {
@@ -106,12 +106,15 @@ fn signed(
     let (session, extras) = sessions.login_with_approval(access, Role::CryptoUser, approval)?;
     let key = usable(find_one(&session, &filter, "so nothing was signed")?, &mechanism)?;
     let request = Request::Sign { operation: Operation { key, mechanism, data }, digested };
-    let signature = session.call_with(Some(key), &extras, &request)?.into_bytes()?;
+    let signature = session.call_with_extras(Some(key), &extras, &request)?.into_bytes()?;
     let signature = to_base64(&signature);
     let name = super::key::named(&session, key);
-    let text = say(format!("Signed with the key {name} {}. The signature in base64:", session.as_whom()))
-        .copyable(&signature);
-    Ok(text.with(json!({"key-reference": key.reference(), "signature": signature})))
+    let text = paragraph(format!(
+        "Signed with the key {name} {}. The signature in base64:",
+        session.describe_login()
+    ))
+    .copyable(&signature);
+    Ok(text.with_json(json!({"key-reference": key.reference(), "signature": signature})))
 }
 
 fn verify(
@@ -150,7 +153,7 @@ fn verified(
                 "--signature isn't base64: give the bytes in a file with --signature-path",
             )
         })?],
-        (None, Some(path)) => meanings(crate::system::files::read_output(path)?, "signature"),
+        (None, Some(path)) => possible_decodings(crate::system::files::read_output(path)?, "signature"),
         (None, None) => {
             return Err(CliError::new(
                 ErrorCode::Usage,
@@ -170,12 +173,12 @@ fn verified(
         let numbers = curve_bits.and_then(|bits| ecdsa_numbers(&signature, bits));
         for signature in numbers.into_iter().chain([signature]) {
             let request = Request::Verify { operation: operation.clone(), digested, signature };
-            match session.try_call_about(key, &request) {
+            match session.try_call_for_object(key, &request) {
                 Ok(response) => {
                     response.into_done()?;
                     let name = super::key::named(&session, key);
-                    let text = say(format!("The signature is valid for the key {name}."));
-                    return Ok(text.with(json!({"message": "Signature verified successfully"})));
+                    let text = paragraph(format!("The signature is valid for the key {name}."));
+                    return Ok(text.with_json(json!({"message": "Signature verified successfully"})));
                 }
                 Err(Error {
                     code: ReturnCode::SIGNATURE_INVALID | ReturnCode::SIGNATURE_LEN_RANGE, ..
@@ -203,7 +206,7 @@ fn mechanism(algorithm: Algorithm, message: &Message, pss: Option<Pss>) -> Resul
     let kind =
         spec.ok_or_else(|| CliError::new(ErrorCode::Internal, format!("no mechanism has {hash:?}")))?.kind;
     let params = pss.map_or(Params::None, |pss| {
-        let (mgf, salt) = pss.complete(hash);
+        let (mgf, salt) = pss.with_defaults(hash);
         Params::Pss { hash, mgf, salt }
     });
     Ok(Mechanism { kind, params })

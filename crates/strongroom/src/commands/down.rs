@@ -5,19 +5,22 @@ use serde_json::json;
 use crate::args::HomeOption;
 use crate::daemon;
 use crate::error::CliError;
-use crate::output::{Output, say};
+use crate::output::{Output, paragraph};
 
 /// Stops the daemon if one runs, and its service.
 pub(crate) fn run(option: &HomeOption) -> Result<Output, CliError> {
-    let home = super::home(option)?;
-    let was_running = daemon::end_with_service(&home)?;
+    let home = super::enter_home(option)?;
+    let was_running = daemon::stop_with_service(&home)?;
     let text = match was_running {
         true if strongroom_softhsm_files::homes::is_home(home.path()) => {
-            say("Stopped the token's daemon. Its keys stay.")
+            paragraph("Stopped the token's daemon. Its keys stay.")
         }
-        true => say(format!("Stopped the daemon. Its clusters and keys stay in {}.", home.path().display())),
-        false => say(format!("No daemon runs in {}.", home.path().display())),
+        true => {
+            paragraph(format!("Stopped the daemon. Its clusters and keys stay in {}.", home.path().display()))
+        }
+        false => paragraph(format!("No daemon runs in {}.", home.path().display())),
     };
-    Ok(text
-        .with(json!({"home": home.path().to_string_lossy(), "running": false, "was_running": was_running})))
+    Ok(text.with_json(
+        json!({"home": home.path().to_string_lossy(), "running": false, "was_running": was_running}),
+    ))
 }

@@ -18,10 +18,10 @@ use strongroom_model::NodeId;
 use self::nodes::NodeFaults;
 use super::node::show;
 use crate::args::{FaultCommand, NodeArgs, NodeFault};
-use crate::daemon::refused;
+use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
-use crate::output::Column::{Extra, Prose, Whole};
-use crate::output::{Output, Row, Text, say};
+use crate::output::Column::{Fixed, Optional, Wrapped};
+use crate::output::{Output, Row, Text, paragraph};
 use crate::system::files;
 
 /// Injects or ends a fault of a node, or manages the fault plan.
@@ -40,8 +40,8 @@ pub(crate) fn run(command: &FaultCommand) -> Result<Output, CliError> {
             };
             let (cluster, status) = plan(selection, load)?;
             let faults = count(status.faults.len(), "fault");
-            let text = say(format!("Loaded a plan with {faults} for cluster {cluster}."));
-            Ok(describe(text, &status).with(json!(status)))
+            let text = paragraph(format!("Loaded a plan with {faults} for cluster {cluster}."));
+            Ok(describe(text, &status).with_json(json!(status)))
         }
         FaultCommand::List(selection) => {
             let (cluster, status) = plan(selection, FaultPlanCommand::Status)?;
@@ -55,14 +55,18 @@ pub(crate) fn run(command: &FaultCommand) -> Result<Output, CliError> {
                     duration((status.age_ms / 1000) as f64)
                 ),
             };
-            Ok(with_nodes(say(sentence), &status, &NodeFaults::of(selection)))
+            Ok(with_nodes(paragraph(sentence), &status, &NodeFaults::of(selection)))
         }
         FaultCommand::Clear { nested, selection } => {
             let clear = if *nested { FaultPlanCommand::ClearNested } else { FaultPlanCommand::Clear };
             let (cluster, status) = plan(selection, clear)?;
             let has =
                 if status.source.is_some() { "its former fault plan again" } else { "no fault plan now" };
-            Ok(with_nodes(say(format!("Cluster {cluster} has {has}.")), &status, &NodeFaults::of(selection)))
+            Ok(with_nodes(
+                paragraph(format!("Cluster {cluster} has {has}.")),
+                &status,
+                &NodeFaults::of(selection),
+            ))
         }
     }
 }
@@ -139,7 +143,7 @@ pub(super) fn send(
     command: FaultPlanCommand,
 ) -> Result<FaultPlanStatus, CliError> {
     let request = ControlRequest::FaultPlan { cluster: cluster.to_owned(), command };
-    call(home, request).map_err(refused(ErrorCode::FaultPlan))
+    call(home, request).map_err(map_rejection(ErrorCode::FaultPlan))
 }
 
 /// Describes the faults of a plan, below a text.
@@ -147,16 +151,21 @@ fn describe(mut text: Text, status: &FaultPlanStatus) -> Text {
     if !status.faults.is_empty() {
         let faults = status.faults.iter();
         let rows = faults.map(|fault| Row::new(&[&fault.line, &fault.text, &fault.happened, &fault.matched]));
-        text = text.gap().table(&[Whole("line"), Prose("fault"), Whole("fired"), Extra("calls")], rows);
+        text = text
+            .blank_line()
+            .table(&[Fixed("line"), Wrapped("fault"), Fixed("fired"), Optional("calls")], rows);
     }
-    status.problems.iter().fold(text, |text, problem| text.gap().warn(format!("warning: {problem}")))
+    status
+        .problems
+        .iter()
+        .fold(text, |text, problem| text.blank_line().warning(format!("warning: {problem}")))
 }
 
 /// Describes the faults of a plan and those of the nodes, below a text.
 fn with_nodes(text: Text, status: &FaultPlanStatus, nodes: &NodeFaults) -> Output {
     let mut data = json!(status);
     data["node_faults"] = nodes.json();
-    nodes.describe(describe(text, status)).with(data)
+    nodes.describe(describe(text, status)).with_json(data)
 }
 
 /// Injects or ends a fault of a node, and returns the state of the cluster's nodes.
@@ -164,7 +173,7 @@ fn node(fault: &NodeFault) -> Result<Output, CliError> {
     let (of, fault, done) = translate(fault);
     let (_, cluster): (_, ClusterStatus) =
         target::request(&of.selection, &FaultRequest::Node(NodeId(of.node), fault), ErrorCode::Node)?;
-    Ok(show(say(format!("{done} node {} of cluster {}.", of.node, cluster.name)), &cluster))
+    Ok(show(paragraph(format!("{done} node {} of cluster {}.", of.node, cluster.name)), &cluster))
 }
 
 /// Returns the node, the request, and the words with which the sentence about it begins.

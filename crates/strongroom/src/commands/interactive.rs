@@ -3,7 +3,7 @@
 use clap::error::ErrorKind;
 use zeroize::Zeroizing;
 
-use crate::args::{self, Command, Form, Interactive};
+use crate::args::{self, Command, Interactive, OutputFormat};
 use crate::cloudhsm_cli;
 use crate::error::{CliError, ErrorCode};
 use crate::input::password;
@@ -18,16 +18,16 @@ const PROMPT: &str = "strongroom> ";
 pub(crate) fn run(arguments: &Interactive, printer: Printer) -> Result<Output, CliError> {
     let is_cloudhsm_cli = cloudhsm_cli::is_invoked();
     let (grammar, prompt) = if is_cloudhsm_cli {
-        (Grammar::of(cloudhsm_cli::command(), &arguments.selector), cloudhsm_cli::PROMPT)
+        (Grammar::with_definition(cloudhsm_cli::command(), &arguments.selector), cloudhsm_cli::PROMPT)
     } else {
         (Grammar::new(&arguments.selector), PROMPT)
     };
 
     let mut lines = Lines::new(&grammar)?;
-    let sessions = SessionManager::of_many_commands();
+    let sessions = SessionManager::interactive();
     if is_cloudhsm_cli {
         // AWS's tool connects first, and only that decides its exit code.
-        sessions.anonymous(&arguments.selector)?;
+        sessions.connect(&arguments.selector)?;
     }
 
     let mut success = true;
@@ -37,23 +37,23 @@ pub(crate) fn run(arguments: &Interactive, printer: Printer) -> Result<Output, C
         }
         // The password must be read even if the command fails, or it would be taken for the next command.
         let words = split(&line);
-        if !lines.are_typed() && words.as_ref().is_ok_and(|words| takes_password(words)) {
-            password::set_next(Some(password::next_line()?));
+        if !lines.is_terminal() && words.as_ref().is_ok_and(|words| takes_password(words)) {
+            password::set_pending_line(Some(password::next_line()?));
         }
-        let words = words.map(|words| (grammar.read(&words), words));
-        let form = words.as_ref().map_or(Form::ByTerminal, |((form, _), _)| *form);
-        let printer = printer.for_line(form, lines.are_typed());
+        let words = words.map(|words| (grammar.parse(&words), words));
+        let form = words.as_ref().map_or(OutputFormat::Auto, |((form, _), _)| *form);
+        let printer = printer.for_line(form, lines.is_terminal());
         success &= match words {
             Ok(((_, Ok(Command::Quit)), _)) => break,
             Ok(((_, Ok(command)), _)) => printer.print(carry_out(&sessions, command, printer)),
             Ok(((_, Err(error)), words)) => explain(&grammar, &words, &error, printer),
             Err(failure) => printer.print(Err(failure)),
         };
-        password::set_next(None);
+        password::set_pending_line(None);
         // The history is the caller's file, and the next command may be for another home directory.
         crate::system::privileges::leave();
     }
-    Ok(Output::Ended { success: success || is_cloudhsm_cli })
+    Ok(Output::InteractiveEnded { success: success || is_cloudhsm_cli })
 }
 
 /// Prints the help that a line has asked for, and returns true. Else it prints why the line isn't a command.
@@ -61,11 +61,11 @@ fn explain(grammar: &Grammar, words: &[Zeroizing<String>], error: &clap::Error, 
     if is_help(error.kind()) {
         return printer.print(Ok(Output::Text(error.render().to_string())));
     }
-    let names = args::names_in(grammar.tree(), words.iter().map(|word| word.as_str()));
+    let names = args::subcommand_path(grammar.tree(), words.iter().map(|word| word.as_str()));
     // Programs compare the message. The only options of these commands are `--json` and `--human`.
     let error =
         error.to_string().replace("[OPTIONS] <COMMAND>", "<COMMAND>").replace("quit [OPTIONS]", "quit");
-    printer.refuse(&error, ["help", &names].join(" ").trim_end())
+    printer.print_usage_error(&error, ["help", &names].join(" ").trim_end())
 }
 
 /// Returns true if the next line is a password.

@@ -9,7 +9,7 @@ use strongroom_os::places::client::key_storage_folder;
 
 use crate::args::KspCommand;
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, say};
+use crate::output::{Output, paragraph};
 use crate::system::libraries::{self, KSP_LIBRARY};
 
 /// Registers or unregisters the key storage provider.
@@ -22,7 +22,7 @@ pub(crate) fn run(command: &KspCommand) -> Result<Output, CliError> {
         KspCommand::Register => register(&libraries::find_ksp_library()?, &library)?,
         KspCommand::Unregister => unregister(&library)?,
     };
-    Ok(say(format!("{message}.")).with(json!({ "message": message })))
+    Ok(paragraph(format!("{message}.")).with_json(json!({ "message": message })))
 }
 
 fn register(source: &Path, library: &Path) -> Result<&'static str, CliError> {

@@ -10,13 +10,13 @@ use crate::cloudhsm_cli;
 use crate::config::secrets::Secrets;
 use crate::error::{CliError, ErrorCode};
 use crate::input::password;
-use crate::output::{Output, say};
+use crate::output::{Output, paragraph};
 use crate::session::{Session, SessionManager};
 
 /// Logs in; in interactive mode until `logout`.
 pub(crate) fn login(sessions: &SessionManager, arguments: &Login) -> Result<Output, CliError> {
     let Login { selector, username, role, .. } = arguments;
-    let session = sessions.anonymous(selector)?;
+    let session = sessions.connect(selector)?;
     if let Some(logged_in) = session.logged_in_user() {
         // AWS's tool asks first. Otherwise a scripted dialog would type the password as a command.
         if cloudhsm_cli::is_invoked() && arguments.password.is_none() {
@@ -49,25 +49,26 @@ pub(crate) fn login(sessions: &SessionManager, arguments: &Login) -> Result<Outp
         }
     };
     session.log_in(*role, username.clone(), &password, signed).map_err(|error| match is_known {
-        true => session.refused(error, *role, username),
+        true => session.saved_login_error(error, *role, username),
         false => error.into(),
     })?;
     let (user, cluster) = (named(*role, username), session.cluster());
     let text = match sessions.is_interactive() {
-        true => say(format!("Logged in to cluster {cluster} as {user}.")),
-        false => say(format!(
+        true => paragraph(format!("Logged in to cluster {cluster} as {user}.")),
+        false => paragraph(format!(
             "Cluster {cluster} accepts {user}. The login ends with this command: `strongroom interactive` keeps one."
         )),
     };
-    Ok(text.with(json!({"username": username.as_str(), "role": role.to_string()})))
+    Ok(text.with_json(json!({"username": username.as_str(), "role": role.to_string()})))
 }
 
 /// Logs out.
 pub(crate) fn logout(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
-    let session = sessions.anonymous(selector)?;
+    let session = sessions.connect(selector)?;
     session.require_login()?;
     session.log_out()?;
-    Ok(say(format!("Logged out of cluster {}.", session.cluster())).with("Logout successful".into()))
+    Ok(paragraph(format!("Logged out of cluster {}.", session.cluster()))
+        .with_json("Logout successful".into()))
 }
 
 /// Returns the saved password of a user that `up` created.
@@ -75,7 +76,7 @@ fn known_password(
     session: &Session,
     arguments: &Login,
 ) -> Result<Option<zeroize::Zeroizing<String>>, CliError> {
-    let mut secrets = Secrets::if_readable(session.home())?;
+    let mut secrets = Secrets::load_if_readable(session.home())?;
     let known = secrets.user_mut(session.cluster(), arguments.role, &arguments.username);
     Ok(known.map(|known| known.password.clone().into()))
 }

@@ -12,9 +12,9 @@ use strongroom_model::{is_managed_cluster, is_service_cluster};
 use super::{node, status};
 use crate::args::{AcceptStore, HomeOption, Join, MoveStore, StoreCommand};
 use crate::config::{client_toml, secrets};
-use crate::daemon::{self, refused};
+use crate::daemon::{self, map_rejection};
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, say};
+use crate::output::{Output, paragraph};
 use crate::system::libraries;
 
 /// The word for the home directory as a place of clusters.
@@ -22,8 +22,8 @@ const HOME: &str = "home";
 
 /// Creates an invitation for another machine.
 pub(crate) fn invite(option: &HomeOption) -> Result<Output, CliError> {
-    let home = super::home(option)?;
-    let invited: Invited = call(&home, ControlRequest::Invite).map_err(refused(ErrorCode::Store))?;
+    let home = super::enter_home(option)?;
+    let invited: Invited = call(&home, ControlRequest::Invite).map_err(map_rejection(ErrorCode::Store))?;
     let text = String::from_utf8_lossy(&invited.invitation).into_owned();
     let expires = UNIX_EPOCH + Duration::from_secs(invited.expires);
     let seconds = expires.elapsed().map_or_else(|early| early.duration().as_secs(), |_| 0);
@@ -31,13 +31,13 @@ pub(crate) fn invite(option: &HomeOption) -> Result<Output, CliError> {
         "Give this invitation to `strongroom join` on the other machine within {}, and keep it secret:",
         duration(seconds as f64)
     );
-    Ok(say(sentence).copyable(&text).with(json!({ "invitation": text, "valid_seconds": seconds })))
+    Ok(paragraph(sentence).copyable(&text).with_json(json!({ "invitation": text, "valid_seconds": seconds })))
 }
 
 /// Adds this machine to an installation.
 pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
-    let module = libraries::find()?;
-    let home = super::home(&arguments.home)?;
+    let module = libraries::find_module()?;
+    let home = super::enter_home(&arguments.home)?;
     let invitation = arguments.invitation.read()?;
     let certificates = arguments.certificates.settings(arguments.store.as_deref().unwrap_or_default());
     if let Some(status) = daemon::status(&home)? {
@@ -52,24 +52,26 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
     join_installation(&home, &super::serve::key_source(&home)?, &invitation, &certificates)
         .map_err(|error| CliError::new(ErrorCode::Store, error.to_string()))?;
     let _alone = secrets::lock(&home)?;
-    daemon::start_for(&home, daemon::StartOptions::default(), |status| {
+    daemon::start_and_run(&home, daemon::StartOptions::default(), |status| {
         let is_own = |name: &str| !is_service_cluster(name) && !is_managed_cluster(name);
         for cluster in status.clusters.iter().filter(|cluster| is_own(&cluster.name)) {
             for _ in 0..arguments.nodes {
                 let request = ControlRequest::AddNode { cluster: cluster.name.clone() };
-                call::<()>(&home, request).map_err(refused(ErrorCode::Node))?;
+                call::<()>(&home, request).map_err(map_rejection(ErrorCode::Node))?;
             }
         }
         let status = daemon::running_status(&home)?;
         client_toml::update(&home)?;
 
-        let text =
-            say(format!("This machine has joined, and serves {}.", count(status.clusters.len(), "cluster")))
-                .fields([
-                    ("module", module.display().to_string()),
-                    ("config", home.client_config().display().to_string()),
-                ]);
-        Ok(text.with(json!({
+        let text = paragraph(format!(
+            "This machine has joined, and serves {}.",
+            count(status.clusters.len(), "cluster")
+        ))
+        .fields([
+            ("module", module.display().to_string()),
+            ("config", home.client_config().display().to_string()),
+        ]);
+        Ok(text.with_json(json!({
             "home": home.path(),
             "module": module,
             "config": home.client_config(),
@@ -87,18 +89,19 @@ pub(crate) fn store(command: &StoreCommand) -> Result<Output, CliError> {
 }
 
 fn accept(arguments: &AcceptStore) -> Result<Output, CliError> {
-    let home = super::home(&arguments.home)?;
+    let home = super::enter_home(&arguments.home)?;
     if arguments.files {
-        call::<()>(&home, ControlRequest::AcceptStore(Part::Files)).map_err(refused(ErrorCode::Store))?;
+        call::<()>(&home, ControlRequest::AcceptStore(Part::Files))
+            .map_err(map_rejection(ErrorCode::Store))?;
         let message = "The daemon has given up the lost files. If a CA was among them, clients need its new certificate";
-        return Ok(say(format!("{message}.")).with(json!({ "message": message })));
+        return Ok(paragraph(format!("{message}.")).with_json(json!({ "message": message })));
     }
 
     let accept_here = |part: Part, member: &str, name: &str| {
         let message = format!("the daemon has accepted the store of {part}");
-        let text = say(format!("The daemon has accepted the store of {part}."));
-        call::<()>(&home, ControlRequest::AcceptStore(part)).map_err(refused(ErrorCode::Store))?;
-        Ok(text.with(json!({ member: name, "message": message })))
+        let text = paragraph(format!("The daemon has accepted the store of {part}."));
+        call::<()>(&home, ControlRequest::AcceptStore(part)).map_err(map_rejection(ErrorCode::Store))?;
+        Ok(text.with_json(json!({ member: name, "message": message })))
     };
     if let Some(api) = AwsApi::ALL.into_iter().find(|api| arguments.api.as_deref() == Some(api.name())) {
         return accept_here(Part::Api(api), "api", api.name());
@@ -129,9 +132,9 @@ fn accept_in_etcd(home: &Home, selected: Option<&str>, clusters: &[String]) -> R
         _ => format!("clusters {}", clusters.join(", ")),
     };
     let message = format!("the next start accepts the state that etcd has of {named}");
-    let text = say(format!("The next start accepts the state that etcd has of {named}."))
-        .say("If etcd lacks a whole cluster, `strongroom status` then names the backup that has it.");
-    Ok(text.with(json!({ "cluster": selected, "clusters": clusters, "message": message })))
+    let text = paragraph(format!("The next start accepts the state that etcd has of {named}."))
+        .paragraph("If etcd lacks a whole cluster, `strongroom status` then names the backup that has it.");
+    Ok(text.with_json(json!({ "cluster": selected, "clusters": clusters, "message": message })))
 }
 
 fn move_store(arguments: &MoveStore) -> Result<Output, CliError> {
@@ -139,13 +142,13 @@ fn move_store(arguments: &MoveStore) -> Result<Output, CliError> {
     let to_etcd = !arguments.to.trim().eq_ignore_ascii_case(HOME);
     if to_etcd {
         let settings = arguments.certificates.settings(&arguments.to);
-        call::<()>(&home, ControlRequest::UseEtcd(settings)).map_err(refused(ErrorCode::Store))?;
+        call::<()>(&home, ControlRequest::UseEtcd(settings)).map_err(map_rejection(ErrorCode::Store))?;
     }
     let request = ControlRequest::MoveStore { cluster, to_etcd };
-    let cluster: ClusterStatus = call(&home, request).map_err(refused(ErrorCode::Store))?;
+    let cluster: ClusterStatus = call(&home, request).map_err(map_rejection(ErrorCode::Store))?;
     let _alone = secrets::lock(&home)?;
     client_toml::update(&home)?;
     let place = if to_etcd { "etcd" } else { "the home directory" };
-    Ok(say(format!("The state of cluster {} is in {place} now.", cluster.name))
-        .with(status::cluster(&cluster)))
+    Ok(paragraph(format!("The state of cluster {} is in {place} now.", cluster.name))
+        .with_json(status::cluster(&cluster)))
 }

@@ -60,7 +60,7 @@ pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer)
         Command::Probe(arguments) => probe::run(&arguments),
         Command::Down(option) => down::run(&option),
         Command::Status(arguments) => status::run(&arguments, printer),
-        Command::ModulePath => Ok(Output::Text(format!("{}\n", libraries::find()?.display()))),
+        Command::ModulePath => Ok(Output::Text(format!("{}\n", libraries::find_module()?.display()))),
         Command::Serve(arguments) => serve::run(arguments),
         Command::User(command) => user::run(sessions, &command),
         Command::Key(command) => key::run(sessions, &command, printer),
@@ -93,6 +93,6 @@ pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer)
 }
 
 /// Returns the home directory that an option selects. Root acts as its owner from now on.
-pub(crate) fn home(option: &HomeOption) -> Result<Home, CliError> {
+pub(crate) fn enter_home(option: &HomeOption) -> Result<Home, CliError> {
     crate::system::privileges::enter(option.path())
 }

@@ -10,7 +10,7 @@ use strongroom_wire::{Request, Response, TrustAnchorInfo, UnexpectedResponse};
 
 use crate::args::{Access, ApprovalOption, ClusterSelector, MtlsCommand};
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, Text, plain, say};
+use crate::output::{Output, Text, paragraph, plain_text};
 use crate::session::node_views::{self, coverage};
 use crate::session::{Session, SessionManager};
 use crate::system::files::read_key_file;
@@ -27,26 +27,29 @@ pub(crate) fn run(sessions: &SessionManager, command: &MtlsCommand) -> Result<Ou
         MtlsCommand::DeregisterTrustAnchor { access, certificate_reference, approval } => {
             let reference = certificate_reference.0;
             let (session, extras) = sessions.login_with_approval(access, Role::Admin, approval)?;
-            session.done(&extras, &Request::DeregisterTrustAnchor { reference })?;
+            session.execute(&extras, &Request::DeregisterTrustAnchor { reference })?;
             let message = format!("Trust anchor with reference {reference:#04x} deregistered successfully");
-            Ok(say(format!("Deregistered the trust anchor {reference:#04x} {}.", session.as_whom()))
-                .with(json!({"message": message})))
+            Ok(paragraph(format!(
+                "Deregistered the trust anchor {reference:#04x} {}.",
+                session.describe_login()
+            ))
+            .with_json(json!({"message": message})))
         }
         MtlsCommand::ListTrustAnchors { selector } => list(sessions, selector),
         MtlsCommand::SetEnforcement { access, level, approval } => {
             let (session, extras) = sessions.login_with_approval(access, Role::Admin, approval)?;
-            session.done(&extras, &Request::SetMtlsEnforcement { level: *level })?;
+            session.execute(&extras, &Request::SetMtlsEnforcement { level: *level })?;
             let name = match level {
                 MtlsEnforcement::None => "None",
                 MtlsEnforcement::Cluster => "Cluster",
             };
             Ok(enforced(*level)
-                .with(json!({"message": format!("Mtls enforcement level set to {name} successfully")})))
+                .with_json(json!({"message": format!("Mtls enforcement level set to {name} successfully")})))
         }
         MtlsCommand::GetEnforcement { access } => {
             let session = sessions.login(access, Role::Admin)?;
             let level = session.call(&Request::MtlsEnforcement)?.into_mtls_enforcement()?;
-            Ok(enforced(level).with(json!({"mtls-enforcement-level": level.to_string()})))
+            Ok(enforced(level).with_json(json!({"mtls-enforcement-level": level.to_string()})))
         }
     }
 }
@@ -60,7 +63,7 @@ fn register(
     let file = read_key_file(path)?;
     let certificate = Blob::from(file.certificate()?.der());
     let (session, extras) = sessions.login_with_approval(access, Role::Admin, approval)?;
-    if file.is_der() && session.is_like_cloudhsm_cli()? {
+    if file.is_der() && session.imitates_cloudhsm_cli()? {
         let message = format!(
             "cloudhsm-cli takes trust anchors only as PEM: convert it with `openssl x509 -inform DER -in {}`; {}",
             file.path(),
@@ -69,33 +72,36 @@ fn register(
         return Err(CliError::new(ErrorCode::FileContent, message));
     }
     let request = Request::RegisterTrustAnchor { certificate };
-    let added = session.call_with(None, &extras, &request)?.into_trust_anchors()?;
+    let added = session.call_with_extras(None, &extras, &request)?.into_trust_anchors()?;
     let added = added.into_iter().next().ok_or(UnexpectedResponse)?;
     let anchors = seen(&session)?;
     let everywhere = anchors.get(&added.reference).is_some_and(|(_, everywhere)| *everywhere);
-    let text = say(format!("Registered the trust anchor {:#04x}.", added.reference));
-    let text = if everywhere { text } else { text.warn(NOT_EVERYWHERE) };
-    Ok(text.with(json!({"trust_anchor": shown(&added, everywhere)})))
+    let text = paragraph(format!("Registered the trust anchor {:#04x}.", added.reference));
+    let text = if everywhere { text } else { text.warning(NOT_EVERYWHERE) };
+    Ok(text.with_json(json!({"trust_anchor": shown(&added, everywhere)})))
 }
 
 fn list(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
-    let session = sessions.anonymous(selector)?;
+    let session = sessions.connect(selector)?;
     let anchors: Vec<Value> =
         seen(&session)?.values().map(|(anchor, everywhere)| shown(anchor, *everywhere)).collect();
-    let mut text = if anchors.is_empty() { say("The cluster has no trust anchors.") } else { Text::new() };
+    let mut text =
+        if anchors.is_empty() { paragraph("The cluster has no trust anchors.") } else { Text::new() };
     for anchor in &anchors {
-        text = text.gap().say(format!("Trust anchor {}:", plain(&anchor["certificate-reference"])));
-        text = text.copyable(plain(&anchor["certificate"]));
+        text = text
+            .blank_line()
+            .paragraph(format!("Trust anchor {}:", plain_text(&anchor["certificate-reference"])));
+        text = text.copyable(plain_text(&anchor["certificate"]));
         if anchor["cluster-coverage"] == node_views::INCONSISTENT {
-            text = text.warn(NOT_EVERYWHERE);
+            text = text.warning(NOT_EVERYWHERE);
         }
     }
-    Ok(text.with(json!({"trust_anchors": anchors})))
+    Ok(text.with_json(json!({"trust_anchors": anchors})))
 }
 
 /// Says what a level of enforcement means.
 fn enforced(level: MtlsEnforcement) -> Text {
-    say(match level {
+    paragraph(match level {
         MtlsEnforcement::None => {
             "The level of enforcement is none: clients need no certificate from a trust anchor."
         }
@@ -107,7 +113,7 @@ fn enforced(level: MtlsEnforcement) -> Text {
 
 /// Returns the trust anchors by reference, each with true if every node has it.
 fn seen(session: &Session) -> Result<BTreeMap<u32, (TrustAnchorInfo, bool)>, CliError> {
-    let answers = node_views::ask_all(session, &Request::TrustAnchors, Response::into_trust_anchors)?;
+    let answers = node_views::query_all_nodes(session, &Request::TrustAnchors, Response::into_trust_anchors)?;
     let mut all = BTreeMap::new();
     for anchor in answers.values().flatten().flatten() {
         let everywhere = answers.values().all(|view| view.as_ref().is_some_and(|view| view.contains(anchor)));

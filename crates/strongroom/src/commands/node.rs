@@ -8,11 +8,11 @@ use strongroom_model::NodeId;
 
 use crate::args::{ClusterArgs, HomeOption, NodeArgs, NodeCommand};
 use crate::config::{client_toml, secrets};
-use crate::daemon::{self, refused};
+use crate::daemon::{self, map_rejection};
 use crate::error::{CliError, ErrorCode};
-use crate::output::Column::{Extra, Label, Prose, Whole};
-use crate::output::{Output, Row, Text, say};
-use crate::session::selector::pick;
+use crate::output::Column::{Fixed, Label, Optional, Wrapped};
+use crate::output::{Output, Row, Text, paragraph};
+use crate::session::selector::select_cluster;
 
 /// Lists, adds and removes nodes.
 pub(crate) fn run(command: &NodeCommand) -> Result<Output, CliError> {
@@ -25,8 +25,9 @@ pub(crate) fn run(command: &NodeCommand) -> Result<Output, CliError> {
 
 fn list(selection: &ClusterArgs) -> Result<Output, CliError> {
     let (home, name) = cluster_of(selection)?;
-    let status = daemon::status(&home)?
-        .ok_or_else(|| refused(ErrorCode::Node)(ControlError::NotRunning { home: home.path().to_owned() }))?;
+    let status = daemon::status(&home)?.ok_or_else(|| {
+        map_rejection(ErrorCode::Node)(ControlError::NotRunning { home: home.path().to_owned() })
+    })?;
     let cluster = status.clusters.into_iter().find(|cluster| cluster.name == name);
     let cluster = cluster.ok_or_else(|| {
         CliError::new(
@@ -40,27 +41,27 @@ fn list(selection: &ClusterArgs) -> Result<Output, CliError> {
 fn add(selection: &ClusterArgs) -> Result<Output, CliError> {
     let (home, cluster) = cluster_of(selection)?;
     let (node, cluster): (NodeId, ClusterStatus) =
-        call(&home, ControlRequest::AddNode { cluster }).map_err(refused(ErrorCode::Node))?;
+        call(&home, ControlRequest::AddNode { cluster }).map_err(map_rejection(ErrorCode::Node))?;
     enter(&home, &cluster)?;
     let added = cluster.nodes.iter().find(|status| status.node == node);
     let added = added.ok_or(ControlError::UnexpectedResponse)?;
-    let text = say(format!("Added node {} to cluster {}.", node.0, cluster.name));
-    Ok(table(text.gap(), &cluster).with(json(added)))
+    let text = paragraph(format!("Added node {} to cluster {}.", node.0, cluster.name));
+    Ok(table(text.blank_line(), &cluster).with_json(json(added)))
 }
 
 fn remove(of: &NodeArgs) -> Result<Output, CliError> {
     let (home, cluster) = cluster_of(&of.selection)?;
     let node = NodeId(of.node);
     let cluster: ClusterStatus =
-        call(&home, ControlRequest::RemoveNode { cluster, node }).map_err(refused(ErrorCode::Node))?;
+        call(&home, ControlRequest::RemoveNode { cluster, node }).map_err(map_rejection(ErrorCode::Node))?;
     enter(&home, &cluster)?;
-    Ok(show(say(format!("Removed node {} from cluster {}.", node.0, cluster.name)), &cluster))
+    Ok(show(paragraph(format!("Removed node {} from cluster {}.", node.0, cluster.name)), &cluster))
 }
 
 /// Writes the addresses of the cluster's nodes to client.toml.
 fn enter(home: &Home, cluster: &ClusterStatus) -> Result<(), CliError> {
     let entered = secrets::lock(home).and_then(|_alone| client_toml::update(home));
-    entered.map_err(|error| error.after(&format!("the nodes of {} were changed", cluster.name)))
+    entered.map_err(|error| error.after_success(&format!("the nodes of {} were changed", cluster.name)))
 }
 
 /// Returns the home directory and the cluster that a command selects.
@@ -70,17 +71,17 @@ pub(super) fn cluster_of(selection: &ClusterArgs) -> Result<(Home, String), CliE
 
 /// Does the same as [`cluster_of`] for commands with other options.
 pub(super) fn select(home: &HomeOption, cluster: Option<&str>) -> Result<(Home, String), CliError> {
-    let home = super::home(home)?;
+    let home = super::enter_home(home)?;
     if let Some(cluster) = cluster {
         return Ok((home, cluster.to_owned()));
     }
     let config = Config::from_file(&home.client_config()).map_err(CliError::from)?;
-    Ok((home, pick(config, None)?.name))
+    Ok((home, select_cluster(config, None)?.name))
 }
 
 /// Describes the nodes of a cluster, below a text.
 pub(super) fn show(text: Text, cluster: &ClusterStatus) -> Output {
-    table(text.gap(), cluster).with(json!({
+    table(text.blank_line(), cluster).with_json(json!({
         "cluster": cluster.name,
         "revision": cluster.revision,
         "nodes": cluster.nodes.iter().map(json).collect::<Vec<_>>(),
@@ -113,11 +114,11 @@ pub(super) fn json(node: &NodeStatus) -> Value {
 /// Adds a table with a line for each node.
 pub(super) fn table(text: Text, cluster: &ClusterStatus) -> Text {
     let is_spread = cluster.nodes.iter().any(|node| node.machine.is_some());
-    let mut columns = vec![Whole("node"), Whole("state"), Prose("faults")];
+    let mut columns = vec![Fixed("node"), Fixed("state"), Wrapped("faults")];
     columns.extend(is_spread.then_some(Label("machine")));
     let has_addresses = cluster.nodes.iter().any(|node| node.address.is_some());
-    columns.extend(has_addresses.then_some(Whole("address")));
-    columns.extend(["connections", "requests", "revision", "socket"].map(Extra));
+    columns.extend(has_addresses.then_some(Fixed("address")));
+    columns.extend(["connections", "requests", "revision", "socket"].map(Optional));
     let row = |node: &NodeStatus| {
         let mut cells = vec![node.node.0.to_string(), node.state.to_string(), faults(node)];
         cells.extend(is_spread.then(|| node.machine.clone().unwrap_or_else(|| "this one".to_owned())));
@@ -132,7 +133,7 @@ pub(super) fn table(text: Text, cluster: &ClusterStatus) -> Text {
             // All are in one folder of the home directory, and their whole paths would make the table too wide.
             None => node.socket.file_name().unwrap_or_default().display().to_string(),
         });
-        Row::of(cells).in_trouble(!faults(node).is_empty())
+        Row::from_cells(cells).highlighted(!faults(node).is_empty())
     };
     text.table(&columns, cluster.nodes.iter().map(row))
 }

@@ -12,13 +12,13 @@ use super::key::find_half;
 use super::second_factor::challenges;
 use crate::args::{Access, ClusterSelector, Purpose, QuorumCommand, Scope, TokenSignCommand};
 use crate::attributes::Filter;
-use crate::error::{CliError, ErrorCode, Remedy};
-use crate::output::Column::{Extra, Label, Whole};
-use crate::output::{Output, Row, Text, plain, say};
-use crate::session::node_views::{self, INCONSISTENT, Views, coverage};
+use crate::error::{CliError, ErrorCode, Hint};
+use crate::output::Column::{Fixed, Label, Optional};
+use crate::output::{Output, Row, Text, paragraph, plain_text};
+use crate::session::node_views::{self, INCONSISTENT, NodeViews, coverage};
 use crate::session::{Session, SessionManager};
 use crate::system::files::quoted;
-use crate::tokens::{Form, write_challenges, write_token};
+use crate::tokens::{ChallengeFormat, write_challenges, write_token};
 
 /// Manages quorum tokens, quorum values and approval keys.
 pub(crate) fn run(sessions: &SessionManager, command: &QuorumCommand) -> Result<Output, CliError> {
@@ -45,28 +45,31 @@ fn token_sign(sessions: &SessionManager, command: &TokenSignCommand) -> Result<O
         TokenSignCommand::Delete { access, scope } => {
             let session = sessions.login(access, Role::Admin)?;
             let all = *scope == Scope::All;
-            session.done(&Extras::default(), &Request::DeleteQuorumTokens { all })?;
-            let text = say(format!(
+            session.execute(&Extras::default(), &Request::DeleteQuorumTokens { all })?;
+            let text = paragraph(format!(
                 "Deleted {} quorum tokens {}.",
                 if all { "all" } else { "your" },
-                session.as_whom()
+                session.describe_login()
             ));
-            Ok(text.with("Deletion of quorum token(s) successful".into()))
+            Ok(text.with_json("Deletion of quorum token(s) successful".into()))
         }
         TokenSignCommand::ListQuorumValues { selector } => list_values(sessions, selector),
         TokenSignCommand::ListTimeouts { selector } => list_timeouts(sessions, selector),
         TokenSignCommand::SetQuorumValue { access, service, value, approval } => {
             let (session, extras) = sessions.login_with_approval(access, Role::Admin, approval)?;
-            session.done(&extras, &Request::SetQuorumValue { service: *service, value: *value })?;
-            let text =
-                say(format!("The service {service} needs {} now.", count(usize::from(*value), "approval")));
-            Ok(text.with("Set quorum value successful".into()))
+            session.execute(&extras, &Request::SetQuorumValue { service: *service, value: *value })?;
+            let text = paragraph(format!(
+                "The service {service} needs {} now.",
+                count(usize::from(*value), "approval")
+            ));
+            Ok(text.with_json("Set quorum value successful".into()))
         }
         TokenSignCommand::SetTimeout { access, generated, approved } => {
             let session = sessions.login(access, Role::Admin)?;
             let request = Request::SetQuorumTimeouts { generated: *generated, approved: *approved };
-            session.done(&Extras::default(), &request)?;
-            Ok(say("Set the timeouts of quorum tokens.").with("Set token timeout successful".into()))
+            session.execute(&Extras::default(), &request)?;
+            Ok(paragraph("Set the timeouts of quorum tokens.")
+                .with_json("Set token timeout successful".into()))
         }
     }
 }
@@ -82,7 +85,8 @@ fn request(
     check_is_new(token)?;
     let session = sessions.login(access, service.approvers())?;
     let key = protected_key(&session, service, filter)?;
-    let commands = session.how_to_approve(token, session.protected(service, key)?, &BTreeSet::new())?;
+    let commands =
+        session.approval_commands(token, session.quorum_requirement(service, key)?, &BTreeSet::new())?;
 
     let data = session.call(&Request::DetachedQuorumToken { service, key })?.into_bytes()?;
     write_token(token, &data, key.map(|key| (service, key)))?;
@@ -92,7 +96,7 @@ fn request(
         session.require_login()?.user,
         token.display()
     );
-    Ok(Text::new().remedy(&Remedy { sentence, commands }).with(json!({"path": token})))
+    Ok(Text::new().hint(&Hint { message: sentence, commands }).with_json(json!({"path": token})))
 }
 
 fn check_is_new(token: &Path) -> Result<(), CliError> {
@@ -125,7 +129,7 @@ fn generate(
                 token.display()
             ),
         );
-        return Err(error.with_remedy(Remedy::of(sentence)));
+        return Err(error.with_hint(Hint::new(sentence)));
     }
 
     match purpose {
@@ -133,7 +137,7 @@ fn generate(
             let session = sessions.login(access, Role::Admin)?;
             let logged_in = session.require_login()?;
             let drawn = challenges(&session, ChallengeKind::Registration, logged_in.role, &logged_in.user)?;
-            write_challenges(token, &drawn, Form::Registration)?;
+            write_challenges(token, &drawn, ChallengeFormat::Registration)?;
         }
         Purpose::Service(service) => {
             let session = sessions.login(access, service.approvers())?;
@@ -146,12 +150,12 @@ fn generate(
         Purpose::Registration => ("Sign it with the key that you want to register", ""),
         Purpose::Service(_) => ("Each approver signs it", " --approver NAME"),
     };
-    let text = say(format!(
+    let text = paragraph(format!(
         "Wrote the token to {}. {next}, here or with `strongroom` on any machine:",
         token.display()
     ))
     .copyable(format!("  quorum token-sign sign --token {} --private-key FILE{option}", quoted(token)));
-    Ok(text.with(json!({"path": token})))
+    Ok(text.with_json(json!({"path": token})))
 }
 
 /// Returns the key that a token is for, if the service protects keys.
@@ -170,27 +174,33 @@ fn protected_key(session: &Session, service: Service, filter: &[String]) -> Resu
 
 fn list(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> {
     let session = sessions.login(access, Role::Admin)?;
-    let answers = node_views::ask_all(&session, &Request::ListQuorumTokens, Response::into_quorum_tokens)?;
+    let answers =
+        node_views::query_all_nodes(&session, &Request::ListQuorumTokens, Response::into_quorum_tokens)?;
     let tokens = merged(&answers);
     let row = |(token, coverage): &(QuorumTokenInfo, &str)| {
         let approvals = format!("{} of {}", token.approvals, token.required);
         let key = token.key.map(|key| key.reference()).unwrap_or_default();
         Row::new(&[&token.user, &token.service, &approvals, &duration(token.seconds_left as f64), &key])
-            .in_trouble(*coverage == INCONSISTENT)
-            .noted(
+            .highlighted(*coverage == INCONSISTENT)
+            .with_note(
                 (*coverage == INCONSISTENT).then(|| "a node lacks this token or doesn't answer".to_owned()),
             )
     };
-    let columns =
-        [Label("username"), Whole("service"), Whole("approvals"), Whole("time left"), Extra("key-reference")];
-    let text = Text::new().list(&columns, tokens.iter().map(row), "There are no quorum tokens.");
+    let columns = [
+        Label("username"),
+        Fixed("service"),
+        Fixed("approvals"),
+        Fixed("time left"),
+        Optional("key-reference"),
+    ];
+    let text = Text::new().table_or(&columns, tokens.iter().map(row), "There are no quorum tokens.");
     let described: Vec<Value> = tokens.iter().map(|(token, coverage)| described(token, coverage)).collect();
-    Ok(text.with(json!({"tokens": described})))
+    Ok(text.with_json(json!({"tokens": described})))
 }
 
 /// Merges the tokens of all nodes. Tokens have no name, so two of a user for the same service count as one if their ages differ
 /// by at most two seconds, as clocks do.
-fn merged(answers: &Views<Vec<QuorumTokenInfo>>) -> Vec<(QuorumTokenInfo, &'static str)> {
+fn merged(answers: &NodeViews<Vec<QuorumTokenInfo>>) -> Vec<(QuorumTokenInfo, &'static str)> {
     let Some(longest) = answers.values().flatten().max_by_key(|tokens| tokens.len()) else {
         return Vec::new();
     };
@@ -223,11 +233,12 @@ fn described(token: &QuorumTokenInfo, coverage: &str) -> Value {
 
 /// Returns the settings of all nodes that answer.
 fn settings(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Vec<QuorumSettings>, CliError> {
-    let session = sessions.anonymous(selector)?;
-    let answers = node_views::ask_all(&session, &Request::QuorumSettings, Response::into_quorum_settings)?;
+    let session = sessions.connect(selector)?;
+    let answers =
+        node_views::query_all_nodes(&session, &Request::QuorumSettings, Response::into_quorum_settings)?;
     let settings: Vec<QuorumSettings> = answers.into_values().flatten().collect();
     if settings.is_empty() {
-        return Err(session.unreachable());
+        return Err(session.unreachable_error());
     }
     Ok(settings)
 }
@@ -263,8 +274,9 @@ fn list_timeouts(sessions: &SessionManager, selector: &ClusterSelector) -> Resul
 
 /// Returns settings with their table, whose columns have these headings.
 fn shown(values: Value, name: &'static str, value: &'static str) -> Output {
-    let row =
-        |(name, value): (&String, &Value)| Row::new(&[name, &plain(value)]).in_trouble(value == INCONSISTENT);
+    let row = |(name, value): (&String, &Value)| {
+        Row::new(&[name, &plain_text(value)]).highlighted(value == INCONSISTENT)
+    };
     let rows = values.as_object().into_iter().flatten().map(row);
-    Text::new().table(&[Whole(name), Whole(value)], rows).with(values)
+    Text::new().table(&[Fixed(name), Fixed(value)], rows).with_json(values)
 }

@@ -8,15 +8,17 @@ use strongroom_daemon_home::{Home, HomeError, RootKeys, make_directory};
 use strongroom_os::files::PRIVATE_FOLDER;
 
 use crate::args::RootKeysCommand;
-use crate::daemon::{self, refused};
+use crate::daemon::{self, map_rejection};
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, say};
+use crate::output::{Output, paragraph};
 use crate::system::files;
 
 /// Replaces or generates root keys.
 pub(crate) fn run(command: &RootKeysCommand) -> Result<Output, CliError> {
     match command {
-        RootKeysCommand::Rotate { home, keys, force } => rotate(&super::home(home)?, keys.as_deref(), *force),
+        RootKeysCommand::Rotate { home, keys, force } => {
+            rotate(&super::enter_home(home)?, keys.as_deref(), *force)
+        }
         RootKeysCommand::Generate { to } => generate(&Home::new(to)),
     }
 }
@@ -32,7 +34,8 @@ pub(super) fn read(folder: &Path) -> Result<KeyCopies, CliError> {
 
 fn rotate(home: &Home, folder: Option<&Path>, force: bool) -> Result<Output, CliError> {
     let request = ControlRequest::RotateRootKeys { keys: folder.map(read).transpose()?, force };
-    let RotatedKeys { backup, external_source } = call(home, request).map_err(refused(ErrorCode::Home))?;
+    let RotatedKeys { backup, external_source } =
+        call(home, request).map_err(map_rejection(ErrorCode::Home))?;
     let mut message = match external_source {
         Some(source) => {
             format!("The next start of the daemon needs the new keys from {source}: put them there now")
@@ -46,8 +49,8 @@ fn rotate(home: &Home, folder: Option<&Path>, force: bool) -> Result<Output, Cli
     if daemon::running_status(home)?.etcd.is_some() {
         message += ". Each other machine needs the same keys: run `strongroom root-keys rotate --keys FOLDER` there, with its own --home";
     }
-    let text = say(format!("Replaced the root keys, and created {backup} under the new ones."));
-    Ok(text.warn(format!("{message}.")).with(json!({ "backup": backup, "message": message })))
+    let text = paragraph(format!("Replaced the root keys, and created {backup} under the new ones."));
+    Ok(text.warning(format!("{message}.")).with_json(json!({ "backup": backup, "message": message })))
 }
 
 fn generate(folder: &Home) -> Result<Output, CliError> {
@@ -60,6 +63,6 @@ fn generate(folder: &Home) -> Result<Output, CliError> {
     RootKeys::generate()
         .write(folder.path())
         .map_err(|error| HomeError::io("write keys to", folder.path(), error))?;
-    Ok(say(format!("Wrote root.key and maker.key to {}.", folder.path().display()))
-        .with(json!({ "files": paths })))
+    Ok(paragraph(format!("Wrote root.key and maker.key to {}.", folder.path().display()))
+        .with_json(json!({ "files": paths })))
 }

@@ -95,8 +95,8 @@ struct TemporaryCluster {
 
 impl TemporaryCluster {
     fn start(arguments: &args::Run) -> Result<Self, CliError> {
-        let module = libraries::find()?;
-        let seed = Seed::read(&arguments.new)?;
+        let module = libraries::find_module()?;
+        let seed = Seed::read(&arguments.new_cluster)?;
         let kms_seed = arguments.kms_seed.as_deref().map(SeedFile::read).transpose()?;
 
         let folder = folder();
@@ -114,14 +114,19 @@ impl TemporaryCluster {
             daemon::configure_fast_password_hashes(&home)?;
         }
         if arguments.aws.is_some() {
-            aws_settings::configure(&home, arguments.aws_https, &arguments.new.quirks, kms_seed.as_ref())?;
+            aws_settings::configure(
+                &home,
+                arguments.aws_https,
+                &arguments.new_cluster.quirks,
+                kms_seed.as_ref(),
+            )?;
         }
-        let plan = arguments.new.faults.as_deref().map(FaultPlanFile::read).transpose()?;
+        let plan = arguments.new_cluster.faults.as_deref().map(FaultPlanFile::read).transpose()?;
         let for_tokens = Options {
             plan: plan.as_ref().map(|plan| (plan.source.clone(), plan.text())),
             console: arguments.console,
             metrics: arguments.metrics.is_some(),
-            ..Options::of(&arguments.new, &home, !arguments.client.is_empty())
+            ..Options::of(&arguments.new_cluster, &home, !arguments.client.is_empty())
         };
         let tokens = RunFolder::create(&home, &for_tokens)?;
         let options = StartOptions { aws: arguments.aws.map(Some), ..StartOptions::default() };
@@ -140,7 +145,7 @@ impl TemporaryCluster {
         }
 
         cluster.described = up::bring_up(&home, &module, &seed, plan.as_ref(), &status)
-            .map_err(|failure| daemon::explained(&home, failure))?;
+            .map_err(|failure| daemon::explain_crash(&home, failure))?;
         for name in seed.clusters() {
             configure(&home, name, &arguments.client)?;
         }
@@ -232,8 +237,9 @@ impl TemporaryCluster {
         let home = self.home();
         // The test kits hold clusters. They need all PINs in the JSON.
         let shown = up::without_unseen_pins(&home, self.described.clone())?;
-        let text =
-            up::text::describe(&shown).gap().say(format!("{END_OF_INPUT} or Ctrl-C removes the cluster."));
+        let text = up::text::describe(&shown)
+            .blank_line()
+            .paragraph(format!("{END_OF_INPUT} or Ctrl-C removes the cluster."));
         self.described["environment"] = json!(self.environment);
 
         // The JUnit kit of 0.3 gives `slot` to SunPKCS11, which reads only 32 bits. Nothing but the parent
@@ -242,7 +248,7 @@ impl TemporaryCluster {
             self.described["slot"] = json!(self.described["slot"].as_u64().map(slot_alias));
         }
 
-        if !printer.print(Ok(text.with(self.described.clone()))) {
+        if !printer.print(Ok(text.with_json(self.described.clone()))) {
             return Ok(1);
         }
         // An error also means that nobody writes there any more.
@@ -375,9 +381,10 @@ fn name_inherited_options() {
 /// Sets options of the module.
 pub(super) fn configure(home: &Home, cluster: &str, options: &[(String, Setting)]) -> Result<(), CliError> {
     for (option, value) in options {
-        let changed = client_toml::change(home, cluster, |file, slot| file.set(slot, option, value.clone()));
+        let changed =
+            client_toml::edit_cluster(home, cluster, |file, slot| file.set(slot, option, value.clone()));
         let checked = changed.and_then(|()| Ok(Config::from_file(&home.client_config())?));
-        checked.map_err(|error| error.after(&format!("--client set {option}")))?;
+        checked.map_err(|error| error.after_success(&format!("--client set {option}")))?;
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use strongroom_wire::{ChallengeKind, Request, Response, SignedChallenge};
 use crate::error::CliError;
 use crate::input::prompt;
 use crate::session::{Session, node_views};
-use crate::tokens::{Form, read_signed, write_challenges};
+use crate::tokens::{ChallengeFormat, read_signed_challenges, write_challenges};
 
 const WHERE: &str = "Enter signed token file path (press enter if same as the unsigned token file)";
 
@@ -20,10 +20,10 @@ pub(crate) fn challenges(
     user: &UserName,
 ) -> Result<Vec<Blob>, CliError> {
     let request = Request::Challenge { kind, role, user: user.clone() };
-    let drawn = node_views::ask_all(session, &request, Response::into_bytes)?;
+    let drawn = node_views::query_all_nodes(session, &request, Response::into_bytes)?;
     let challenges: Vec<Blob> = drawn.into_values().flatten().collect();
     if challenges.is_empty() {
-        return Err(session.unreachable());
+        return Err(session.unreachable_error());
     }
     Ok(challenges)
 }
@@ -37,8 +37,8 @@ pub(crate) fn signed(
     token: &Path,
 ) -> Result<Vec<SignedChallenge>, CliError> {
     let drawn = challenges(session, kind, role, user)?;
-    write_challenges(token, &drawn, Form::SecondFactor)?;
+    write_challenges(token, &drawn, ChallengeFormat::SecondFactor)?;
     let answer = prompt::ask(WHERE)?;
     let path = if answer.is_empty() { token } else { Path::new(&answer) };
-    read_signed(path, Some(&drawn))
+    read_signed_challenges(path, Some(&drawn))
 }

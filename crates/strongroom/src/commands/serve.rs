@@ -20,7 +20,7 @@ pub(crate) fn run(arguments: Serve) -> Result<Output, CliError> {
     if arguments.background {
         strongroom_os::process::leave_terminal();
     }
-    if arguments.background && env::var_os(daemon::OPTIONS).is_some() {
+    if arguments.background && env::var_os(daemon::OPTIONS_VARIABLE).is_some() {
         // Whoever reads the service's journal must find the log. Standard error may be closed.
         let log = Home::new(arguments.home.path()).log();
         let _ = writeln!(io::stderr(), "a command started this daemon, so it logs to {}", log.display());

@@ -6,9 +6,9 @@ use serde_json::json;
 use strongroom_model::UserName;
 
 use crate::args::{Approve, ClusterSelector, SignToken};
-use crate::config::secrets::{Secrets, is_replaced};
+use crate::config::secrets::{Secrets, is_approval_key_replaced};
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, plain, say, time};
+use crate::output::{Output, format_time, paragraph, plain_text};
 use crate::session::selector;
 use crate::system::privileges;
 use crate::tokens::{SigningKey, TokenFile};
@@ -34,9 +34,9 @@ pub(super) fn approve(arguments: &Approve) -> Result<Output, CliError> {
 
 fn saved_key(selector: &ClusterSelector, approver: &UserName) -> Result<SigningKey, CliError> {
     let (home, config) = selector::find(selector)?;
-    let cluster = selector::pick(config, selector.cluster.as_deref())?.name;
+    let cluster = selector::select_cluster(config, selector.cluster.as_deref())?.name;
 
-    let secrets = Secrets::if_readable(&home)?;
+    let secrets = Secrets::load_if_readable(&home)?;
     let Some(key) = secrets.approval_key(&cluster, approver) else {
         let message = format!(
             "no approval key of {approver} is saved for cluster {cluster}: add --private-key FILE. If the key is \
@@ -45,14 +45,14 @@ fn saved_key(selector: &ClusterSelector, approver: &UserName) -> Result<SigningK
         return Err(CliError::new(ErrorCode::Usage, message));
     };
 
-    if is_replaced(&home, &cluster, approver, key) {
+    if is_approval_key_replaced(&home, &cluster, approver, key) {
         let message = format!(
             "the saved approval key of {approver} is no longer the one that is registered in cluster {cluster}: add \
              --private-key FILE with the registered key"
         );
         return Err(CliError::new(ErrorCode::Usage, message));
     }
-    SigningKey::saved(&home, key)
+    SigningKey::from_saved(&home, key)
 }
 
 /// Without a key, this only describes the file.
@@ -75,18 +75,22 @@ fn sign(token: &Path, key: Option<&SigningKey>, approver: Option<&UserName>) -> 
         "approvers": approvers,
     });
     let Some(subject) = subject else {
-        let text = say(done).say(
+        let text = paragraph(done).paragraph(
             "It has the form of challenges for a second factor, which don't show what they allow. Don't give \
              the signed file to anybody else.",
         );
-        return Ok(text.with(data));
+        return Ok(text.with_json(data));
     };
-    let text = say(format!("{done} It's a request of {} to {}.", subject.requester, subject.operation()))
-        .fields([
-            ("service", plain(&data["service"])),
-            ("key-reference", plain(&data["key-reference"])),
-            ("generated", format!("{} UTC", time(subject.generated))),
-            ("signatures", approvers.join(", ")),
-        ]);
-    Ok(text.with(data))
+    let text = paragraph(format!(
+        "{done} It's a request of {} to {}.",
+        subject.requester,
+        subject.describe_operation()
+    ))
+    .fields([
+        ("service", plain_text(&data["service"])),
+        ("key-reference", plain_text(&data["key-reference"])),
+        ("generated", format!("{} UTC", format_time(subject.generated))),
+        ("signatures", approvers.join(", ")),
+    ]);
+    Ok(text.with_json(data))
 }

@@ -24,7 +24,7 @@ use crate::{args, daemon};
 /// Shows the daemon and its clusters. With `--check`, it's a failure if no daemon runs, or for a
 /// trouble that [fails the check](Trouble::fails_check).
 pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, CliError> {
-    let home = super::home(&arguments.home)?;
+    let home = super::enter_home(&arguments.home)?;
     let status = daemon::status(&home)?;
     if let Some(cluster) =
         status.as_ref().and_then(|status| status.unserved.first()).filter(|_| arguments.check)
@@ -49,11 +49,11 @@ pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, 
             mark_disconnected(&mut status, &troubles);
             let has_fast_hashes = daemon::has_fast_password_hashes(&home);
             let text = text::describe(&status, &troubles, &configuration.warnings, &twins, has_fast_hashes);
-            configuration.describe(text).alone()
+            configuration.describe(text).without_json()
         }
         Some(status) => {
             let described = json(&status, &troubles, &twins, daemon::has_fast_password_hashes(&home));
-            Text::new().with(configuration.add_to(described))
+            Text::new().with_json(configuration.add_to(described))
         }
         None if arguments.check => {
             let message = format!("no daemon runs in {}: run `strongroom up`", home.path().display());
@@ -61,12 +61,12 @@ pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, 
         }
         None => {
             let text = Text::new()
-                .warn(format!("No daemon runs in {}. Start one with:", home.path().display()))
+                .warning(format!("No daemon runs in {}. Start one with:", home.path().display()))
                 .copyable(format!("  {}", CommandTarget::of_home(home.path()).command("up")));
             let described = json!({"running": false, "home": home.path().to_string_lossy()});
             configuration
                 .describe(text::with_warnings(text, &configuration.warnings))
-                .with(configuration.add_to(described))
+                .with_json(configuration.add_to(described))
         }
     })
 }
@@ -191,7 +191,7 @@ fn json(status: &Status, troubles: &[ClusterTroubles], twins: &twin::Twins, has_
 fn saved_quorums(status: &Status) -> Vec<String> {
     let home = Home::new(&status.home);
     let saved = SavedPasswords::read(&home);
-    let quorums = saved.clusters().filter(|(cluster, saved)| secrets::is_quorum(&home, cluster, saved));
+    let quorums = saved.clusters().filter(|(cluster, saved)| secrets::has_quorum(&home, cluster, saved));
     quorums.map(|(cluster, _)| cluster.to_owned()).collect()
 }
 

@@ -6,9 +6,9 @@ use std::env;
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Line {
     /// The complete words, without quotes.
-    pub(crate) before: Vec<String>,
+    pub(crate) words: Vec<String>,
     /// The word at the cursor, without quotes.
-    pub(crate) begun: String,
+    pub(crate) partial: String,
     /// Where that word begins in the line, in bytes.
     pub(crate) start: usize,
     /// The quotation mark that is open at the cursor.
@@ -17,7 +17,7 @@ pub(crate) struct Line {
 
 impl Line {
     /// Splits a line as a shell does. It runs nothing and expands nothing.
-    pub(crate) fn read(typed: &str) -> Self {
+    pub(crate) fn parse(typed: &str) -> Self {
         let mut line = Self::default();
         let mut characters = typed.char_indices();
         while let Some((at, character)) = characters.next() {
@@ -28,14 +28,14 @@ impl Line {
                     characters.next();
                     line.start = at + 2;
                 }
-                (None | Some('"'), '\\') => line.begun.extend(characters.next().map(|(_, next)| next)),
+                (None | Some('"'), '\\') => line.partial.extend(characters.next().map(|(_, next)| next)),
                 (None, ' ' | '\t' | '\n') => {
                     if at > line.start {
-                        line.before.push(std::mem::take(&mut line.begun));
+                        line.words.push(std::mem::take(&mut line.partial));
                     }
                     line.start = at + 1;
                 }
-                _ => line.begun.push(character),
+                _ => line.partial.push(character),
             }
         }
         line
@@ -43,7 +43,7 @@ impl Line {
 
     /// Replaces `~` and the variables of the environment in the complete words, so that `--home ~/test` and `--home $DIR` work.
     pub(crate) fn expanded(mut self) -> Self {
-        for word in &mut self.before {
+        for word in &mut self.words {
             *word = expand(word, |name| env::var(name).ok());
         }
         self
@@ -85,14 +85,14 @@ mod tests {
 
     #[test]
     fn a_line_can_end_anywhere() {
-        for (typed, before, begun) in [
+        for (typed, before, partial) in [
             ("", &[][..], ""),
             ("a  'b c' '' ", &["a", "b c", ""], ""),
             ("a \\\n  b=\"c d", &["a"], "b=c d"),
             ("a b\\ ü\\", &["a"], "b ü"),
         ] {
-            let line = Line::read(typed);
-            assert_eq!((line.before.join("|"), line.begun.as_str()), (before.join("|"), begun), "{typed}");
+            let line = Line::parse(typed);
+            assert_eq!((line.words.join("|"), line.partial.as_str()), (before.join("|"), partial), "{typed}");
         }
     }
 

@@ -12,7 +12,7 @@ use strongroom_model::{Handle, Role};
 use strongroom_text::visible;
 use strongroom_wire::Request;
 
-use super::Word;
+use super::Candidate;
 use crate::args::ClusterSelector;
 use crate::session::SessionManager;
 use crate::{attributes, commands, daemon, output};
@@ -36,15 +36,15 @@ pub(super) enum Wanted {
 }
 
 /// Returns what the daemon has. If that fails or takes too long, it returns nothing: the command itself will say why.
-pub(super) fn find(selector: ClusterSelector, wanted: Wanted) -> Vec<Word> {
+pub(super) fn find(selector: ClusterSelector, wanted: Wanted) -> Vec<Candidate> {
     let (sender, answer) = mpsc::channel();
     // The thread isn't joined, because the daemon may never answer.
     let _ = thread::Builder::new().spawn(move || drop(sender.send(ask(&selector, wanted))));
     answer.recv_timeout(PATIENCE).ok().flatten().unwrap_or_default()
 }
 
-fn ask(selector: &ClusterSelector, wanted: Wanted) -> Option<Vec<Word>> {
-    let home = commands::home(&selector.home).ok()?;
+fn ask(selector: &ClusterSelector, wanted: Wanted) -> Option<Vec<Candidate>> {
+    let home = commands::enter_home(&selector.home).ok()?;
     let status = || daemon::status(&home).ok().flatten();
     let configured = || {
         let config = Config::from_file(&home.client_config()).ok()?;
@@ -59,43 +59,44 @@ fn ask(selector: &ClusterSelector, wanted: Wanted) -> Option<Vec<Word>> {
     Some(match wanted {
         Wanted::Clusters => match status() {
             Some(status) => {
-                status.clusters.iter().map(|one| Word::new(&one.name, Some(one.profile))).collect()
+                status.clusters.iter().map(|one| Candidate::new(&one.name, Some(one.profile))).collect()
             }
-            None => configured()?.map(Word::plain).collect(),
+            None => configured()?.map(Candidate::plain).collect(),
         },
         Wanted::Nodes => {
             let name = cluster()?;
             let nodes = status()?.clusters.into_iter().find(|cluster| cluster.name == name)?.nodes;
-            nodes.iter().map(|node| Word::new(node.node.0.to_string(), Some(node.state))).collect()
+            nodes.iter().map(|node| Candidate::new(node.node.0.to_string(), Some(node.state))).collect()
         }
         Wanted::Backups => {
             let request = ControlRequest::Backup(BackupCommand::List { cluster: None });
             let all: Vec<BackupInfo> = call(&home, request).ok()?;
-            let about = |backup: &BackupInfo| format!("{}, {}", backup.cluster, output::time(backup.created));
-            all.iter().map(|backup| Word::new(&backup.id, Some(about(backup)))).collect()
+            let about =
+                |backup: &BackupInfo| format!("{}, {}", backup.cluster, output::format_time(backup.created));
+            all.iter().map(|backup| Candidate::new(&backup.id, Some(about(backup)))).collect()
         }
         Wanted::Users(role) => users(selector, role)?,
         // The daemon has replaced bytes that aren't UTF-8, so a filter with such a label would find nothing.
         Wanted::Labels(begins) => keys(true, begins)?
             .filter(|key| !key.label.is_empty() && !key.label.contains(char::REPLACEMENT_CHARACTER))
-            .map(|key| Word::plain(key.label))
+            .map(|key| Candidate::plain(key.label))
             .collect(),
         Wanted::References(begins) => keys(false, begins)?
             .map(|key| {
                 let label: String = key.label.chars().take(LONGEST_LABEL).collect();
                 let about = format!("{} {}", attributes::class_name(key.class), visible(&label));
-                Word::new(Handle(key.handle).reference(), Some(about))
+                Candidate::new(Handle(key.handle).reference(), Some(about))
             })
             .collect(),
     })
 }
 
-fn users(selector: &ClusterSelector, role: Option<Role>) -> Option<Vec<Word>> {
-    let session = SessionManager::of_one_command().anonymous(selector).ok()?;
+fn users(selector: &ClusterSelector, role: Option<Role>) -> Option<Vec<Candidate>> {
+    let session = SessionManager::single_command().connect(selector).ok()?;
     // This fails at once if no node runs. A request would wait for one.
     session.nodes().ok()?;
     let users = session.call(&Request::ListUsers).ok()?.into_users().ok()?;
     let users =
         users.iter().filter(|user| user.role != Role::Appliance && role.is_none_or(|role| user.role == role));
-    Some(users.map(|user| Word::new(user.name.to_string(), Some(user.role))).collect())
+    Some(users.map(|user| Candidate::new(user.name.to_string(), Some(user.role))).collect())
 }

@@ -17,19 +17,19 @@ use crate::args::{ClusterSelector, HomeOption};
 
 /// What can stand where the cursor is.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Offer {
+pub(crate) enum Candidates {
     /// One of these words.
-    Words(Vec<Word>),
+    Words(Vec<Candidate>),
     /// A word that goes on after one of these, such as `attr.label=`.
-    Beginnings(Vec<Word>),
+    Prefixes(Vec<Candidate>),
     Files,
-    Folders,
+    Directories,
     Programs,
 }
 
 /// A word that is offered, without quotes.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Word {
+pub(crate) struct Candidate {
     pub(crate) text: String,
     /// An explanation, or nothing.
     pub(crate) about: String,
@@ -53,7 +53,12 @@ struct Place<'a> {
 }
 
 /// Returns what can stand for `begun` after the words `before`, which don't include the program. `tree` must be built.
-pub(crate) fn offer(tree: &Command, usual: &ClusterSelector, before: &[String], begun: &str) -> Offer {
+pub(crate) fn complete(
+    tree: &Command,
+    usual: &ClusterSelector,
+    before: &[String],
+    partial: &str,
+) -> Candidates {
     let mut place = Place {
         command: tree,
         path: Vec::new(),
@@ -65,13 +70,13 @@ pub(crate) fn offer(tree: &Command, usual: &ClusterSelector, before: &[String], 
     };
     before.iter().for_each(|word| place.pass(word));
     // A terminal would obey the hidden characters of a label, and a new line would end the command.
-    place.offer(begun).change(|words| {
-        words.retain(|word| word.text.starts_with(begun) && !word.text.contains(is_hidden));
+    place.offer(partial).change(|words| {
+        words.retain(|word| word.text.starts_with(partial) && !word.text.contains(is_hidden));
     })
 }
 
 /// Splits a shell's words into the home directory that assignments before the program select, and the arguments.
-pub(crate) fn of_shell(words: &[String]) -> (ClusterSelector, &[String]) {
+pub(crate) fn split_shell_words(words: &[String]) -> (ClusterSelector, &[String]) {
     let (assignments, rest) = words.split_at(words.iter().take_while(|word| word.contains('=')).count());
     let assigned = |name: &str| assignments.iter().rev().find_map(|word| word.strip_prefix(name));
     let home = assigned("STRONGROOM_HOME=")
@@ -81,9 +86,9 @@ pub(crate) fn of_shell(words: &[String]) -> (ClusterSelector, &[String]) {
     (ClusterSelector { home: HomeOption { home }, cluster: None }, rest.get(1..).unwrap_or_default())
 }
 
-impl Offer {
-    fn change(mut self, change: impl FnOnce(&mut Vec<Word>)) -> Self {
-        if let Self::Words(words) | Self::Beginnings(words) = &mut self {
+impl Candidates {
+    fn change(mut self, change: impl FnOnce(&mut Vec<Candidate>)) -> Self {
+        if let Self::Words(words) | Self::Prefixes(words) = &mut self {
             change(words);
         }
         self
@@ -95,7 +100,7 @@ impl Offer {
     }
 }
 
-impl Word {
+impl Candidate {
     fn new(text: impl Into<String>, about: Option<impl ToString>) -> Self {
         Self { text: text.into(), about: about.map(|about| about.to_string()).unwrap_or_default() }
     }
@@ -131,33 +136,34 @@ impl<'a> Place<'a> {
         }
     }
 
-    fn offer(&self, begun: &str) -> Offer {
+    fn offer(&self, partial: &str) -> Candidates {
         if self.is_after_options && self.positionals > 0 {
-            return Offer::Files;
+            return Candidates::Files;
         }
-        if begun.starts_with('-') && !self.is_after_options {
-            let with_value = begun.split_once('=').and_then(|(name, value)| {
+        if partial.starts_with('-') && !self.is_after_options {
+            let with_value = partial.split_once('=').and_then(|(name, value)| {
                 Some(values::of(self, self.option_named(name)?, value).after(&format!("{name}=")))
             });
             return with_value.unwrap_or_else(|| self.options());
         }
         match self.option.or_else(|| self.positional()) {
-            Some(option) => values::of(self, option, begun),
-            None if self.command.has_subcommands() => Offer::Words(
+            Some(option) => values::of(self, option, partial),
+            None if self.command.has_subcommands() => Candidates::Words(
                 self.command
                     .get_subcommands()
-                    .map(|inner| Word::new(inner.get_name(), inner.get_about()))
+                    .map(|inner| Candidate::new(inner.get_name(), inner.get_about()))
                     .collect(),
             ),
             None => self.options(),
         }
     }
 
-    fn options(&self) -> Offer {
+    fn options(&self) -> Candidates {
         let options = self.command.get_arguments().filter(|option| !option.is_hide_set());
-        let words = options
-            .filter_map(|option| Some(Word::new(format!("--{}", option.get_long()?), option.get_help())));
-        Offer::Words(words.collect())
+        let words = options.filter_map(|option| {
+            Some(Candidate::new(format!("--{}", option.get_long()?), option.get_help()))
+        });
+        Candidates::Words(words.collect())
     }
 
     /// Returns the option with a name such as `--cluster-id` or `-a`, if it takes a value.
@@ -223,12 +229,13 @@ mod tests {
             ("explore -- ", "Programs"),
             ("run pytest --pro", "Files"),
         ] {
-            let line = Line::read(typed);
-            let shown =
-                |words: Vec<Word>, end| words.iter().map(|word| word.text.clone() + end).collect::<Vec<_>>();
-            let offered = match offer(&tree, &ClusterSelector::default(), &line.before, &line.begun) {
-                Offer::Words(words) => shown(words, "").join(" "),
-                Offer::Beginnings(words) => shown(words, "...").join(" "),
+            let line = Line::parse(typed);
+            let shown = |words: Vec<Candidate>, end| {
+                words.iter().map(|word| word.text.clone() + end).collect::<Vec<_>>()
+            };
+            let offered = match complete(&tree, &ClusterSelector::default(), &line.words, &line.partial) {
+                Candidates::Words(words) => shown(words, "").join(" "),
+                Candidates::Prefixes(words) => shown(words, "...").join(" "),
                 other => format!("{other:?}"),
             };
             assert_eq!(offered, expected, "{typed}");
@@ -237,8 +244,8 @@ mod tests {
 
     #[test]
     fn an_assignment_before_the_program_selects_the_home_directory() {
-        let line = Line::read("A=b STRONGROOM_HOME='/a b' strongroom key ");
-        let (selector, arguments) = of_shell(&line.before);
+        let line = Line::parse("A=b STRONGROOM_HOME='/a b' strongroom key ");
+        let (selector, arguments) = split_shell_words(&line.words);
         assert_eq!((selector.home.home, arguments), (Some("/a b".into()), &["key".to_owned()][..]));
     }
 }

@@ -5,7 +5,7 @@ use strongroom_explore::FailureKind;
 use strongroom_model::{Quirk, Role};
 
 use super::live::{self, Wanted};
-use super::{Offer, Place, Word};
+use super::{Candidate, Candidates, Place};
 use crate::attributes;
 
 /// Returns the values of an option that has always the same. The definition of the options leaves them out, because their types have
@@ -33,16 +33,18 @@ fn fixed(command: &str, option: &Arg) -> Vec<&'static str> {
 }
 
 /// Returns the values of an option. Those that don't begin with `begun` may be among them.
-pub(super) fn of(place: &Place<'_>, option: &Arg, begun: &str) -> Offer {
-    let ask = |wanted| Offer::Words(live::find(place.selector(), wanted));
+pub(super) fn of(place: &Place<'_>, option: &Arg, partial: &str) -> Candidates {
+    let ask = |wanted| Candidates::Words(live::find(place.selector(), wanted));
     let users = |role: &str| ask(Wanted::Users(place.given(role).and_then(|role| role.parse().ok())));
     let kind = option.get_value_names().and_then(<[_]>::first).map_or("", |name| name.as_str());
     match (&place.path[..], option.get_id().as_str()) {
         // These name something new.
         (["run" | "explore" | "import", ..], "cluster") | (["user", "create"], "username") => plain([]),
         (_, "cluster" | "source_cluster_id" | "destination_cluster_id") => ask(Wanted::Clusters),
-        (["probe", "compare"], _) => Offer::Files,
-        (_, "profile") if !fixed("", option).iter().any(|name| name.starts_with(begun)) => Offer::Files,
+        (["probe", "compare"], _) => Candidates::Files,
+        (_, "profile") if !fixed("", option).iter().any(|name| name.starts_with(partial)) => {
+            Candidates::Files
+        }
         (_, "node") => ask(Wanted::Nodes),
         (["backup", _], "id") => ask(Wanted::Backups),
         (["key", _], "username") | (_, "share_crypto_users") => ask(Wanted::Users(Some(Role::CryptoUser))),
@@ -50,33 +52,37 @@ pub(super) fn of(place: &Place<'_>, option: &Arg, begun: &str) -> Offer {
         (_, "approver") => ask(Wanted::Users(None)),
         (_, "login_username") => users("login_role"),
         (_, "attributes" | "public_attributes" | "private_attributes") => {
-            pair(begun, attribute_names(), |name, _| choices(name))
+            pair(partial, attribute_names(), |name, _| choices(name))
         }
         (["key", "set-attribute"], "value") => choices(place.given("name").unwrap_or_default()),
         (_, "quirks") => {
-            pair(begun, Quirk::ALL.iter().map(|quirk| quirk.word()), |_, _| plain(["on", "off"]))
+            pair(partial, Quirk::ALL.iter().map(|quirk| quirk.word()), |_, _| plain(["on", "off"]))
         }
         (_, "failures") => {
-            let words = FailureKind::ALL.map(|kind| Word::new(kind.name(), Some(kind.meaning())));
-            Offer::Words(words.into()).after(&begun[..begun.rfind(',').map_or(0, |comma| comma + 1)])
+            let words = FailureKind::ALL.map(|kind| Candidate::new(kind.name(), Some(kind.meaning())));
+            Candidates::Words(words.into()).after(&partial[..partial.rfind(',').map_or(0, |comma| comma + 1)])
         }
         _ if kind == "FILTER" => {
             let names = attribute_names().map(|name| format!("attr.{name}")).chain(["key-reference".into()]);
-            pair(begun, names, |name, value| match name {
+            pair(partial, names, |name, value| match name {
                 "attr.label" => ask(Wanted::Labels(value.to_owned())),
                 "key-reference" => ask(Wanted::References(value.to_owned())),
                 _ => choices(name.trim_start_matches("attr.")),
             })
         }
-        _ if matches!(kind, "DIR" | "FOLDER") => Offer::Folders,
-        _ if matches!(kind, "COMMAND" | "CMD") => Offer::Programs,
-        _ if kind == "FILES" || option.get_value_hint() == ValueHint::AnyPath => Offer::Files,
+        _ if matches!(kind, "DIR" | "FOLDER") => Candidates::Directories,
+        _ if matches!(kind, "COMMAND" | "CMD") => Candidates::Programs,
+        _ if kind == "FILES" || option.get_value_hint() == ValueHint::AnyPath => Candidates::Files,
         _ => {
             let defined = option.get_possible_values();
             let defined = defined.iter().filter(|value| !value.is_hide_set());
-            let defined = defined.map(|value| Word::new(value.get_name(), value.get_help()));
-            Offer::Words(
-                fixed(place.command.get_name(), option).into_iter().map(Word::plain).chain(defined).collect(),
+            let defined = defined.map(|value| Candidate::new(value.get_name(), value.get_help()));
+            Candidates::Words(
+                fixed(place.command.get_name(), option)
+                    .into_iter()
+                    .map(Candidate::plain)
+                    .chain(defined)
+                    .collect(),
             )
         }
     }
@@ -84,26 +90,26 @@ pub(super) fn of(place: &Place<'_>, option: &Arg, begun: &str) -> Offer {
 
 /// Completes `NAME=VALUE`. `values` gets the name and the beginning of the value.
 fn pair(
-    begun: &str,
+    partial: &str,
     names: impl Iterator<Item = impl std::fmt::Display>,
-    values: impl FnOnce(&str, &str) -> Offer,
-) -> Offer {
-    match begun.split_once('=') {
+    values: impl FnOnce(&str, &str) -> Candidates,
+) -> Candidates {
+    match partial.split_once('=') {
         Some((name, value)) => values(name, value).after(&format!("{name}=")),
-        None => Offer::Beginnings(names.map(|name| Word::plain(format!("{name}="))).collect()),
+        None => Candidates::Prefixes(names.map(|name| Candidate::plain(format!("{name}="))).collect()),
     }
 }
 
 fn attribute_names() -> impl Iterator<Item = &'static str> {
-    attributes::all().into_iter().map(attributes::name)
+    attributes::known_types().into_iter().map(attributes::name)
 }
 
-fn choices(attribute: &str) -> Offer {
+fn choices(attribute: &str) -> Candidates {
     plain(attributes::choices(attribute))
 }
 
-fn plain(words: impl IntoIterator<Item = &'static str>) -> Offer {
-    Offer::Words(words.into_iter().map(Word::plain).collect())
+fn plain(words: impl IntoIterator<Item = &'static str>) -> Candidates {
+    Candidates::Words(words.into_iter().map(Candidate::plain).collect())
 }
 
 #[cfg(test)]

@@ -24,14 +24,14 @@ pub(crate) fn update(home: &Home) -> Result<(), CliError> {
 }
 
 /// Returns the configuration that [`give_slot`] would write.
-pub(crate) fn unsaved(home: &Home, name: &str) -> Result<Config, CliError> {
+pub(crate) fn preview(home: &Home, name: &str) -> Result<Config, CliError> {
     let (file, _) = current(home, Some(name))?;
     Ok(Config::check(&home.client_config(), &file.text())?)
 }
 
 /// Does the same as [`update`], and also gives the cluster `name` a slot if it's hidden or a service's.
 /// Returns that cluster's position.
-pub(crate) fn give_slot(home: &Home, name: &str) -> Result<usize, CliError> {
+pub(crate) fn assign_slot(home: &Home, name: &str) -> Result<usize, CliError> {
     let (file, slots) = current(home, Some(name))?;
     let slot = file.slot_of(name).ok_or_else(|| unusable(home, &format!("it has no cluster {name}")))?;
 
@@ -51,7 +51,7 @@ fn current(home: &Home, wanted: Option<&str>) -> Result<(ClientFile, Slots), Cli
 /// Keeps a cluster out of the file on all machines, or ends that.
 pub(crate) fn set_hidden(home: &Home, name: &str, is_hidden: bool) -> Result<(), CliError> {
     let request = ControlRequest::SetHidden { cluster: name.to_owned(), is_hidden };
-    call(home, request).map_err(daemon::refused(ErrorCode::Cluster))
+    call(home, request).map_err(daemon::map_rejection(ErrorCode::Cluster))
 }
 
 /// Returns the configuration for a command that uses the cluster `wanted`, or else the first. What the file
@@ -70,7 +70,7 @@ pub(crate) fn load(home: &Home, wanted: Option<&str>) -> Result<Option<Config>, 
     let Some(name) = wanted.map(str::to_owned).or_else(|| file.slots().into_iter().next()) else {
         return Ok(None);
     };
-    daemon::check_served(&status, &name)?;
+    daemon::check_available(&status, &name)?;
 
     // No command here creates the clusters of the CloudHSM API or of other machines. Applications get them
     // when a command first uses them.
@@ -94,7 +94,7 @@ pub(crate) fn slot_of(home: &Home, name: &str) -> Option<usize> {
 }
 
 /// Changes the settings of a cluster. `change` gets the file and the cluster's slot.
-pub(crate) fn change(
+pub(crate) fn edit_cluster(
     home: &Home,
     name: &str,
     change: impl FnOnce(&mut ClientFile, usize),
@@ -108,7 +108,7 @@ pub(crate) fn change(
 
 /// Writes the content that a restore has planned. A damaged file is set aside.
 pub(crate) fn restore(home: &Home, content: &[u8]) -> Result<(), CliError> {
-    files::or_set_aside(&home.client_config(), read(home))?;
+    files::or_quarantine(&home.client_config(), read(home))?;
     files::replace(&home.client_config(), PUBLIC, content)
 }
 
@@ -122,7 +122,7 @@ pub(crate) fn slot_id(cluster: &ClusterStatus, index: usize) -> u64 {
 pub(crate) fn anchor_file(home: &Home, cluster: &str) -> Result<Option<PathBuf>, CliError> {
     let request = ControlRequest::Certificates { cluster: cluster.to_owned() };
     let certificates: ClusterCertificates =
-        call(home, request).map_err(daemon::refused(ErrorCode::Cluster))?;
+        call(home, request).map_err(daemon::map_rejection(ErrorCode::Cluster))?;
     let Some(anchor) = certificates.trust_anchor else { return Ok(None) };
     let has_anchor = |path: &Path| fs::read(path).is_ok_and(|content| content == anchor.as_bytes());
     if has_anchor(&home.customer_ca()) {
@@ -264,7 +264,7 @@ fn leads_to_node(config: &Config, wanted: Option<&str>) -> bool {
 }
 
 fn read(home: &Home) -> Result<ClientFile, CliError> {
-    let content = files::read_within(&home.client_config(), MAX_CONFIG_MIB)?.unwrap_or_default();
+    let content = files::read_with_limit(&home.client_config(), MAX_CONFIG_MIB)?.unwrap_or_default();
     ClientFile::parse(&content).map_err(|error| unusable(home, &error.to_string()))
 }
 
@@ -273,7 +273,7 @@ fn save(home: &Home, file: &ClientFile) -> Result<(), CliError> {
         return Ok(());
     }
 
-    daemon::note_writing(home, ListedFile::ClientConfig);
+    daemon::notify_before_write(home, ListedFile::ClientConfig);
     files::replace(&home.client_config(), PUBLIC, &file.to_bytes())?;
     // A daemon that has stopped meanwhile records the slots at its next start.
     let _ = call::<Slots>(home, ControlRequest::Slots);

@@ -38,7 +38,7 @@ pub(crate) fn load_as_module(choice: &Choice) -> Result<Config, ConfigError> {
 
 /// Returns a warning if the module wouldn't find the cluster that a command finds in `file`. Without a name,
 /// that is the first.
-pub(crate) fn mismatch(file: &Path, cluster: Option<&str>) -> Option<String> {
+pub(crate) fn mismatch_warning(file: &Path, cluster: Option<&str>) -> Option<String> {
     let of_module = for_module().ok()?;
     if real_path(&of_module.path) == real_path(file) {
         return None;

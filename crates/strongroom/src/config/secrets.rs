@@ -49,12 +49,17 @@ pub(crate) fn quorum_settings(home: &Home, cluster: &str) -> Result<QuorumSettin
 
 /// Returns whether an officer has replaced or removed a saved approval key, such as on another machine.
 /// Without a daemon that can tell, this returns false, because approving needs no cluster.
-pub(crate) fn is_replaced(home: &Home, cluster: &str, officer: &UserName, saved: &ApprovalKey) -> bool {
+pub(crate) fn is_approval_key_replaced(
+    home: &Home,
+    cluster: &str,
+    officer: &UserName,
+    saved: &ApprovalKey,
+) -> bool {
     let request = ControlRequest::ApprovalKey { cluster: cluster.to_owned(), officer: officer.clone() };
     let Ok(registered) = call::<Option<Vec<u8>>>(home, request) else { return false };
 
     // Signing reports a damaged key.
-    let Ok(public_key) = SigningKey::saved(home, saved).and_then(|key| key.public_key()) else {
+    let Ok(public_key) = SigningKey::from_saved(home, saved).and_then(|key| key.public_key()) else {
         return false;
     };
     registered.as_deref() != Some(&*public_key)
@@ -62,11 +67,11 @@ pub(crate) fn is_replaced(home: &Home, cluster: &str, officer: &UserName, saved:
 
 /// Returns whether the saved secrets of a cluster are enough to approve an operation. A password counts,
 /// because it can replace the officer's approval key.
-pub(crate) fn is_quorum(home: &Home, cluster: &str, saved: &ClusterSecrets) -> bool {
+pub(crate) fn has_quorum(home: &Home, cluster: &str, saved: &ClusterSecrets) -> bool {
     let with_password = saved.officers().map(|officer| &officer.username);
     let mut officers: BTreeSet<_> = with_password.collect();
     for (officer, key) in &saved.approval_keys {
-        if !officers.contains(officer) && !is_replaced(home, cluster, officer, key) {
+        if !officers.contains(officer) && !is_approval_key_replaced(home, cluster, officer, key) {
             officers.insert(officer);
         }
     }
@@ -128,7 +133,7 @@ impl Secrets {
     }
 
     /// Does the same as [`Self::load`], but returns no secrets to users who can't read the file: they can manage keys, too.
-    pub(crate) fn if_readable(home: &Home) -> Result<Self, CliError> {
+    pub(crate) fn load_if_readable(home: &Home) -> Result<Self, CliError> {
         match File::open(home.secrets()) {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(Self::default()),
             _ => Self::load(home),
@@ -138,7 +143,7 @@ impl Secrets {
     /// Changes the secrets while no other command can. Returns `None` if there are none that this user can
     /// read.
     pub(crate) fn update<T>(home: &Home, change: impl FnOnce(&mut Self) -> T) -> Result<Option<T>, CliError> {
-        if Self::if_readable(home)?.clusters().next().is_none() {
+        if Self::load_if_readable(home)?.clusters().next().is_none() {
             return Ok(None);
         }
 
@@ -154,14 +159,14 @@ impl Secrets {
 
     /// Writes the passwords that the daemon has chosen in a restore. The caller holds the lock.
     pub(crate) fn restore(home: &Home, content: &[u8]) -> Result<(), CliError> {
-        files::or_set_aside(&home.secrets(), Self::load(home))?;
+        files::or_quarantine(&home.secrets(), Self::load(home))?;
         // `save` would make the daemon report the restored file as incomplete.
         files::replace(&home.secrets(), PRIVATE, &SavedPasswords::parse(content).to_file())
     }
 
     /// Writes the secrets atomically.
     pub(crate) fn save(&self, home: &Home) -> Result<(), CliError> {
-        daemon::note_writing(home, ListedFile::SavedPasswords);
+        daemon::notify_before_write(home, ListedFile::SavedPasswords);
         files::replace(&home.secrets(), PRIVATE, &self.to_file())
     }
 }

@@ -28,7 +28,7 @@ pub(crate) struct TwinFile {
 
 impl TwinFile {
     /// Reads the file that the options name, if they name one.
-    pub(crate) fn of(new: &NewCluster) -> Result<Option<Self>, CliError> {
+    pub(crate) fn read(new: &NewCluster) -> Result<Option<Self>, CliError> {
         let refuse = |message| Err(CliError::new(ErrorCode::Usage, message));
         let Some(path) = new.twin_file() else {
             return if new.weak_defaults {
@@ -53,7 +53,7 @@ impl TwinFile {
     /// Makes the cluster a twin of this file.
     pub(crate) fn install(&self, home: &Home, new: &NewCluster) -> Result<(), CliError> {
         let path = home.write_twin(&new.cluster, &self.name, &self.content)?;
-        client_toml::change(home, &new.cluster, |file, slot| {
+        client_toml::edit_cluster(home, &new.cluster, |file, slot| {
             file.set(slot, "twin", path.as_str());
             file.set(slot, "weak_defaults", new.weak_defaults);
         })?;
@@ -62,9 +62,9 @@ impl TwinFile {
 }
 
 /// Keeps a new cluster from inheriting the twin of a deleted one, which has stayed for a restore.
-pub(crate) fn forget(home: &Home, cluster: &str) -> Result<(), CliError> {
+pub(crate) fn remove(home: &Home, cluster: &str) -> Result<(), CliError> {
     if describe_all(home).contains_key(cluster) {
-        client_toml::change(home, cluster, |file, slot| {
+        client_toml::edit_cluster(home, cluster, |file, slot| {
             file.unset(slot, "twin");
             file.unset(slot, "weak_defaults");
         })?;

@@ -10,9 +10,9 @@ use strongroom_daemon_control::{ControlError, ControlRequest, Status, call};
 use strongroom_daemon_home::{Home, ListedFile};
 use strongroom_os::process::{KILL_COMMAND, Process};
 
-pub(crate) use self::service::{OPTIONS, Service};
+pub(crate) use self::service::{OPTIONS_VARIABLE, Service};
 pub(crate) use self::start::{
-    StartOptions, configure_fast_password_hashes, explained, launch, launch_for, start_for,
+    StartOptions, configure_fast_password_hashes, explain_crash, launch, launch_and_run, start_and_run,
 };
 use crate::error::{CliError, ErrorCode};
 
@@ -22,7 +22,7 @@ const END_LIMIT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Turns an error of the control socket into a failure. `code` is for what the daemon refuses to do.
-pub(crate) fn refused(code: ErrorCode) -> impl FnOnce(ControlError) -> CliError {
+pub(crate) fn map_rejection(code: ErrorCode) -> impl FnOnce(ControlError) -> CliError {
     move |error| match error {
         ControlError::Refused(message) => CliError::new(code, message),
         error => error.into(),
@@ -55,13 +55,13 @@ pub(crate) fn has_fast_password_hashes(home: &Home) -> bool {
 }
 
 /// Tells the daemon that this command is about to write a file, so that the new file doesn't hide a loss.
-pub(crate) fn note_writing(home: &Home, file: ListedFile) {
+pub(crate) fn notify_before_write(home: &Home, file: ListedFile) {
     // The daemon may be stopped, or have an older version.
     let _ = call::<()>(home, ControlRequest::NoteWriting(file));
 }
 
 /// Fails if the daemon can't serve a cluster.
-pub(crate) fn check_served(status: &Status, cluster: &str) -> Result<(), CliError> {
+pub(crate) fn check_available(status: &Status, cluster: &str) -> Result<(), CliError> {
     match status.unserved.iter().find(|unserved| unserved.name == cluster) {
         Some(unserved) => Err(CliError::new(ErrorCode::Cluster, unserved.problem.as_str())),
         None => Ok(()),
@@ -74,20 +74,20 @@ fn is_end(error: &io::Error) -> bool {
 }
 
 /// Stops the daemon, and the service if the home directory has one. Returns false if no daemon was running.
-pub(crate) fn end_with_service(home: &Home) -> Result<bool, CliError> {
-    let was_running = end(home)?;
+pub(crate) fn stop_with_service(home: &Home) -> Result<bool, CliError> {
+    let was_running = stop(home)?;
     // Other users than root can't stop the service, but it ends with its daemon.
-    if let Ok(Some(service)) = Service::of(home) {
+    if let Ok(Some(service)) = Service::for_home(home) {
         service.stop()?;
     }
     Ok(was_running)
 }
 
 /// Stops the daemon and waits for its end. Returns false if none was running.
-pub(crate) fn end(home: &Home) -> Result<bool, CliError> {
+pub(crate) fn stop(home: &Home) -> Result<bool, CliError> {
     // A daemon of another version may not understand the request.
     let Some(status) = status(home)
-        .or_else(|failure| if failure.is(ErrorCode::Version) { Ok(None) } else { Err(failure) })?
+        .or_else(|failure| if failure.has_code(ErrorCode::Version) { Ok(None) } else { Err(failure) })?
     else {
         return end_holder(home);
     };

@@ -21,7 +21,7 @@ const SYSTEMD: &str = "/run/systemd/system";
 /// The unit's `EnvironmentFile`. A reboot deletes it, as it ends a daemon that `up` has started without the service.
 const SETTINGS: &str = "/run/strongroom.env";
 /// The variable in that file that has further options for `strongroom serve`.
-pub(crate) const OPTIONS: &str = "STRONGROOM_SERVE_OPTIONS";
+pub(crate) const OPTIONS_VARIABLE: &str = "STRONGROOM_SERVE_OPTIONS";
 
 /// The service, with what systemd said about it.
 pub(crate) struct Service {
@@ -40,7 +40,7 @@ impl Service {
     }
 
     /// Returns the service of a home directory, or `None` if it has none. Fails unless root runs this command.
-    pub(crate) fn of(home: &Home) -> Result<Option<Self>, CliError> {
+    pub(crate) fn for_home(home: &Home) -> Result<Option<Self>, CliError> {
         if !Self::is_installed_for(home) {
             return Ok(None);
         }
@@ -63,7 +63,7 @@ impl Service {
             );
             return Err(CliError::new(ErrorCode::Daemon, message));
         }
-        if !self.property("ExecStart").contains(OPTIONS)
+        if !self.property("ExecStart").contains(OPTIONS_VARIABLE)
             || !self.property("EnvironmentFile").contains(SETTINGS)
         {
             // Standard error may be closed.
@@ -144,7 +144,7 @@ fn is_for_daemon(name: &str) -> bool {
 /// Returns the content of an `EnvironmentFile` (systemd.exec(5)).
 fn settings(options: &[String], variables: impl Iterator<Item = (String, String)>) -> String {
     let variables = variables.filter(|(name, _)| is_for_daemon(name));
-    let lines = [(OPTIONS.to_owned(), options.join(" "))].into_iter().chain(variables);
+    let lines = [(OPTIONS_VARIABLE.to_owned(), options.join(" "))].into_iter().chain(variables);
     lines
         .map(|(name, value)| format!("{name}=\"{}\"\n", value.replace('\\', r"\\").replace('"', "\\\"")))
         .collect()

@@ -13,7 +13,7 @@ use strongroom_daemon_home::Home;
 use strongroom_os::files::{self, IfExists, PRIVATE};
 use strongroom_os::process;
 
-use super::{Service, end_with_service, status};
+use super::{Service, status, stop_with_service};
 use crate::error::{CliError, ErrorCode};
 use crate::system::privileges;
 
@@ -65,12 +65,12 @@ enum Waited {
 }
 
 /// Starts the daemon and does something with it. If that fails and there is no cluster to serve, the daemon is stopped.
-pub(crate) fn start_for<T>(
+pub(crate) fn start_and_run<T>(
     home: &Home,
     options: StartOptions,
     work: impl FnOnce(Status) -> Result<T, CliError>,
 ) -> Result<T, CliError> {
-    let Some(service) = Service::of(home)? else { return launch_for(home, options, work) };
+    let Some(service) = Service::for_home(home)? else { return launch_and_run(home, options, work) };
     let status = start_service(&service, home, options)?;
     // If root has just created the home directory, systemd has given it to the service's user.
     privileges::enter(home.path())?;
@@ -78,7 +78,7 @@ pub(crate) fn start_for<T>(
 }
 
 /// Does what [`start_for`] does, but the daemon is always a child of this process.
-pub(crate) fn launch_for<T>(
+pub(crate) fn launch_and_run<T>(
     home: &Home,
     options: StartOptions,
     work: impl FnOnce(Status) -> Result<T, CliError>,
@@ -187,10 +187,10 @@ fn wait(home: &Home, mut died: impl FnMut() -> Option<String>) -> Result<Waited,
 
 /// Stops a daemon that has nothing to serve after a failure, and returns the failure.
 fn clean_up<T>(home: &Home, error: CliError) -> Result<T, CliError> {
-    let error = explained(home, error);
+    let error = explain_crash(home, error);
     // A damaged cluster can be restored while the daemon runs.
     if status(home)?.is_some_and(|status| status.clusters.is_empty() && status.unserved.is_empty()) {
-        end_with_service(home)?;
+        stop_with_service(home)?;
     }
     Err(error)
 }
@@ -216,8 +216,8 @@ fn spawn(home: &Home, options: StartOptions, is_temporary: bool, log: &File) -> 
 }
 
 /// Returns the reason of a failure: the end of the daemon, if it has died since this command started it.
-pub(crate) fn explained(home: &Home, error: CliError) -> CliError {
-    if home.is_taken() || !error.is(ErrorCode::Daemon) {
+pub(crate) fn explain_crash(home: &Home, error: CliError) -> CliError {
+    if home.is_taken() || !error.has_code(ErrorCode::Daemon) {
         return error;
     }
     let Ok(mut log) = File::open(home.log()) else { return error };
@@ -233,7 +233,7 @@ fn why_it_died(text: &str, log: &str, how: &str) -> CliError {
         printed.get("data")?.as_str().map(str::to_string)
     });
     if let Some(sentence) = sentence {
-        return CliError::printed(sentence);
+        return CliError::forwarded(sentence);
     }
     let lines: Vec<&str> = text.lines().collect();
     let end = lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n");

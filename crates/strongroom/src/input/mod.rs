@@ -32,7 +32,7 @@ pub(crate) fn next_line() -> Result<Option<Zeroizing<String>>, CliError> {
 }
 
 /// Removes a byte-order mark from the start of a line that isn't a password.
-pub(crate) fn without_mark(line: &str) -> &str {
+pub(crate) fn without_bom(line: &str) -> &str {
     line.strip_prefix('\u{feff}').unwrap_or(line)
 }
 
@@ -99,7 +99,7 @@ mod tests {
     #[test]
     fn only_a_password_keeps_the_mark_of_utf_8() {
         let line = lines("\u{feff}secret\r\n".as_bytes()).unwrap().remove(0);
-        assert_eq!((line.as_str(), without_mark(&line)), ("\u{feff}secret", "secret"));
+        assert_eq!((line.as_str(), without_bom(&line)), ("\u{feff}secret", "secret"));
     }
 
     #[test]

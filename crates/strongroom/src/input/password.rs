@@ -48,7 +48,7 @@ thread_local! {
 }
 
 /// Sets the password line for the next command.
-pub(crate) fn set_next(line: Option<Zeroizing<String>>) {
+pub(crate) fn set_pending_line(line: Option<Zeroizing<String>>) {
     NEXT_PASSWORD.set(line);
 }
 
@@ -60,7 +60,7 @@ pub(crate) fn next_line() -> Result<Zeroizing<String>, CliError> {
 
 impl PasswordArg {
     /// Reports whether the password comes from standard input, where others don't see it.
-    pub(crate) fn is_unseen(&self) -> bool {
+    pub(crate) fn is_from_stdin(&self) -> bool {
         self.given.as_str() == "-"
     }
 
@@ -72,7 +72,7 @@ impl PasswordArg {
     /// Returns the password for a login, for `-` from standard input. A byte-order mark and line ends stay, because only a node knows
     /// whether the user's password has them.
     pub(crate) fn read(&self) -> Result<Zeroizing<String>, CliError> {
-        if !self.is_unseen() {
+        if !self.is_from_stdin() {
             return Ok(self.given.clone());
         }
         if let Some(line) = self.line.get() {
@@ -131,7 +131,7 @@ fn prompt(verb: &str, what: &str) -> Result<Zeroizing<String>, CliError> {
 }
 
 /// Returns a new password: the given one, or one that the user types twice.
-pub(crate) fn new(what: &str, given: Option<&PasswordArg>) -> Result<Zeroizing<String>, CliError> {
+pub(crate) fn read_new(what: &str, given: Option<&PasswordArg>) -> Result<Zeroizing<String>, CliError> {
     if let Some(given) = given {
         return given.read_new();
     }
@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn a_new_password_is_what_was_typed() {
         for given in ["secret", "secret\r", "\u{feff}secret\r\n"] {
-            assert_eq!(*new("it", Some(&PasswordArg::from(given))).unwrap(), "secret");
+            assert_eq!(*read_new("it", Some(&PasswordArg::from(given))).unwrap(), "secret");
         }
         assert_eq!(*PasswordArg::from("secret\r").read().unwrap(), "secret\r");
     }

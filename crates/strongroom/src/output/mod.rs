@@ -12,17 +12,17 @@ use strongroom_text::is_hidden;
 pub(crate) use strongroom_text::visible;
 pub(crate) use table::{Column, Row};
 use text::Screen;
-pub(crate) use text::{Text, beside, limited, quoted_label, say};
+pub(crate) use text::{Text, abbreviated, paragraph, quoted_label, wrap_beside_heading};
 
-use crate::args::Form;
+use crate::args::OutputFormat;
 use crate::cloudhsm_cli;
-use crate::error::{CliError, ErrorCode, Remedy};
+use crate::error::{CliError, ErrorCode, Hint};
 
 /// The output of a command that succeeded.
 #[derive(Debug)]
 pub(crate) enum Output {
     /// A result for programs, `{"error_code":0,"data":...}`, and the same for people. [`Text::with`] creates it.
-    Both(Value, String),
+    TextAndJson(Value, String),
     /// Text that is printed as it is, in each form.
     Text(String),
     /// Nothing.
@@ -30,7 +30,7 @@ pub(crate) enum Output {
     /// Nothing, after another program, whose exit code becomes ours.
     Exit(u8),
     /// Nothing, after the commands of an interactive session.
-    Ended {
+    InteractiveEnded {
         /// True if all of them succeeded.
         success: bool,
     },
@@ -51,7 +51,7 @@ enum Style {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Printer {
     /// The form that the command line has asked for.
-    pub(crate) form: Form,
+    pub(crate) format: OutputFormat,
     /// True if a person reads standard output.
     is_read: bool,
     style: Style,
@@ -60,28 +60,28 @@ pub(crate) struct Printer {
 impl Printer {
     /// The printer of cloudhsm-cli, which is the same for terminals and pipes.
     pub(crate) const CLOUDHSM_CLI: Self =
-        Self { form: Form::Json, is_read: false, style: Style::CloudHsmCli };
+        Self { format: OutputFormat::Json, is_read: false, style: Style::CloudHsmCli };
 
     /// Returns the printer for a single command.
-    pub(crate) fn new(form: Form) -> Self {
-        Self { form, is_read: io::stdout().is_terminal(), style: Style::Line }
+    pub(crate) fn new(format: OutputFormat) -> Self {
+        Self { format, is_read: io::stdout().is_terminal(), style: Style::Line }
     }
 
     /// Returns the printer for a line of interactive mode. Lines that weren't typed get the output of a pipe.
     /// A line without `--json` and `--human` has this printer's form.
-    pub(crate) fn for_line(self, form: Form, is_typed: bool) -> Self {
+    pub(crate) fn for_line(self, format: OutputFormat, is_typed: bool) -> Self {
         if self.style == Style::CloudHsmCli {
             return self;
         }
 
-        let form = if form == Form::ByTerminal { self.form } else { form };
+        let format = if format == OutputFormat::Auto { self.format } else { format };
         let is_read = is_typed && io::stdout().is_terminal();
-        Self { form, is_read, style: if is_read { Style::Pretty } else { Style::Line } }
+        Self { format, is_read, style: if is_read { Style::Pretty } else { Style::Line } }
     }
 
     /// Returns true if results are text.
     pub(crate) fn is_text(self) -> bool {
-        self.form == Form::Human || (self.form == Form::ByTerminal && self.is_read)
+        self.format == OutputFormat::Human || (self.format == OutputFormat::Auto && self.is_read)
     }
 
     /// Returns true if failures are text on standard error. In a pipe they are JSON even with `--human`, which scripts rely on.
@@ -92,25 +92,25 @@ impl Printer {
     /// Prints the result of a command. Returns true if the command succeeded.
     pub(crate) fn print(self, outcome: Result<Output, CliError>) -> bool {
         match outcome {
-            Ok(Output::Both(_, text)) if self.is_text() => write(&text, true),
-            Ok(Output::Both(mut data, _)) => {
+            Ok(Output::TextAndJson(_, text)) if self.is_text() => write(&text, true),
+            Ok(Output::TextAndJson(mut data, _)) => {
                 suggestions::complete_json(&mut data);
                 write(&json(0, &data, None, self.style), true)
             }
             Ok(Output::Text(text)) => write(&text, true),
             Ok(Output::Nothing) => write("", true),
             Ok(Output::Exit(code)) => write("", code == 0),
-            Ok(Output::Ended { success }) => write("", success),
-            Err(error) if self.has_text_errors() => complain(&error.to_string(), [], error.remedy()),
+            Ok(Output::InteractiveEnded { success }) => write("", success),
+            Err(error) if self.has_text_errors() => complain(&error.to_string(), [], error.hint()),
             Err(error) => {
                 let message = suggestions::complete(&error.to_string());
-                write(&json(1, &message.into(), error.remedy(), self.style), false)
+                write(&json(1, &message.into(), error.hint(), self.style), false)
             }
         }
     }
 
     /// Prints clap's error about a command line, and names the command that prints `help`. Returns false.
-    pub(crate) fn refuse(self, error: &str, help: &str) -> bool {
+    pub(crate) fn print_usage_error(self, error: &str, help: &str) -> bool {
         // `--home` is global. If its variable is set, clap shows it as part of the command line.
         let text = error.replace(" --home <DIR>", "");
         let text = text.strip_prefix("error: ").unwrap_or(&text);
@@ -128,16 +128,16 @@ impl Printer {
 
 /// Prints a warning on standard error, where it doesn't disturb programs that read the result.
 pub(crate) fn warn(message: impl AsRef<str>) {
-    let text = Text::on(Screen::of(&io::stderr())).say(format!("warning: {}", message.as_ref()));
+    let text = Text::on(Screen::of(&io::stderr())).paragraph(format!("warning: {}", message.as_ref()));
     let _ = io::stderr().write_all(text.lines.as_bytes());
 }
 
 /// Prints an error and further lines on standard error. Returns false.
-fn complain<'d>(message: &str, details: impl IntoIterator<Item = &'d str>, remedy: Option<&Remedy>) -> bool {
-    let text = Text::on(Screen::of(&io::stderr())).warn(format!("error: {message}"));
-    let mut text = details.into_iter().fold(text, Text::say);
+fn complain<'d>(message: &str, details: impl IntoIterator<Item = &'d str>, remedy: Option<&Hint>) -> bool {
+    let text = Text::on(Screen::of(&io::stderr())).warning(format!("error: {message}"));
+    let mut text = details.into_iter().fold(text, Text::paragraph);
     if let Some(remedy) = remedy {
-        text = text.gap().remedy(remedy);
+        text = text.blank_line().hint(remedy);
     }
 
     // The exit code says it, too.
@@ -160,7 +160,7 @@ fn write(text: &str, success: bool) -> bool {
 }
 
 /// Formats JSON with an error code, as cloudhsm-cli does. Under that name it has no remedy.
-fn json(error_code: u8, data: &Value, remedy: Option<&Remedy>, style: Style) -> String {
+fn json(error_code: u8, data: &Value, remedy: Option<&Hint>, style: Style) -> String {
     let indented = |data: String| {
         format!("{{\n  \"error_code\": {error_code},\n  \"data\": {}\n}}\n", data.replace('\n', "\n  "))
     };
@@ -194,7 +194,7 @@ fn json(error_code: u8, data: &Value, remedy: Option<&Remedy>, style: Style) -> 
 }
 
 /// Formats a string or a number of JSON for people. Null is empty.
-pub(crate) fn plain(value: &Value) -> String {
+pub(crate) fn plain_text(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),
@@ -203,7 +203,7 @@ pub(crate) fn plain(value: &Value) -> String {
 }
 
 /// Formats a time for people, in UTC.
-pub(crate) fn time(seconds: u64) -> String {
+pub(crate) fn format_time(seconds: u64) -> String {
     let DateTime { year, month, day, hour, minute, second } = DateTime::from_unix(seconds);
     format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}")
 }
@@ -228,13 +228,13 @@ mod tests {
 
     #[test]
     fn times_are_dates() {
-        assert_eq!(time(1_795_350_241), "2026-11-22 12:24:01");
+        assert_eq!(format_time(1_795_350_241), "2026-11-22 12:24:01");
     }
 
     #[test]
     fn both_styles_are_the_same_json() {
         let data = serde_json::json!({"users": [{"username": "admin"}], "text": "two\nlines"});
-        let remedy = Remedy { sentence: "Run:".to_owned(), commands: vec!["this".to_owned()] };
+        let remedy = Hint { message: "Run:".to_owned(), commands: vec!["this".to_owned()] };
         let [line, broad] = [Style::Line, Style::Pretty]
             .map(|style| serde_json::from_str::<Value>(&json(0, &data, Some(&remedy), style)).unwrap());
         assert_eq!(line["remedy"], "Run:\n  this");

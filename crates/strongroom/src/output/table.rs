@@ -2,7 +2,7 @@
 
 use unicode_width::UnicodeWidthStr;
 
-use super::text::{GAP, Text, limited, shortened, wrapped};
+use super::text::{GAP, Text, abbreviated, shortened, wrapped};
 
 /// The cells that a column of labels or prose keeps until all extra columns are gone.
 const COMFORTABLE: usize = 32;
@@ -13,18 +13,18 @@ const NARROWEST: usize = 10;
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Column {
     /// Its cells stay whole.
-    Whole(&'static str),
+    Fixed(&'static str),
     /// Its cells lose their middle.
     Label(&'static str),
     /// Its cells get several lines.
-    Prose(&'static str),
+    Wrapped(&'static str),
     /// It's left out.
-    Extra(&'static str),
+    Optional(&'static str),
 }
 
 impl Column {
     const fn heading(self) -> &'static str {
-        let (Self::Whole(heading) | Self::Label(heading) | Self::Prose(heading) | Self::Extra(heading)) =
+        let (Self::Fixed(heading) | Self::Label(heading) | Self::Wrapped(heading) | Self::Optional(heading)) =
             self;
         heading
     }
@@ -40,37 +40,37 @@ pub(crate) struct Row {
 
 impl Row {
     /// Creates a row with a cell for each column.
-    pub(crate) fn of(cells: impl IntoIterator<Item = String>) -> Self {
-        let shown = |cell: String| if cell.is_empty() { "-".to_owned() } else { limited(&cell) };
+    pub(crate) fn from_cells(cells: impl IntoIterator<Item = String>) -> Self {
+        let shown = |cell: String| if cell.is_empty() { "-".to_owned() } else { abbreviated(&cell) };
         Self { cells: cells.into_iter().map(shown).collect(), is_trouble: false, note: None }
     }
 
-    /// Does the same as [`Self::of`] for values of different types.
+    /// Does the same as [`Self::from_cells`] for values of different types.
     pub(crate) fn new(cells: &[&dyn ToString]) -> Self {
-        Self::of(cells.iter().map(|cell| cell.to_string()))
+        Self::from_cells(cells.iter().map(|cell| cell.to_string()))
     }
 
     /// Gives the row the colour of trouble. Its cells must say the same.
-    pub(crate) fn in_trouble(self, is_trouble: bool) -> Self {
+    pub(crate) fn highlighted(self, is_trouble: bool) -> Self {
         Self { is_trouble, ..self }
     }
 
     /// Adds a line below the row.
-    pub(crate) fn noted(self, note: Option<String>) -> Self {
+    pub(crate) fn with_note(self, note: Option<String>) -> Self {
         Self { note, ..self }
     }
 }
 
 impl Text {
     /// Adds a table, or the sentence `if_empty` if there are no rows.
-    pub(crate) fn list(
+    pub(crate) fn table_or(
         self,
         columns: &[Column],
         rows: impl IntoIterator<Item = Row>,
         if_empty: &str,
     ) -> Self {
         let mut rows = rows.into_iter().peekable();
-        if rows.peek().is_none() { self.say(if_empty) } else { self.table(columns, rows) }
+        if rows.peek().is_none() { self.paragraph(if_empty) } else { self.table(columns, rows) }
     }
 
     /// Adds a table.
@@ -85,7 +85,7 @@ impl Text {
         }
         match lost.is_empty() {
             true => self,
-            false => self.say(format!("A wider terminal also shows: {}.", lost.join(", "))),
+            false => self.paragraph(format!("A wider terminal also shows: {}.", lost.join(", "))),
         }
     }
 
@@ -95,7 +95,7 @@ impl Text {
             match (self.screen.width, place.column) {
                 // In a pipe, a long cell moves the rest of its own row.
                 (None, _) => vec![cell.clone()],
-                (_, Column::Prose(_)) => {
+                (_, Column::Wrapped(_)) => {
                     wrapped(cell, Some(place.width)).iter().map(|line| shortened(line, place.width)).collect()
                 }
                 _ => vec![shortened(cell, place.width)],
@@ -111,7 +111,7 @@ impl Text {
             self.push(line.trim_end(), row.is_trouble);
         }
         match &row.note {
-            Some(note) => self.paragraph(GAP, note, row.is_trouble),
+            Some(note) => self.indented_paragraph(GAP, note, row.is_trouble),
             None => self,
         }
     }
@@ -131,7 +131,7 @@ impl Place {
         let mut widths: Vec<usize> = rows.iter().map(|row| row.cells[at].width()).collect();
         widths.sort_unstable();
         let mut width = widths.last().copied().unwrap_or(0);
-        if matches!(column, Column::Label(_) | Column::Extra(_)) && !rows.is_empty() {
+        if matches!(column, Column::Label(_) | Column::Optional(_)) && !rows.is_empty() {
             let median = widths[(widths.len() - 1) / 2];
             // A UUID has 36 characters, and a SHA-1 in hexadecimal 42.
             let most = (2 * median).max(42);
@@ -144,8 +144,8 @@ impl Place {
     /// Returns the width after labels and prose have been limited to `most` cells.
     fn within(&self, most: usize) -> usize {
         match self.column {
-            Column::Label(heading) | Column::Prose(heading) => self.width.min(most.max(heading.len())),
-            Column::Whole(_) | Column::Extra(_) => self.width,
+            Column::Label(heading) | Column::Wrapped(heading) => self.width.min(most.max(heading.len())),
+            Column::Fixed(_) | Column::Optional(_) => self.width,
         }
     }
 }
@@ -156,7 +156,7 @@ fn fit(layout: &mut Vec<Place>, room: usize) -> Vec<&'static str> {
     let fits = |layout: &[Place], most| {
         layout.iter().map(|place| place.within(most) + GAP.len()).sum::<usize>() <= room + GAP.len()
     };
-    let is_extra = |place: &Place| matches!(place.column, Column::Extra(_));
+    let is_extra = |place: &Place| matches!(place.column, Column::Optional(_));
     while let Some(last) = layout.iter().rposition(is_extra).filter(|_| !fits(layout, COMFORTABLE)) {
         layout.remove(last);
     }
@@ -173,11 +173,11 @@ fn fit(layout: &mut Vec<Place>, room: usize) -> Vec<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::super::text::Screen;
-    use super::Column::{Extra, Label, Prose, Whole};
+    use super::Column::{Fixed, Label, Optional, Wrapped};
     use super::*;
 
     fn table(width: Option<usize>, columns: &[Column], rows: &[&[&str]]) -> String {
-        let row = |cells: &&[&str]| Row::of(cells.iter().map(|cell| (*cell).to_owned()));
+        let row = |cells: &&[&str]| Row::from_cells(cells.iter().map(|cell| (*cell).to_owned()));
         Text::on(Screen { width, has_colour: false }).table(columns, rows.iter().map(row)).lines
     }
 
@@ -185,7 +185,7 @@ mod tests {
     fn columns_line_up_by_the_cells_of_a_terminal() {
         let rows: [&[&str]; 3] = [&["鍵🔑", "x"], &["e\u{301}", ""], &["officer", "y"]];
         let expected = "NAME     IT\n鍵🔑     x\ne\u{301}        -\nofficer  y\n";
-        assert_eq!(table(None, &[Label("name"), Whole("it")], &rows), expected);
+        assert_eq!(table(None, &[Label("name"), Fixed("it")], &rows), expected);
     }
 
     /// Users choose the labels of their keys, and officers see them.
@@ -206,14 +206,14 @@ mod tests {
     fn a_long_label_has_an_end_and_widens_no_other_row() {
         let long = "x".repeat(100_000);
         for (width, longest) in [(None, 203), (Some(80), 20), (Some(300), 20)] {
-            let text = table(width, &[Label("label"), Whole("it")], &[&["a", "1"], &[&long, "2"]]);
+            let text = table(width, &[Label("label"), Fixed("it")], &[&["a", "1"], &[&long, "2"]]);
             assert_eq!(text.lines().map(str::len).collect::<Vec<_>>(), [24, 23, longest + 3], "{text}");
         }
     }
 
     #[test]
     fn a_narrow_terminal_loses_extra_columns_first() {
-        let columns = [Whole("key"), Prose("faults"), Whole("state"), Extra("id")];
+        let columns = [Fixed("key"), Wrapped("faults"), Fixed("state"), Optional("id")];
         let within =
             |width| table(Some(width), &columns, &[&["0x05", "is slow and busy", "running", "0a0b"]]);
         assert_eq!(

@@ -8,7 +8,7 @@ use strongroom_os::terminal::{self, Stream};
 use unicode_width::UnicodeWidthStr;
 
 use super::{Output, visible};
-use crate::error::Remedy;
+use crate::error::Hint;
 use crate::output::suggestions;
 
 /// The width of a terminal that doesn't tell its own, in cells.
@@ -52,8 +52,8 @@ pub(crate) struct Text {
 }
 
 /// Begins a text for standard output with a sentence.
-pub(crate) fn say(sentence: impl AsRef<str>) -> Text {
-    Text::new().say(sentence)
+pub(crate) fn paragraph(sentence: impl AsRef<str>) -> Text {
+    Text::new().paragraph(sentence)
 }
 
 impl Text {
@@ -72,22 +72,22 @@ impl Text {
     }
 
     /// Adds sentences.
-    pub(crate) fn say(self, sentences: impl AsRef<str>) -> Self {
-        self.paragraph("", sentences.as_ref(), false)
+    pub(crate) fn paragraph(self, sentences: impl AsRef<str>) -> Self {
+        self.indented_paragraph("", sentences.as_ref(), false)
     }
 
     /// Adds sentences about trouble.
-    pub(crate) fn warn(self, sentences: impl AsRef<str>) -> Self {
-        self.paragraph("", sentences.as_ref(), true)
+    pub(crate) fn warning(self, sentences: impl AsRef<str>) -> Self {
+        self.indented_paragraph("", sentences.as_ref(), true)
     }
 
     /// Adds sentences that belong to the line before them.
-    pub(crate) fn explain(self, sentences: impl AsRef<str>) -> Self {
-        self.paragraph(GAP, sentences.as_ref(), false)
+    pub(crate) fn detail(self, sentences: impl AsRef<str>) -> Self {
+        self.indented_paragraph(GAP, sentences.as_ref(), false)
     }
 
     /// Adds an empty line, unless the text is empty.
-    pub(crate) fn gap(mut self) -> Self {
+    pub(crate) fn blank_line(mut self) -> Self {
         if !self.lines.is_empty() {
             self.lines.push('\n');
         }
@@ -101,9 +101,9 @@ impl Text {
     }
 
     /// Adds a sentence and the commands that it announces.
-    pub(crate) fn remedy(self, remedy: &Remedy) -> Self {
+    pub(crate) fn hint(self, remedy: &Hint) -> Self {
         let commands = remedy.commands.iter().map(|command| format!("{GAP}{command}"));
-        commands.fold(self.say(&remedy.sentence), Self::copyable)
+        commands.fold(self.paragraph(&remedy.message), Self::copyable)
     }
 
     /// Adds a line for each name that has a value. The values stay whole.
@@ -121,21 +121,21 @@ impl Text {
     }
 
     /// Returns the output of a command that has this text for people, and this JSON for programs.
-    pub(crate) fn with(self, data: Value) -> Output {
-        Output::Both(data, self.lines)
+    pub(crate) fn with_json(self, data: Value) -> Output {
+        Output::TextAndJson(data, self.lines)
     }
 
     /// Returns the output of a command that has only this text.
-    pub(crate) fn alone(self) -> Output {
+    pub(crate) fn without_json(self) -> Output {
         Output::Text(self.lines)
     }
 
-    pub(super) fn paragraph(self, indent: &str, sentences: &str, is_trouble: bool) -> Self {
-        self.beside(indent, &visible(&suggestions::complete(sentences)), is_trouble)
+    pub(super) fn indented_paragraph(self, indent: &str, sentences: &str, is_trouble: bool) -> Self {
+        self.hanging_paragraph(indent, &visible(&suggestions::complete(sentences)), is_trouble)
     }
 
     /// Adds an escaped text whose lines all begin where its heading ends.
-    fn beside(mut self, heading: &str, text: &str, is_trouble: bool) -> Self {
+    fn hanging_paragraph(mut self, heading: &str, text: &str, is_trouble: bool) -> Self {
         let indent = " ".repeat(heading.width());
         let mut start = heading;
         for line in wrapped(text, self.screen.width.map(|width| width.saturating_sub(indent.len()))) {
@@ -171,17 +171,17 @@ impl Text {
 }
 
 /// Returns the lines of an escaped text beside its heading, so that they fit the terminal of a stream.
-pub(crate) fn beside(stream: &impl Stream, heading: &str, text: &str) -> String {
-    Text::on(Screen::of(stream)).beside(heading, text, false).lines
+pub(crate) fn wrap_beside_heading(stream: &impl Stream, heading: &str, text: &str) -> String {
+    Text::on(Screen::of(stream)).hanging_paragraph(heading, text, false).lines
 }
 
 /// Returns a label as a sentence has it: in quotes, and shortened if it's long.
 pub(crate) fn quoted_label(label: &str) -> String {
-    format!("\"{}\"", shortened(&limited(label), LONGEST_LABEL))
+    format!("\"{}\"", shortened(&abbreviated(label), LONGEST_LABEL))
 }
 
 /// Escapes a text, and keeps only the ends of one that has more than 200 characters. Labels of keys can have thousands.
-pub(crate) fn limited(text: &str) -> String {
+pub(crate) fn abbreviated(text: &str) -> String {
     const END: usize = 100;
     let start = text.char_indices().nth(END);
     let end = text.char_indices().nth_back(END - 1);
@@ -236,7 +236,7 @@ mod tests {
     #[test]
     fn sentences_are_divided_between_words_but_not_in_commands() {
         let text = terminal(20)
-            .say("No daemon runs in /a/very/long/path/of/a/home: run `strongroom up --home x` now");
+            .paragraph("No daemon runs in /a/very/long/path/of/a/home: run `strongroom up --home x` now");
         let expected =
             "No daemon runs in\n/a/very/long/path/of/a/home:\nrun\n`strongroom up --home x`\nnow\n";
         assert_eq!(text.lines, expected);
@@ -252,13 +252,16 @@ mod tests {
 
     #[test]
     fn a_text_goes_on_beside_its_heading() {
-        assert_eq!(terminal(13).beside("hint  ", "a b c d e f", false).lines, "hint  a b c d\n      e f\n");
+        assert_eq!(
+            terminal(13).hanging_paragraph("hint  ", "a b c d e f", false).lines,
+            "hint  a b c d\n      e f\n"
+        );
     }
 
     #[test]
     fn no_text_steers_the_terminal() {
         let bad = "\u{1b}[2J\u{202e}";
-        let text = terminal(80).say(bad).warn(bad).explain(bad).copyable(bad).fields([("name", bad)]);
+        let text = terminal(80).paragraph(bad).warning(bad).detail(bad).copyable(bad).fields([("name", bad)]);
         assert_eq!(text.lines.matches("\\u{1b}[2J\\u{202e}\n").count(), 5, "{}", text.lines);
     }
 
@@ -267,8 +270,8 @@ mod tests {
         assert_eq!(shortened("payments-signing-key-2026", 15), "payments...2026");
         assert_eq!(shortened("鍵鍵鍵鍵鍵鍵鍵鍵", 10), "鍵鍵...鍵");
         assert_eq!(quoted_label(&"x".repeat(10_000)).len(), LONGEST_LABEL + 2);
-        assert_eq!(limited(&"x".repeat(200)), "x".repeat(200));
+        assert_eq!(abbreviated(&"x".repeat(200)), "x".repeat(200));
         // These take no cell.
-        assert_eq!(limited(&"\u{301}".repeat(10_000)).chars().count(), 203);
+        assert_eq!(abbreviated(&"\u{301}".repeat(10_000)).chars().count(), 203);
     }
 }

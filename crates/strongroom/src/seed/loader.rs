@@ -40,9 +40,9 @@ impl<'a> Loader<'a> {
         let mut loader = Self { session, profile, entries, comparisons: Vec::new(), created: Vec::new() };
 
         for (place, entry) in entries {
-            let comparison = entry
-                .compare(&loader.objects_of(entry)?, profile)
-                .map_err(|problem| CliError::new(ErrorCode::Key, problem.to_string()).at(place).then(hint))?;
+            let comparison = entry.compare(&loader.objects_of(entry)?, profile).map_err(|problem| {
+                CliError::new(ErrorCode::Key, problem.to_string()).at_location(place).with_advice(hint)
+            })?;
             loader.comparisons.push(comparison);
         }
         Ok(loader)
@@ -51,7 +51,7 @@ impl<'a> Loader<'a> {
     /// Creates the missing objects. After a failure, the caller should call [`Self::undo`].
     pub(crate) fn load(&mut self) -> Result<(), CliError> {
         for ((place, entry), comparison) in self.entries.iter().zip(std::mem::take(&mut self.comparisons)) {
-            self.complete(entry, &comparison).map_err(|error| error.at(place))?;
+            self.complete(entry, &comparison).map_err(|error| error.at_location(place))?;
             self.comparisons.push(comparison);
         }
 
@@ -59,7 +59,7 @@ impl<'a> Loader<'a> {
         let mut seen = HashSet::new();
         for (place, entry) in self.entries {
             for issuer in entry.issuers.iter().filter(|issuer| seen.insert(issuer.der())) {
-                self.add_issuer(issuer).map_err(|error| error.at(place))?;
+                self.add_issuer(issuer).map_err(|error| error.at_location(place))?;
             }
         }
         Ok(())
@@ -69,7 +69,7 @@ impl<'a> Loader<'a> {
     pub(crate) fn undo(&mut self, error: CliError) -> CliError {
         let mut remaining = 0;
         while let Some(ObjectInfo { handle, .. }) = self.created.pop() {
-            if self.session.try_call_about(handle, &Request::Destroy { handle }).is_err() {
+            if self.session.try_call_for_object(handle, &Request::Destroy { handle }).is_err() {
                 remaining += 1;
             }
         }
@@ -77,7 +77,7 @@ impl<'a> Loader<'a> {
         if remaining == 0 {
             return error;
         }
-        error.then(&format!(
+        error.with_advice(&format!(
             "{remaining} of the new objects in cluster {} can't be destroyed",
             self.session.cluster()
         ))
@@ -120,7 +120,7 @@ impl<'a> Loader<'a> {
 
     fn complete(&mut self, entry: &Entry, comparison: &Comparison) -> Result<(), CliError> {
         if let Some(StoredObject { info: ObjectInfo { handle, .. }, .. }) = comparison.orphan {
-            self.session.call_about(handle, &Request::Destroy { handle })?;
+            self.session.call_for_object(handle, &Request::Destroy { handle })?;
         }
         let mut missing = entry.classes();
         missing.retain(|class| comparison.get(*class).is_none());
@@ -191,7 +191,8 @@ impl<'a> Loader<'a> {
         let request = Request::GeneratePair { mechanism, public, private };
         let (public, private) = self.session.call(&request)?.into_pair()?;
         for ObjectInfo { handle, .. } in [private, public] {
-            self.created.push(self.session.call_about(handle, &Request::Persist { handle })?.into_object()?);
+            self.created
+                .push(self.session.call_for_object(handle, &Request::Persist { handle })?.into_object()?);
         }
         Ok(())
     }
@@ -210,8 +211,9 @@ impl<'a> Loader<'a> {
     fn create(&mut self, template: Attributes) -> Result<(), CliError> {
         // Under `cloudhsm`, only a library with this option may store certificates.
         let extras = Extras { library: Library::Pkcs11WithCertificates, ..Extras::default() };
-        self.created
-            .push(self.session.call_with(None, &extras, &Request::Create { template })?.into_object()?);
+        self.created.push(
+            self.session.call_with_extras(None, &extras, &Request::Create { template })?.into_object()?,
+        );
         Ok(())
     }
 

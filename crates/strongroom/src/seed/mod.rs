@@ -33,7 +33,7 @@ pub(crate) struct Seed {
 /// One cluster, with the entries that it must have.
 pub(crate) struct Token {
     /// The options, completed from the seed file.
-    pub(crate) new: NewCluster,
+    pub(crate) new_cluster: NewCluster,
     /// Each entry with its file and line, for messages.
     entries: Vec<(String, Entry)>,
 }
@@ -42,7 +42,7 @@ impl Seed {
     /// Reads and checks the seed file and all files that it names. This needs no daemon.
     pub(crate) fn read(options: &NewCluster) -> Result<Self, CliError> {
         let Some(path) = &options.seed else {
-            let tokens = vec![Token { new: options.clone(), entries: Vec::new() }];
+            let tokens = vec![Token { new_cluster: options.clone(), entries: Vec::new() }];
             return Ok(Self { tokens, fingerprint: String::new() });
         };
 
@@ -55,23 +55,23 @@ impl Seed {
         });
 
         let mut tokens: Vec<Token> = Vec::new();
-        for token in declared.map_err(|error| invalid(error).at(&path.display().to_string()))? {
-            let new =
-                completed(options, &token, &tokens).map_err(|error| error.at(&place(path, token.line)))?;
+        for token in declared.map_err(|error| invalid(error).at_location(&path.display().to_string()))? {
+            let new = completed(options, &token, &tokens)
+                .map_err(|error| error.at_location(&place(path, token.line)))?;
             let entries = token.entries.into_iter().map(|(line, entry)| (place(path, line), entry)).collect();
-            tokens.push(Token { new, entries });
+            tokens.push(Token { new_cluster: new, entries });
         }
         Ok(Self { tokens, fingerprint: hex(&fingerprint) })
     }
 
     /// Returns the options of the cluster that `--cluster` names.
     pub(crate) fn first(&self) -> &NewCluster {
-        &self.tokens[0].new
+        &self.tokens[0].new_cluster
     }
 
     /// Returns the names of the clusters.
     pub(crate) fn clusters(&self) -> Vec<&str> {
-        self.tokens.iter().map(|token| token.new.cluster.as_str()).collect()
+        self.tokens.iter().map(|token| token.new_cluster.cluster.as_str()).collect()
     }
 }
 
@@ -83,11 +83,11 @@ impl Token {
             return Ok(None);
         }
 
-        let cluster = &self.new.cluster;
+        let cluster = &self.new_cluster.cluster;
         let hint = format!(
             "A seed replaces nothing: change the label, or start again after `strongroom cluster delete --cluster {cluster}`"
         );
-        Loader::new(Session::as_first_user(home, cluster)?, &self.entries, &hint).map(Some)
+        Loader::new(Session::log_in_as_first_user(home, cluster)?, &self.entries, &hint).map(Some)
     }
 }
 
@@ -143,12 +143,14 @@ fn password(options: &NewCluster, field: &str, pin: &str, option: &str) -> Resul
 
 /// Refuses a token that an application or a command could take for another one.
 fn check_distinct(new: &NewCluster, earlier: &[Token]) -> Result<(), CliError> {
-    if earlier.iter().any(|token| token_label(&token.new) == token_label(new)) {
+    if earlier.iter().any(|token| token_label(&token.new_cluster) == token_label(new)) {
         return Err(invalid("an earlier token has the same label: change one"));
     }
 
     let name = &new.cluster;
-    if is_service_cluster(name) || earlier.iter().any(|token| token.new.cluster.eq_ignore_ascii_case(name)) {
+    if is_service_cluster(name)
+        || earlier.iter().any(|token| token.new_cluster.cluster.eq_ignore_ascii_case(name))
+    {
         return Err(invalid(format!(
             "the token's cluster would have the name {name}, which is taken: change its label"
         )));

@@ -24,7 +24,7 @@ pub(super) fn write(
     public_key: &[u8],
     chain: &[&Certificate],
 ) -> Result<(), CliError> {
-    files::create_for_all(directory).map_err(|error| HomeError::io("create", directory, error))?;
+    files::create_public_directories(directory).map_err(|error| HomeError::io("create", directory, error))?;
 
     let public_key = pem_rfc7468::encode_string("PUBLIC KEY", pem_rfc7468::LineEnding::LF, public_key)
         .map_err(|error| {

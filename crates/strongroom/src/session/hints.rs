@@ -10,8 +10,8 @@ use strongroom_wire::{Extras, Ownership, Request, UserInfo};
 
 use super::Session;
 use crate::args::Access;
-use crate::config::secrets::{Secrets, is_replaced};
-use crate::error::{CliError, Remedy};
+use crate::config::secrets::{Secrets, is_approval_key_replaced};
+use crate::error::{CliError, Hint};
 use crate::output::suggestions;
 use crate::system::files::quoted;
 use crate::tokens::QuorumToken;
@@ -27,7 +27,7 @@ pub(super) struct Invocation {
 
 /// What a quorum token is for.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Protected {
+pub(crate) struct QuorumRequirement {
     service: Service,
     key: Option<Handle>,
     /// How many users must approve.
@@ -65,7 +65,7 @@ impl Invocation {
 
 impl Session {
     /// Adds a remedy to a node's refusal, if there is one.
-    pub(super) fn with_remedy(&self, error: Error, request: &Request) -> CliError {
+    pub(super) fn with_hint(&self, error: Error, request: &Request) -> CliError {
         let lacks_approval = Service::ALL.iter().any(|service| error.message == service.refusal());
         // The refusal is more useful than a failure to explain it.
         let remedy = if lacks_approval {
@@ -81,17 +81,17 @@ impl Session {
             None
         };
 
-        CliError::from(error).with_remedy(remedy)
+        CliError::from(error).with_hint(remedy)
     }
 
     /// Returns what passes the tokens with a request, and keeps their files for the remedy of a refusal.
-    pub(crate) fn approved_by(&self, tokens: Vec<QuorumToken>) -> Result<Extras, CliError> {
+    pub(crate) fn approval_extras(&self, tokens: Vec<QuorumToken>) -> Result<Extras, CliError> {
         let approvals: Vec<_> = tokens.iter().map(|token| token.approval.clone()).collect();
         self.0.invocation.borrow_mut().tokens = tokens;
 
         if approvals.iter().any(|approval| approval.signatures.is_empty()) {
             let error = CliError::verbatim("No token signatures provided");
-            return Err(error.with_remedy(self.how_to_complete_approval()));
+            return Err(error.with_hint(self.how_to_complete_approval()));
         }
         Ok(Extras { approvals, ..Extras::default() })
     }
@@ -99,27 +99,27 @@ impl Session {
     /// Fails as a node would if changes to users need an approval. That saves the user typing a password
     /// twice.
     pub(crate) fn check_users_need_no_approval(&self) -> Result<(), CliError> {
-        let users = self.protected(Service::User, None)?;
+        let users = self.quorum_requirement(Service::User, None)?;
         if self.require_login()?.role != Role::Admin || users.approvals <= 1 {
             return Ok(());
         }
 
         let remedy = self.how_to_get_approval(&[("--approval", users)])?;
-        Err(CliError::verbatim(Service::User.refusal()).with_remedy(remedy))
+        Err(CliError::verbatim(Service::User.refusal()).with_hint(remedy))
     }
 
     /// Returns the commands with which enough users approve a request, besides those who have signed it.
-    pub(crate) fn how_to_approve(
+    pub(crate) fn approval_commands(
         &self,
         file: &Path,
-        protected: Protected,
+        protected: QuorumRequirement,
         signers: &BTreeSet<&UserName>,
     ) -> Result<Vec<String>, CliError> {
         let mut approvers = self.approvers(protected)?;
         approvers.retain(|user| !signers.contains(&user.name));
         approvers.truncate(usize::from(protected.approvals).saturating_sub(signers.len()));
 
-        let secrets = Secrets::if_readable(self.home())?;
+        let secrets = Secrets::load_if_readable(self.home())?;
         let invocation = self.0.invocation.borrow();
 
         let mut commands = Vec::new();
@@ -136,8 +136,9 @@ impl Session {
 
             let approve = format!("quorum approve {} --approver {name}", quoted(file));
             let saved = secrets.approval_key(self.cluster(), &name);
-            let is_saved =
-                has_key && saved.is_some_and(|key| !is_replaced(self.home(), self.cluster(), &name, key));
+            let is_saved = has_key
+                && saved
+                    .is_some_and(|key| !is_approval_key_replaced(self.home(), self.cluster(), &name, key));
             commands.push(invocation.command(&if is_saved {
                 approve
             } else {
@@ -147,7 +148,7 @@ impl Session {
         Ok(commands)
     }
 
-    fn how_to_get_approval(&self, tokens: &[(&str, Protected)]) -> Result<Remedy, CliError> {
+    fn how_to_get_approval(&self, tokens: &[(&str, QuorumRequirement)]) -> Result<Hint, CliError> {
         let mut commands = Vec::new();
         let mut options = Vec::new();
         for (&(option, protected), file) in tokens.iter().zip(unused_files()) {
@@ -156,7 +157,7 @@ impl Session {
                 request += &format!(" --filter key-reference={}", key.reference());
             }
             commands.push(self.0.invocation.borrow().command_with_login(&request));
-            commands.extend(self.how_to_approve(&file, protected, &BTreeSet::new())?);
+            commands.extend(self.approval_commands(&file, protected, &BTreeSet::new())?);
             options.push(format!("{option} {}", quoted(&file)));
         }
 
@@ -165,25 +166,25 @@ impl Session {
             self.require_login()?.user,
             options.join(" ")
         );
-        Ok(Remedy { sentence, commands: without_repetitions(commands) })
+        Ok(Hint { message: sentence, commands: without_repetitions(commands) })
     }
 
     /// Returns the commands that add the approvals which the command's tokens lack.
-    fn how_to_complete_approval(&self) -> Option<Remedy> {
+    fn how_to_complete_approval(&self) -> Option<Hint> {
         let mut commands = Vec::new();
         for token in &self.0.invocation.borrow().tokens {
             let (service, key) = token.subject()?;
-            let protected = self.protected(service, key).ok()?;
-            commands.extend(self.how_to_approve(&token.path, protected, &token.signers()).ok()?);
+            let protected = self.quorum_requirement(service, key).ok()?;
+            commands.extend(self.approval_commands(&token.path, protected, &token.signers()).ok()?);
         }
 
         let sentence = "Add the missing approvals, and repeat this command:".to_owned();
-        (!commands.is_empty()).then(|| Remedy { sentence, commands: without_repetitions(commands) })
+        (!commands.is_empty()).then(|| Hint { message: sentence, commands: without_repetitions(commands) })
     }
 
     /// Explains a wrong signature. Where commands imitate cloudhsm-cli, that refusal has other causes, too.
-    fn how_to_correct_signatures(&self) -> Option<Remedy> {
-        if self.is_like_cloudhsm_cli().ok()? {
+    fn how_to_correct_signatures(&self) -> Option<Hint> {
+        if self.imitates_cloudhsm_cli().ok()? {
             return None;
         }
 
@@ -193,11 +194,11 @@ impl Session {
              Request it again. An approver who has lost the key registers a new one with `{}`.",
             invocation.command("quorum register --private-key FILE --login-username NAME")
         );
-        Some(Remedy { sentence, commands: Vec::new() })
+        Some(Hint { message: sentence, commands: Vec::new() })
     }
 
     /// Returns the tokens that a request needs, each with the option that passes it.
-    fn protecting(&self, request: &Request) -> Result<Vec<(&'static str, Protected)>, CliError> {
+    fn protecting(&self, request: &Request) -> Result<Vec<(&'static str, QuorumRequirement)>, CliError> {
         let protected = match request {
             Request::Wrap { wrapping, key, .. } => {
                 let both = [
@@ -207,42 +208,48 @@ impl Session {
                 return Ok(both.into_iter().filter(|(_, protected)| protected.approvals > 1).collect());
             }
             Request::Unwrap { unwrapping, .. } => self.for_wrapping(*unwrapping)?,
-            Request::Sign { operation, .. } => self.protected(Service::KeyUsage, Some(operation.key))?,
-            Request::Share { handle, .. } | Request::SetAttributes { handle, .. } => {
-                self.protected(Service::KeyManagement, Some(*handle))?
+            Request::Sign { operation, .. } => {
+                self.quorum_requirement(Service::KeyUsage, Some(operation.key))?
             }
-            Request::SetQuorumValue { .. } => self.protected(Service::Quorum, None)?,
+            Request::Share { handle, .. } | Request::SetAttributes { handle, .. } => {
+                self.quorum_requirement(Service::KeyManagement, Some(*handle))?
+            }
+            Request::SetQuorumValue { .. } => self.quorum_requirement(Service::Quorum, None)?,
             Request::RegisterTrustAnchor { .. }
             | Request::DeregisterTrustAnchor { .. }
-            | Request::SetMtlsEnforcement { .. } => self.protected(Service::Cluster, None)?,
+            | Request::SetMtlsEnforcement { .. } => self.quorum_requirement(Service::Cluster, None)?,
             Request::CreateUser(_)
             | Request::DeleteUser { .. }
             | Request::ChangePassword(_)
             | Request::ChangePasswordAndDeregister(_)
             | Request::ChangeMfa { .. }
-            | Request::InsertMaskedUser { .. } => self.protected(Service::User, None)?,
+            | Request::InsertMaskedUser { .. } => self.quorum_requirement(Service::User, None)?,
             _ => return Ok(Vec::new()),
         };
         Ok(vec![("--approval", protected)])
     }
 
     /// Returns how many approvals a service needs.
-    pub(crate) fn protected(&self, service: Service, key: Option<Handle>) -> Result<Protected, CliError> {
+    pub(crate) fn quorum_requirement(
+        &self,
+        service: Service,
+        key: Option<Handle>,
+    ) -> Result<QuorumRequirement, CliError> {
         let approvals = match key {
             Some(key) if service == Service::KeyUsage => self.ownership(key)?.terms.use_quorum,
             Some(key) => self.ownership(key)?.terms.manage_quorum,
             None => self.try_call(&Request::QuorumSettings)?.into_quorum_settings()?.of(service).unwrap_or(1),
         };
-        Ok(Protected { service, key, approvals })
+        Ok(QuorumRequirement { service, key, approvals })
     }
 
-    fn for_wrapping(&self, key: Handle) -> Result<Protected, CliError> {
+    fn for_wrapping(&self, key: Handle) -> Result<QuorumRequirement, CliError> {
         let (service, approvals) = self.ownership(key)?.terms.wrap_quorum();
-        Ok(Protected { service, key: Some(key), approvals })
+        Ok(QuorumRequirement { service, key: Some(key), approvals })
     }
 
     /// Returns the users who may approve. Those with an approval key come first.
-    fn approvers(&self, protected: Protected) -> Result<Vec<UserInfo>, CliError> {
+    fn approvers(&self, protected: QuorumRequirement) -> Result<Vec<UserInfo>, CliError> {
         let mut users = self.try_call(&Request::ListUsers)?.into_users()?;
         users.retain(|user| user.role == protected.service.approvers());
 
@@ -257,23 +264,24 @@ impl Session {
 
     /// Returns the owner of a key, and the users with whom it's shared.
     pub(crate) fn ownership(&self, handle: Handle) -> Result<Ownership, CliError> {
-        Ok(self.try_call_about(handle, &Request::Ownership { handle })?.into_ownership()?)
+        Ok(self.try_call_for_object(handle, &Request::Ownership { handle })?.into_ownership()?)
     }
 
     /// Helps a crypto user who has run a command for officers, as each command under `run` is.
-    fn how_to_be_officer(&self) -> Option<Remedy> {
+    fn how_to_be_officer(&self) -> Option<Hint> {
         if !self.0.invocation.borrow().needs_officer || self.logged_in_user()?.role != Role::CryptoUser {
             return None;
         }
 
-        let mut sentence = match Secrets::if_readable(self.home()).ok()?.first(self.cluster(), Role::Admin) {
-            Some(_) => "Add `--login-role admin`".to_owned(),
-            None => "Add `--login-role admin --login-username NAME`".to_owned(),
-        };
+        let mut sentence =
+            match Secrets::load_if_readable(self.home()).ok()?.first(self.cluster(), Role::Admin) {
+                Some(_) => "Add `--login-role admin`".to_owned(),
+                None => "Add `--login-role admin --login-username NAME`".to_owned(),
+            };
         if env::var_os("STRONGROOM_OFFICER_PIN").is_some() {
             sentence += ", or set `STRONGROOM_ROLE=admin STRONGROOM_PIN=$STRONGROOM_OFFICER_PIN`";
         }
-        Some(Remedy::of(sentence + "."))
+        Some(Hint::new(sentence + "."))
     }
 }
 

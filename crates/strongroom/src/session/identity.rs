@@ -48,7 +48,7 @@ impl Session {
             return Ok(identity);
         }
         let role = access.login_role.unwrap_or(usual);
-        let mut secrets = Secrets::if_readable(self.home())?;
+        let mut secrets = Secrets::load_if_readable(self.home())?;
         let user = match &access.login_username {
             Some(user) => user.clone(),
             None => secrets.first(self.cluster(), role).ok_or_else(|| self.no_saved_user(role))?,
@@ -68,7 +68,7 @@ impl Session {
     pub(super) fn same_as(&self, other: Identity) -> Result<Identity, CliError> {
         match other {
             Identity { role, user, password: Password::Saved(elsewhere) } => {
-                let mut secrets = Secrets::if_readable(self.home())?;
+                let mut secrets = Secrets::load_if_readable(self.home())?;
                 let password = match secrets.user_mut(self.cluster(), role, &user) {
                     Some(known) => Password::Saved(Zeroizing::new(known.password.clone())),
                     None => Password::Given(elsewhere),
@@ -128,10 +128,10 @@ fn from_environment(variables: [[&str; 2]; 2], usual: Role) -> Result<Option<Ide
     for [pin_variable, role_variable] in variables {
         let Some(pin) = variable(pin_variable)?.map(Zeroizing::new) else { continue };
         let role = match variable(role_variable)? {
-            Some(role) => input::without_mark(&role).trim().parse()?,
+            Some(role) => input::without_bom(&role).trim().parse()?,
             None => usual,
         };
-        let Some((user, password)) = input::without_mark(&pin).split_once(':') else {
+        let Some((user, password)) = input::without_bom(&pin).split_once(':') else {
             return Err(CliError::new(
                 ErrorCode::Password,
                 format!("{pin_variable} has no colon: write user:password"),

@@ -22,7 +22,7 @@ use strongroom_wire::{AttributeResult, Extras, Login, Request, Response, SignedC
 
 use self::hints::Invocation;
 use self::identity::{Identity, Password};
-use self::selector::{find, load, pick};
+use self::selector::{find, load, select_cluster};
 use crate::args::{Access, ApprovalOption, ClusterSelector, ReplicationClusters};
 use crate::config::client_toml;
 use crate::config::secrets::Secrets;
@@ -73,12 +73,12 @@ pub(crate) struct LoggedInUser {
 
 impl SessionManager {
     /// Returns a manager for a single command, which logs in and out.
-    pub(crate) const fn of_one_command() -> Self {
+    pub(crate) const fn single_command() -> Self {
         Self { cluster_sessions: None }
     }
 
     /// Returns a manager for interactive mode, where logins last.
-    pub(crate) const fn of_many_commands() -> Self {
+    pub(crate) const fn interactive() -> Self {
         Self { cluster_sessions: Some(RefCell::new(Vec::new())) }
     }
 
@@ -88,10 +88,12 @@ impl SessionManager {
     }
 
     /// Connects to a cluster. In interactive mode, the session can have a login.
-    pub(crate) fn anonymous(&self, selector: &ClusterSelector) -> Result<Session, CliError> {
+    pub(crate) fn connect(&self, selector: &ClusterSelector) -> Result<Session, CliError> {
         let (home, config) = find(selector)?;
-        let config = pick(config, selector.cluster.as_deref())?;
-        let Some(cluster_sessions) = &self.cluster_sessions else { return Session::connect(home, config) };
+        let config = select_cluster(config, selector.cluster.as_deref())?;
+        let Some(cluster_sessions) = &self.cluster_sessions else {
+            return Session::new_checked(home, config);
+        };
         let mut cluster_sessions = cluster_sessions.borrow_mut();
         let taken = cluster_sessions.iter().find(|cluster_session| {
             cluster_session.cluster == config.name && cluster_session.home.path() == home.path()
@@ -99,7 +101,7 @@ impl SessionManager {
         if let Some(cluster_session) = taken {
             return Ok(Session(Rc::clone(cluster_session)));
         }
-        let session = Session::connect(home, config)?;
+        let session = Session::new_checked(home, config)?;
         cluster_sessions.push(Rc::clone(&session.0));
         Ok(session)
     }
@@ -121,14 +123,14 @@ impl SessionManager {
     ) -> Result<(Session, Extras), CliError> {
         let tokens = read_tokens([&option.approval])?;
         let session = self.login(access, usual)?;
-        let extras = session.approved_by(tokens)?;
+        let extras = session.approval_extras(tokens)?;
         Ok((session, extras))
     }
 
     fn logged_in_session(&self, access: &Access, usual: Role) -> Result<Session, CliError> {
         let is_asked = access.login_username.is_some() || access.login_role.is_some();
         if self.is_interactive() && !is_asked {
-            let session = self.anonymous(&access.selector)?;
+            let session = self.connect(&access.selector)?;
             return match session.logged_in_user() {
                 Some(_) => Ok(session),
                 None => Err(CliError::new(
@@ -141,14 +143,15 @@ impl SessionManager {
             };
         }
         let (home, config) = find(&access.selector)?;
-        let session = Session::connect(home, pick(config, access.selector.cluster.as_deref())?)?;
+        let session =
+            Session::new_checked(home, select_cluster(config, access.selector.cluster.as_deref())?)?;
         let identity = session.identity(access, usual)?;
         session.log_in_as(identity)?;
         Ok(session)
     }
 
     /// Returns the source and the destination if the options name two clusters.
-    pub(crate) fn two(
+    pub(crate) fn replication_pair(
         &self,
         access: &Access,
         clusters: &ReplicationClusters,
@@ -157,7 +160,7 @@ impl SessionManager {
             let mut selector = access.selector.clone();
             selector.cluster = wanted.clone().or(selector.cluster);
             let (_, config) = find(&selector)?;
-            selector.cluster = Some(pick(config, selector.cluster.as_deref())?.name);
+            selector.cluster = Some(select_cluster(config, selector.cluster.as_deref())?.name);
             Ok(Access { selector, ..access.clone() })
         };
         let (source, destination) =
@@ -175,12 +178,12 @@ impl SessionManager {
         if self.is_interactive() {
             return Ok([self.login(source, usual)?, self.login(destination, usual)?]);
         }
-        let from = self.anonymous(&source.selector)?;
-        let to = self.anonymous(&destination.selector)?;
+        let from = self.connect(&source.selector)?;
+        let to = self.connect(&destination.selector)?;
 
         // Clones have the same users, but a restored copy has no saved passwords.
         let is_copy =
-            Secrets::if_readable(from.home()).is_ok_and(|secrets| secrets.of(from.cluster()).is_none());
+            Secrets::load_if_readable(from.home()).is_ok_and(|secrets| secrets.of(from.cluster()).is_none());
         let identity = if is_copy { to.identity(destination, usual)? } else { from.identity(source, usual)? };
 
         from.log_in_as(from.same_as(identity.clone())?)?;
@@ -194,14 +197,14 @@ impl SessionManager {
 impl Session {
     /// Connects to a cluster without updating the configuration first: that would wait forever if the caller has locked the home
     /// directory.
-    pub(crate) fn at(home: &Home, cluster: &str) -> Result<Self, CliError> {
-        let config = pick(load(&home.client_config())?, Some(cluster))?;
+    pub(crate) fn from_saved_config(home: &Home, cluster: &str) -> Result<Self, CliError> {
+        let config = select_cluster(load(&home.client_config())?, Some(cluster))?;
         Ok(Self::new(home.clone(), config))
     }
 
     /// Logs in to a cluster of the daemon as its first crypto user, with the saved password. This ignores the
     /// environment, and changes neither the configuration nor the cluster.
-    pub(crate) fn as_first_user(home: &Home, cluster: &str) -> Result<Self, CliError> {
+    pub(crate) fn log_in_as_first_user(home: &Home, cluster: &str) -> Result<Self, CliError> {
         let mut secrets = Secrets::load(home)?;
         let user = secrets.first(cluster, Role::CryptoUser).unwrap_or_else(UserName::first_user);
         let Some(saved) = secrets.user_mut(cluster, Role::CryptoUser, &user) else {
@@ -211,7 +214,8 @@ impl Session {
             return Err(CliError::new(ErrorCode::Login, message));
         };
 
-        let session = Self::new(home.clone(), pick(client_toml::unsaved(home, cluster)?, Some(cluster))?);
+        let session =
+            Self::new(home.clone(), select_cluster(client_toml::preview(home, cluster)?, Some(cluster))?);
         session.log_in(Role::CryptoUser, user, &saved.password, None)?;
         session.0.skips_logout.set(true);
         Ok(session)
@@ -231,7 +235,7 @@ impl Session {
     }
 
     /// Does the same as [`Self::new`]. Like AWS's tool, cloudhsm-cli fails here if no node is reachable.
-    fn connect(home: Home, config: ClusterConfig) -> Result<Self, CliError> {
+    fn new_checked(home: Home, config: ClusterConfig) -> Result<Self, CliError> {
         let session = Self::new(home, config);
         if cloudhsm_cli::is_invoked()
             && let Err(error) = session.0.client.probe()
@@ -261,7 +265,7 @@ impl Session {
     }
 
     /// Returns words such as "as bob in cluster default", for commands that delete or sign.
-    pub(crate) fn as_whom(&self) -> String {
+    pub(crate) fn describe_login(&self) -> String {
         match &*self.0.logged_in.borrow() {
             Some(LoggedInUser { user, .. }) => format!("as {user} in cluster {}", self.cluster()),
             None => format!("in cluster {}", self.cluster()),
@@ -298,7 +302,7 @@ impl Session {
             Password::Given(password) => password,
             Password::Saved(password) => {
                 let outcome = self.log_in(role, user.clone(), &password, None);
-                return outcome.map_err(|error| self.refused(error, role, &user));
+                return outcome.map_err(|error| self.saved_login_error(error, role, &user));
             }
             Password::Unknown => {
                 password::ask(&format!("the password of {user} in the cluster {}", self.cluster()))?
@@ -308,7 +312,7 @@ impl Session {
     }
 
     /// Explains why a login with a saved password failed, and forgets the password if it's wrong.
-    pub(crate) fn refused(&self, error: Error, role: Role, user: &UserName) -> CliError {
+    pub(crate) fn saved_login_error(&self, error: Error, role: Role, user: &UserName) -> CliError {
         if !self.is_wrong(&error, role, user) {
             error.into()
         } else if self.has_lagging_node() {
@@ -372,7 +376,7 @@ impl Session {
     }
 
     /// Returns the failure of a command that needed the answer of a node.
-    pub(crate) fn unreachable(&self) -> CliError {
+    pub(crate) fn unreachable_error(&self) -> CliError {
         let message =
             format!("no node of cluster {} can be reached: run `strongroom status`", self.cluster());
         Error::new(ReturnCode::TOKEN_NOT_PRESENT, message).into()
@@ -388,7 +392,7 @@ impl Session {
 
     /// Sends a request to any node.
     pub(crate) fn call(&self, request: &Request) -> Result<Response, CliError> {
-        self.try_call(request).map_err(|error| self.with_remedy(error, request))
+        self.try_call(request).map_err(|error| self.with_hint(error, request))
     }
 
     /// Does the same as [`Self::call`] for callers that need the return code.
@@ -397,12 +401,12 @@ impl Session {
     }
 
     /// Sends a request about an object to a node that has it.
-    pub(crate) fn call_about(&self, handle: Handle, request: &Request) -> Result<Response, CliError> {
-        Ok(self.try_call_about(handle, request)?)
+    pub(crate) fn call_for_object(&self, handle: Handle, request: &Request) -> Result<Response, CliError> {
+        Ok(self.try_call_for_object(handle, request)?)
     }
 
     /// Does the same as [`Self::call_about`] for callers that need the return code.
-    pub(crate) fn try_call_about(&self, handle: Handle, request: &Request) -> Result<Response, Error> {
+    pub(crate) fn try_call_for_object(&self, handle: Handle, request: &Request) -> Result<Response, Error> {
         let options = SendOptions { route: Route::Of(handle), ..OPTIONS };
         self.0.client.send(request, options).map(|answer| answer.response)
     }
@@ -410,7 +414,7 @@ impl Session {
     /// Reads attributes of an object. The result lacks the sensitive ones and the invalid ones.
     pub(crate) fn attributes(&self, handle: Handle, types: &[AttributeType]) -> Result<Attributes, CliError> {
         let request = Request::GetAttributes { handle, types: types.to_vec() };
-        let answers = self.call_about(handle, &request)?.into_attributes()?;
+        let answers = self.call_for_object(handle, &request)?.into_attributes()?;
 
         let values = types.iter().zip(answers).filter_map(|(attribute, answer)| match answer {
             AttributeResult::Value(value) => Some((*attribute, value)),
@@ -420,7 +424,7 @@ impl Session {
     }
 
     /// Sends a request with approvals or the terms of a new key, to a node that has the object if there is one.
-    pub(crate) fn call_with(
+    pub(crate) fn call_with_extras(
         &self,
         handle: Option<Handle>,
         extras: &Extras,
@@ -428,17 +432,17 @@ impl Session {
     ) -> Result<Response, CliError> {
         let route = handle.map_or(Route::Any, Route::Of);
         let answer = self.0.client.send(request, SendOptions { route, extras: Some(extras), ..OPTIONS });
-        Ok(answer.map_err(|error| self.with_remedy(error, request))?.response)
+        Ok(answer.map_err(|error| self.with_hint(error, request))?.response)
     }
 
     /// Sends a request whose only result is success.
-    pub(crate) fn done(&self, extras: &Extras, request: &Request) -> Result<(), CliError> {
-        Ok(self.call_with(None, extras, request)?.into_done()?)
+    pub(crate) fn execute(&self, extras: &Extras, request: &Request) -> Result<(), CliError> {
+        Ok(self.call_with_extras(None, extras, request)?.into_done()?)
     }
 
     /// Sends a request to several nodes at once, and returns their answers in the same order. The error for a node that can't be
     /// reached is `CKR_DEVICE_ERROR` or `CKR_TOKEN_NOT_PRESENT`.
-    pub(crate) fn ask_each(&self, nodes: &[NodeId], request: &Request) -> Vec<Result<Response, Error>> {
+    pub(crate) fn call_nodes(&self, nodes: &[NodeId], request: &Request) -> Vec<Result<Response, Error>> {
         let (sender, answers) = channel();
         for (at, node) in nodes.iter().copied().enumerate() {
             let (client, sender, request) = (Arc::clone(&self.0.client), sender.clone(), request.clone());
@@ -465,12 +469,12 @@ impl Session {
     }
 
     /// Sends a request to one node.
-    pub(crate) fn ask(&self, node: NodeId, request: &Request) -> Result<Response, Error> {
-        self.ask_each(&[node], request).remove(0)
+    pub(crate) fn call_node(&self, node: NodeId, request: &Request) -> Result<Response, Error> {
+        self.call_nodes(&[node], request).remove(0)
     }
 
     /// Returns the label and the serial number of the token.
-    pub(crate) fn token(&self) -> Result<(String, String), CliError> {
+    pub(crate) fn label_and_serial(&self) -> Result<(String, String), CliError> {
         let info = self.0.client.probe()?;
         Ok((info.label.clone(), info.serial.clone()))
     }
@@ -489,17 +493,17 @@ impl Session {
     }
 
     /// Returns whether commands refuse and show what cloudhsm-cli does, where they would otherwise do more.
-    pub(crate) fn is_like_cloudhsm_cli(&self) -> Result<bool, CliError> {
+    pub(crate) fn imitates_cloudhsm_cli(&self) -> Result<bool, CliError> {
         Ok(self.profile_settings()?.has(Quirk::VendorCli))
     }
 
     /// Returns whether a quirk applies that adds to [`Quirk::VendorCli`].
     pub(crate) fn has_cli_quirk(&self, quirk: Quirk) -> Result<bool, CliError> {
-        Ok(self.is_like_cloudhsm_cli()? && self.profile_settings()?.has(quirk))
+        Ok(self.imitates_cloudhsm_cli()? && self.profile_settings()?.has(quirk))
     }
 
     /// Returns the nodes that have session objects of this process.
-    pub(crate) fn nodes_of_session(&self) -> Vec<NodeId> {
+    pub(crate) fn session_object_nodes(&self) -> Vec<NodeId> {
         self.0.client.used_nodes()
     }
 }

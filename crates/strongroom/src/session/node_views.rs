@@ -21,17 +21,17 @@ use crate::session::Session;
 pub(crate) const INCONSISTENT: &str = "inconsistent";
 
 /// The answer of each node, or `None` if the node can't be reached.
-pub(crate) type Views<T> = BTreeMap<NodeId, Option<T>>;
+pub(crate) type NodeViews<T> = BTreeMap<NodeId, Option<T>>;
 
 /// Sends a request to all nodes of the cluster. At least one must answer.
-pub(crate) fn ask_all<T>(
+pub(crate) fn query_all_nodes<T>(
     session: &Session,
     request: &Request,
     read: impl Fn(Response) -> Result<T, UnexpectedResponse>,
-) -> Result<Views<T>, CliError> {
-    let (mut views, mut unreachable) = (Views::new(), None);
+) -> Result<NodeViews<T>, CliError> {
+    let (mut views, mut unreachable) = (NodeViews::new(), None);
     let nodes = session.nodes()?;
-    for (node, answer) in nodes.iter().zip(session.ask_each(&nodes, request)) {
+    for (node, answer) in nodes.iter().zip(session.call_nodes(&nodes, request)) {
         let view = match answer {
             Ok(response) => Some(read(response)?),
             Err(error) if is_unreachable(&error) => {
@@ -55,12 +55,12 @@ pub(crate) fn is_unreachable(error: &Error) -> bool {
 }
 
 /// Describes the users of a cluster as `user list` does, ordered by name.
-pub(crate) fn users(views: &Views<Vec<UserInfo>>) -> Vec<Json> {
+pub(crate) fn describe_users(views: &NodeViews<Vec<UserInfo>>) -> Vec<Json> {
     let names: BTreeSet<&UserName> = views.values().flatten().flatten().map(|user| &user.name).collect();
     names.into_iter().map(|name| user(name, views)).collect()
 }
 
-fn user(name: &UserName, views: &Views<Vec<UserInfo>>) -> Json {
+fn user(name: &UserName, views: &NodeViews<Vec<UserInfo>>) -> Json {
     let seen: Vec<Option<&UserInfo>> =
         views.values().map(|view| view.as_ref()?.iter().find(|user| user.name == *name)).collect();
     let known: Vec<&UserInfo> = seen.iter().copied().flatten().collect();
@@ -99,8 +99,8 @@ struct KeyView {
 }
 
 /// Describes a key as the verbose `key list` does.
-pub(crate) fn key(session: &Session, key: &ObjectInfo) -> Result<Json, CliError> {
-    let mut types = attributes::all();
+pub(crate) fn describe_key(session: &Session, key: &ObjectInfo) -> Result<Json, CliError> {
+    let mut types = attributes::known_types();
     types.extend((key.class != ObjectClass::SecretKey).then_some(AttributeType::PUBLIC_HALF));
     let views = key_views(session, key.handle, &types)?;
     let known: Vec<&KeyView> = views.iter().flatten().collect();
@@ -115,7 +115,7 @@ pub(crate) fn key(session: &Session, key: &ObjectInfo) -> Result<Json, CliError>
                 }
             }
             Some(Some(AttributeResult::Value(value))) => {
-                if let Some((name, value)) = attributes::shown(*attribute, value) {
+                if let Some((name, value)) = attributes::to_json_member(*attribute, value) {
                     shown.insert(name.into(), value);
                 }
             }
@@ -130,14 +130,16 @@ pub(crate) fn key(session: &Session, key: &ObjectInfo) -> Result<Json, CliError>
             }
         }
     }
-    if session.is_like_cloudhsm_cli()? {
+    if session.imitates_cloudhsm_cli()? {
         if key.class == ObjectClass::PublicKey {
             shown.insert("extractable".into(), true.into());
         }
-        shown.extend(key_length::ml_dsa(key).map(|(name, ..)| ("mldsa-algorithm".to_owned(), name.into())));
+        shown.extend(
+            key_length::ml_dsa_parameters(key).map(|(name, ..)| ("mldsa-algorithm".to_owned(), name.into())),
+        );
     }
     let curve = shown.get("curve").and_then(Json::as_str);
-    if let Some(length) = key_length::of(key, curve, session.profile_settings()?) {
+    if let Some(length) = key_length::in_bytes(key, curve, session.profile_settings()?) {
         shown.insert("key-length-bytes".into(), length.into());
     }
     let users = |of: fn(&Ownership) -> &[UserName]| -> Vec<Json> {
@@ -184,13 +186,14 @@ fn public_half(key: &ObjectInfo, info: &Value) -> Vec<(String, Json)> {
         material.set(AttributeType::CHECK_VALUE, &check_value_of_public_key(info)[..]);
     }
     let wanted = [AttributeType::EC_POINT, AttributeType::MODULUS_BITS, AttributeType::CHECK_VALUE];
-    let described = wanted.into_iter().filter_map(|wanted| attributes::shown(wanted, material.get(wanted)?));
+    let described =
+        wanted.into_iter().filter_map(|wanted| attributes::to_json_member(wanted, material.get(wanted)?));
     described.map(|(name, value)| (name.to_string(), value)).collect()
 }
 
 /// Returns true if every node of the cluster has the key with the same attributes.
-pub(crate) fn is_everywhere(session: &Session, handle: Handle) -> Result<bool, CliError> {
-    let views = key_views(session, handle, &attributes::all())?;
+pub(crate) fn is_on_all_nodes(session: &Session, handle: Handle) -> Result<bool, CliError> {
+    let views = key_views(session, handle, &attributes::known_types())?;
     let known: Option<Vec<KeyView>> = views.into_iter().collect();
     Ok(known
         .is_some_and(|known| agreed(known.iter().map(|view| (&view.ownership, &view.attributes))).is_some()))
@@ -206,8 +209,8 @@ fn key_views(
         ObjectLocation::Cluster => session.nodes()?,
         ObjectLocation::Node(node) => vec![node],
     };
-    let ownerships = session.ask_each(&nodes, &Request::Ownership { handle });
-    let attributes = session.ask_each(&nodes, &Request::GetAttributes { handle, types: types.to_vec() });
+    let ownerships = session.call_nodes(&nodes, &Request::Ownership { handle });
+    let attributes = session.call_nodes(&nodes, &Request::GetAttributes { handle, types: types.to_vec() });
     ownerships
         .into_iter()
         .zip(attributes)
@@ -244,14 +247,14 @@ mod tests {
         UserInfo { name: name.parse().unwrap(), role, locked: false, mfa: false, quorum: true }
     }
 
-    fn views(of: Vec<Option<Vec<UserInfo>>>) -> Views<Vec<UserInfo>> {
+    fn views(of: Vec<Option<Vec<UserInfo>>>) -> NodeViews<Vec<UserInfo>> {
         (0..).map(NodeId).zip(of).collect()
     }
 
     #[test]
     fn nodes_that_agree_show_what_they_have() {
         let both = vec![info("admin", Role::Admin), info("bob", Role::CryptoUser)];
-        let shown = users(&views(vec![Some(both.clone()), Some(both)]));
+        let shown = describe_users(&views(vec![Some(both.clone()), Some(both)]));
         let expected = json!({
             "username": "bob", "role": "crypto-user", "locked": "false", "mfa": [],
             "quorum": [{"strategy": "token-sign", "status": "enabled"}], "cluster-coverage": "full",
@@ -262,7 +265,8 @@ mod tests {
     #[test]
     fn each_difference_is_told_where_it_is() {
         let differing = UserInfo { locked: true, mfa: true, quorum: false, ..info("bob", Role::Admin) };
-        let shown = users(&views(vec![Some(vec![info("bob", Role::CryptoUser)]), Some(vec![differing])]));
+        let shown =
+            describe_users(&views(vec![Some(vec![info("bob", Role::CryptoUser)]), Some(vec![differing])]));
         assert_eq!(shown.len(), 1);
         for told in [
             &shown[0]["role"],
@@ -279,7 +283,7 @@ mod tests {
     fn a_node_that_lacks_a_user_or_is_away_makes_coverage_partial() {
         let bob = || Some(vec![info("bob", Role::CryptoUser)]);
         for other in [Some(Vec::new()), None] {
-            let shown = users(&views(vec![bob(), other]));
+            let shown = describe_users(&views(vec![bob(), other]));
             assert_eq!(
                 (&shown[0]["cluster-coverage"], &shown[0]["role"]),
                 (&json!(INCONSISTENT), &json!("crypto-user"))

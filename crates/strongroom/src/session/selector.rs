@@ -68,7 +68,7 @@ pub(super) fn load(file: &Path) -> Result<Config, CliError> {
     Config::from_file(file).map_err(CliError::from)
 }
 
-pub(crate) fn pick(config: Config, wanted: Option<&str>) -> Result<ClusterConfig, CliError> {
+pub(crate) fn select_cluster(config: Config, wanted: Option<&str>) -> Result<ClusterConfig, CliError> {
     let names: Vec<String> = config.clusters.iter().map(|cluster| cluster.name.clone()).collect();
     let mut clusters = config.clusters.into_iter();
     let picked = match wanted {
@@ -102,8 +102,8 @@ mod tests {
         let text =
             "[[cluster]]\nname = 'a'\nnodes = ['unix:/a']\n[[cluster]]\nname = 'b'\nnodes = ['unix:/b']\n";
         let config = || Config::from_toml(text).unwrap();
-        assert_eq!(pick(config(), None).unwrap().name, "a");
-        assert_eq!(pick(config(), Some("b")).unwrap().name, "b");
-        assert!(pick(config(), Some("c")).is_err());
+        assert_eq!(select_cluster(config(), None).unwrap().name, "a");
+        assert_eq!(select_cluster(config(), Some("b")).unwrap().name, "b");
+        assert!(select_cluster(config(), Some("c")).is_err());
     }
 }

@@ -10,7 +10,7 @@ use rustyline::validate::Validator;
 use strongroom_os::terminal::{self, BACKSLASH_QUOTES};
 
 use super::grammar::Grammar;
-use crate::completion::{self, Line, Offer, Word};
+use crate::completion::{self, Candidate, Candidates, Line};
 
 /// Completes commands, options, values and file names.
 pub(crate) struct Assistant {
@@ -33,16 +33,16 @@ impl Completer for Assistant {
         at: usize,
         context: &Context<'_>,
     ) -> rustyline::Result<(usize, Vec<Pair>)> {
-        let Line { before, begun, start, .. } = Line::read(&line[..at]);
+        let Line { words: before, partial, start, .. } = Line::parse(&line[..at]);
         let (words, end) =
-            match completion::offer(self.grammar.tree(), self.grammar.selector(), &before, &begun) {
-                Offer::Words(words) => (words, " "),
-                Offer::Beginnings(words) => (words, ""),
-                Offer::Files | Offer::Folders | Offer::Programs => {
+            match completion::complete(self.grammar.tree(), self.grammar.selector(), &before, &partial) {
+                Candidates::Words(words) => (words, " "),
+                Candidates::Prefixes(words) => (words, ""),
+                Candidates::Files | Candidates::Directories | Candidates::Programs => {
                     return self.files.complete(line, at, context);
                 }
             };
-        let pair = |Word { text, .. }| {
+        let pair = |Candidate { text, .. }| {
             let quoted =
                 if BACKSLASH_QUOTES { Line::default().quoted(&text)? } else { terminal::quoted(&text) };
             Some(Pair { replacement: quoted + end, display: text })

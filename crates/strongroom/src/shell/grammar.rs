@@ -4,13 +4,13 @@ use clap::builder::Resettable;
 use clap::{CommandFactory, Parser};
 use zeroize::Zeroizing;
 
-use crate::args::{self, ClusterSelector, Command, Form, FormOptions};
+use crate::args::{self, ClusterSelector, Command, FormatOptions, OutputFormat};
 
 #[derive(Debug, Parser)]
 #[command(name = "strongroom>", disable_version_flag = true, after_help = HELP)]
 struct CommandLine {
     #[command(flatten)]
-    _form: FormOptions,
+    _form: FormatOptions,
     #[command(subcommand)]
     _command: Command,
 }
@@ -31,11 +31,11 @@ impl Grammar {
     /// Creates the definition. The options of `interactive` become the defaults of each command, so the environment isn't read
     /// again.
     pub(crate) fn new(selector: &ClusterSelector) -> Self {
-        Self { adds_helps: true, ..Self::of(CommandLine::command(), selector) }
+        Self { adds_helps: true, ..Self::with_definition(CommandLine::command(), selector) }
     }
 
     /// Does the same as [`Self::new`] for the commands of another program, which keep their own helps.
-    pub(crate) fn of(commands: clap::Command, selector: &ClusterSelector) -> Self {
+    pub(crate) fn with_definition(commands: clap::Command, selector: &ClusterSelector) -> Self {
         // Clap needs `'static` values. There is one definition for each process, so leaking them costs nothing.
         let home =
             selector.home.home.clone().map(|home| &*Box::leak(home.into_os_string().into_boxed_os_str()));
@@ -47,15 +47,19 @@ impl Grammar {
     }
 
     /// Parses the words of a command. An error has a form, too.
-    pub(crate) fn read(&self, words: &[Zeroizing<String>]) -> (Form, Result<Command, clap::Error>) {
+    pub(crate) fn parse(&self, words: &[Zeroizing<String>]) -> (OutputFormat, Result<Command, clap::Error>) {
         let words = words.iter().map(|word| word.as_str());
         let mut matches = self.tree.clone().try_get_matches_from(words.clone());
         if self.adds_helps {
-            matches = matches.map_err(|error| args::or_help(error, || self.unbuilt.clone(), words.clone()));
+            matches = matches
+                .map_err(|error| args::with_help_or_tip(error, || self.unbuilt.clone(), words.clone()));
         }
 
-        let parsed = matches.and_then(|matches| args::matched(&matches));
-        parsed.map_or_else(|error| (Form::among(words), Err(error)), |(form, command)| (form, Ok(command)))
+        let parsed = matches.and_then(|matches| args::from_matches(&matches));
+        parsed.map_or_else(
+            |error| (OutputFormat::among(words), Err(error)),
+            |(form, command)| (form, Ok(command)),
+        )
     }
 
     /// Returns clap's definition, for completion.
@@ -94,7 +98,7 @@ mod tests {
     use crate::shell::split;
 
     fn selector(grammar: &Grammar, line: &str) -> (Option<PathBuf>, Option<String>) {
-        match grammar.read(&split(line).unwrap()).1.unwrap() {
+        match grammar.parse(&split(line).unwrap()).1.unwrap() {
             Command::Cluster(ClusterCommand::HsmInfo { selector, .. }) => {
                 (selector.home.home, selector.cluster)
             }

@@ -41,7 +41,7 @@ impl Lines {
     }
 
     /// Returns true for a terminal.
-    pub(crate) const fn are_typed(&self) -> bool {
+    pub(crate) const fn is_terminal(&self) -> bool {
         matches!(self, Self::Typed(_))
     }
 
@@ -79,5 +79,5 @@ fn remember(editor: &mut Editor<Assistant, FileHistory>, line: &str) {
 }
 
 fn read() -> Result<Option<Zeroizing<String>>, CliError> {
-    Ok(input::next_line()?.map(|line| Zeroizing::new(input::without_mark(&line).to_owned())))
+    Ok(input::next_line()?.map(|line| Zeroizing::new(input::without_bom(&line).to_owned())))
 }

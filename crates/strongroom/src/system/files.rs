@@ -30,7 +30,7 @@ pub(crate) fn replace(path: &Path, mode: u32, content: &[u8]) -> Result<(), CliE
 }
 
 /// Creates a directory that a user has named, and those above it.
-pub(crate) fn create_folders(path: &Path) -> Result<(), CliError> {
+pub(crate) fn create_directories(path: &Path) -> Result<(), CliError> {
     as_caller(path, || fs::create_dir_all(path)).map_err(|error| {
         CliError::new(ErrorCode::File, format!("the directory {} can't be created: {error}", path.display()))
     })
@@ -38,7 +38,7 @@ pub(crate) fn create_folders(path: &Path) -> Result<(), CliError> {
 
 /// Creates a folder and those above it so that all users can enter them, whatever the umask is. Existing ones
 /// stay as they are.
-pub(crate) fn create_for_all(folder: &Path) -> io::Result<()> {
+pub(crate) fn create_public_directories(folder: &Path) -> io::Result<()> {
     let absent: Vec<&Path> = folder.ancestors().take_while(|folder| !folder.exists()).collect();
     fs::create_dir_all(folder)?;
     absent.into_iter().try_for_each(|folder| set_mode(folder, 0o755))
@@ -53,11 +53,11 @@ pub(crate) fn lock_directory(path: &Path) -> io::Result<fs::File> {
 
 /// Returns the content of a file with settings, or `None` if it doesn't exist.
 pub(crate) fn read(path: &Path) -> Result<Option<Vec<u8>>, CliError> {
-    read_within(path, MAX_SETTINGS_MIB)
+    read_with_limit(path, MAX_SETTINGS_MIB)
 }
 
 /// Does the same as [`read`], with another limit.
-pub(crate) fn read_within(path: &Path, limit_mib: u64) -> Result<Option<Vec<u8>>, CliError> {
+pub(crate) fn read_with_limit(path: &Path, limit_mib: u64) -> Result<Option<Vec<u8>>, CliError> {
     match as_caller(path, || read_at_most(path, limit_mib)) {
         Ok(content) => Ok(Some(content)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -68,22 +68,22 @@ pub(crate) fn read_within(path: &Path, limit_mib: u64) -> Result<Option<Vec<u8>>
 }
 
 /// Returns what was read from a file. If that failed, renames the file, so that a restored one can take its place.
-pub(crate) fn or_set_aside<T: Default>(path: &Path, read: Result<T, CliError>) -> Result<T, CliError> {
+pub(crate) fn or_quarantine<T: Default>(path: &Path, read: Result<T, CliError>) -> Result<T, CliError> {
     read.or_else(|error| {
         fs::rename(path, path.with_extension("damaged")).map(|()| T::default()).map_err(|_| error)
     })
 }
 
 /// Reads a file that a user has named, of at most so many MiB.
-pub(crate) fn read_named(path: &Path, limit_mib: u64) -> Result<Blob, CliError> {
-    read_within(path, limit_mib)?
+pub(crate) fn read_required(path: &Path, limit_mib: u64) -> Result<Blob, CliError> {
+    read_with_limit(path, limit_mib)?
         .map(Blob::from)
         .ok_or_else(|| CliError::new(ErrorCode::File, format!("there is no file {}", path.display())))
 }
 
 /// Reads a file with data that a user has named.
 pub(crate) fn read_data(path: &Path) -> Result<Blob, CliError> {
-    read_named(path, MAX_DATA_MIB)
+    read_required(path, MAX_DATA_MIB)
 }
 
 /// Reads a program or a library, which has no secret to wipe.
@@ -94,7 +94,7 @@ pub(crate) fn read_program(path: &Path) -> Result<Vec<u8>, CliError> {
 
 /// Reads a file with tokens, keys or signatures that a user has named.
 pub(crate) fn read_small(path: &Path) -> Result<Blob, CliError> {
-    read_named(path, MAX_SMALL_MIB)
+    read_required(path, MAX_SMALL_MIB)
 }
 
 /// Reads a file with keys or certificates that a user has named.

@@ -19,7 +19,7 @@ pub(crate) const KSP_LIBRARY: &str = "strongroom_ksp.dll";
 
 /// Returns the absolute path of the module: from `STRONGROOM_MODULE`, beside this program, in `../lib`, or where Debian and Red Hat
 /// have PKCS#11 modules. A program from `cargo install` brings the module in itself.
-pub(crate) fn find() -> Result<PathBuf, CliError> {
+pub(crate) fn find_module() -> Result<PathBuf, CliError> {
     if let Some(named) = env::var_os("STRONGROOM_MODULE") {
         let named = PathBuf::from(named);
         return canonical(&named).map_err(|error| {
@@ -48,12 +48,12 @@ pub(crate) fn find() -> Result<PathBuf, CliError> {
 }
 
 /// Returns the module's bytes. Unlike [`find`] under sudo, it leaves no file of root in a user's folder.
-pub(crate) fn content() -> Result<Vec<u8>, CliError> {
+pub(crate) fn read_module() -> Result<Vec<u8>, CliError> {
     #[cfg(bundled_module)]
     if env::var_os("STRONGROOM_MODULE").is_none() {
         return Ok(bundled::MODULE.into());
     }
-    crate::system::files::read_program(&find()?)
+    crate::system::files::read_program(&find_module()?)
 }
 
 /// Returns the absolute path of the OpenSSL engine and provider: beside this program, or where packages have it.

@@ -23,7 +23,7 @@ const DIGEST: usize = 32;
 
 /// The two formats of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum ChallengeFormat {
     /// To register an approver's key: the file has the challenges.
     Registration,
     /// For a second factor: the file has only their digests.
@@ -75,16 +75,20 @@ impl File {
 }
 
 /// Writes the challenges, with an entry for each.
-pub(crate) fn write_challenges(path: &Path, challenges: &[Blob], form: Form) -> Result<(), CliError> {
+pub(crate) fn write_challenges(
+    path: &Path,
+    challenges: &[Blob],
+    form: ChallengeFormat,
+) -> Result<(), CliError> {
     let tokens = challenges.iter().map(|challenge| Token {
-        approval_data: (form == Form::Registration).then(|| to_base64(challenge)),
+        approval_data: (form == ChallengeFormat::Registration).then(|| to_base64(challenge)),
         unsigned: to_base64(&unsigned(challenge)),
         signed: String::new(),
         unknown: Map::new(),
     });
     // cloudhsm-cli writes this member too.
     let unknown = Map::from_iter(
-        (form == Form::Registration).then(|| ("signatures".to_owned(), Value::Array(Vec::new()))),
+        (form == ChallengeFormat::Registration).then(|| ("signatures".to_owned(), Value::Array(Vec::new()))),
     );
     let file = File { version: VERSION.into(), tokens: tokens.collect(), unknown };
     write_new(path, PRIVATE, &to_json(&file)?)
@@ -92,7 +96,10 @@ pub(crate) fn write_challenges(path: &Path, challenges: &[Blob], form: Form) -> 
 
 /// Reads signed challenges. All of them must be signed, in any order. `known` has the challenges for a file that contains only
 /// their digests.
-pub(crate) fn read_signed(path: &Path, known: Option<&[Blob]>) -> Result<Vec<SignedChallenge>, CliError> {
+pub(crate) fn read_signed_challenges(
+    path: &Path,
+    known: Option<&[Blob]>,
+) -> Result<Vec<SignedChallenge>, CliError> {
     let shown = path.display();
     let file = parse(path, &read_text(path)?)?;
     if file.tokens.is_empty() || file.tokens.iter().all(|token| token.signed.is_empty()) {
@@ -194,7 +201,7 @@ mod tests {
     }
 
     /// Writes a file, changes it with `edit`, and reads it.
-    fn after(form: Form, edit: impl FnOnce(&mut Value)) -> Result<Vec<SignedChallenge>, String> {
+    fn after(form: ChallengeFormat, edit: impl FnOnce(&mut Value)) -> Result<Vec<SignedChallenge>, String> {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("token.json");
         write_challenges(&path, &drawn(), form).unwrap();
@@ -205,13 +212,13 @@ mod tests {
         edit(&mut file);
         std::fs::write(&path, file.to_string()).unwrap();
         let known = drawn();
-        read_signed(&path, (form == Form::SecondFactor).then_some(known.as_slice()))
+        read_signed_challenges(&path, (form == ChallengeFormat::SecondFactor).then_some(known.as_slice()))
             .map_err(|error| error.to_string())
     }
 
     #[test]
     fn signed_files_are_read_in_any_order_and_with_fields_of_others() {
-        for form in [Form::Registration, Form::SecondFactor] {
+        for form in [ChallengeFormat::Registration, ChallengeFormat::SecondFactor] {
             let signed = after(form, |file| {
                 file["tokens"].as_array_mut().unwrap().reverse();
                 file["signatures"] = json!([]);
@@ -224,13 +231,19 @@ mod tests {
 
     #[test]
     fn the_second_form_shows_only_what_is_to_be_signed() {
-        after(Form::SecondFactor, |file| assert!(file["tokens"][0].get("approval_data").is_none())).unwrap();
-        after(Form::Registration, |file| assert!(file["tokens"][0].get("approval_data").is_some())).unwrap();
+        after(ChallengeFormat::SecondFactor, |file| {
+            assert!(file["tokens"][0].get("approval_data").is_none())
+        })
+        .unwrap();
+        after(ChallengeFormat::Registration, |file| {
+            assert!(file["tokens"][0].get("approval_data").is_some())
+        })
+        .unwrap();
     }
 
     #[test]
     fn malformed_challenge_file_is_refused_with_reason() {
-        let said = |edit: fn(&mut Value)| after(Form::Registration, edit).unwrap_err();
+        let said = |edit: fn(&mut Value)| after(ChallengeFormat::Registration, edit).unwrap_err();
         assert!(said(|file| file["version"] = "1.0".into()).contains("version"));
         assert_eq!(said(|file| file["tokens"] = json!([])), "No token signatures provided");
         assert!(said(|file| file["tokens"][1]["signed"] = "".into()).contains("token 2 of 3"));
@@ -241,7 +254,7 @@ mod tests {
         assert!(said(|file| file["tokens"][2]["unsigned"] = "AQID".into()).contains("was edited"));
         assert!(said(|file| file["tokens"][2] = file["tokens"][1].clone()).contains("twice"));
         assert!(said(|file| *file = json!("text")).contains("isn't a token file"));
-        let cut = after(Form::SecondFactor, |file| {
+        let cut = after(ChallengeFormat::SecondFactor, |file| {
             file["tokens"].as_array_mut().unwrap().pop();
         });
         assert!(cut.unwrap_err().contains("truncated"));

@@ -9,7 +9,7 @@ use strongroom_model::Blob;
 use strongroom_os::files::{IfExists, create};
 
 use crate::error::{CliError, ErrorCode};
-use crate::input::without_mark;
+use crate::input::without_bom;
 
 /// Encodes bytes in base64 with padding (RFC 4648, section 4).
 pub(crate) fn to_base64(bytes: &[u8]) -> String {
@@ -19,7 +19,7 @@ pub(crate) fn to_base64(bytes: &[u8]) -> String {
 /// Decodes base64. White space is ignored, because `base64` and `openssl` break lines, and so is a byte-order mark.
 pub(crate) fn from_base64(text: &str) -> Option<Blob> {
     let compact: String =
-        without_mark(text).chars().filter(|character| !character.is_ascii_whitespace()).collect();
+        without_bom(text).chars().filter(|character| !character.is_ascii_whitespace()).collect();
     Base64::decode_vec(&compact).ok().map(Blob::from)
 }
 
@@ -27,7 +27,7 @@ pub(crate) fn from_base64(text: &str) -> Option<Blob> {
 /// alone, or in the output of the command that made it, as the member `name`.
 ///
 /// Bytes that are no text can look like base64, so callers try one after the other. Each is checked like any other input.
-pub(crate) fn meanings(file: Blob, name: &str) -> Vec<Blob> {
+pub(crate) fn possible_decodings(file: Blob, name: &str) -> Vec<Blob> {
     let encoded = strongroom_text::decode(&file).ok().and_then(|text| {
         let output: Option<Value> = serde_json::from_str(&text).ok();
         match output.as_ref().and_then(|output| output["data"][name].as_str()) {
@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn a_file_can_mean_its_bytes_or_what_they_encode() {
         let mean = |file: &[u8]| -> Vec<Vec<u8>> {
-            meanings(Blob::from(file), "signature").iter().map(|bytes| bytes.to_vec()).collect()
+            possible_decodings(Blob::from(file), "signature").iter().map(|bytes| bytes.to_vec()).collect()
         };
         let raw = [0, 200, 3];
         assert_eq!(mean(&raw), [raw]);

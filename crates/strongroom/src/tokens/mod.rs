@@ -7,6 +7,6 @@ mod signing;
 mod subject;
 
 pub(crate) use approval::{QuorumToken, read_tokens, write_token};
-pub(crate) use challenges::{Form, read_signed, write_challenges};
-pub(crate) use encoding::{from_base64, meanings, to_base64, write_new};
+pub(crate) use challenges::{ChallengeFormat, read_signed_challenges, write_challenges};
+pub(crate) use encoding::{from_base64, possible_decodings, to_base64, write_new};
 pub(crate) use signing::{SigningKey, TokenFile};

@@ -31,7 +31,7 @@ impl SigningKey {
     }
 
     /// Parses a key from `secrets.json`.
-    pub(crate) fn saved(home: &Home, key: &ApprovalKey) -> Result<Self, CliError> {
+    pub(crate) fn from_saved(home: &Home, key: &ApprovalKey) -> Result<Self, CliError> {
         Self::of(&KeyFile::parse(&home.secrets(), key.0.as_bytes())?)
     }
 
@@ -49,7 +49,7 @@ impl SigningKey {
     }
 
     /// Signs a node's challenge.
-    pub(crate) fn answer(&self, data: Blob) -> Result<SignedChallenge, CliError> {
+    pub(crate) fn sign_challenge(&self, data: Blob) -> Result<SignedChallenge, CliError> {
         Ok(SignedChallenge { signature: self.signature(&digest(Hash::Sha256, &[&data]))?, data })
     }
 

@@ -34,7 +34,7 @@ impl Subject {
     }
 
     /// Returns all that the requester can do with the signatures.
-    pub(crate) const fn operation(&self) -> &'static str {
+    pub(crate) const fn describe_operation(&self) -> &'static str {
         match self.purpose {
             Purpose::Registration => "register the signing key for approvals",
             Purpose::Service(Service::User) => "create, delete or change any one user",

@@ -11,7 +11,7 @@ use clap::builder::{PossibleValue, Styles};
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, Command};
 
-use super::{examples, guess, names_in};
+use super::{examples, guess, subcommand_path};
 
 /// The width of a help, in columns.
 const WIDTH: usize = 80;
@@ -22,7 +22,7 @@ const LONGEST_NAME: usize = 28;
 
 /// Returns the help if the words asked for one, else clap's error about them, with a tip. Making the helps
 /// takes about ten times as long as parsing, so it happens only now.
-pub(crate) fn or_help(
+pub(crate) fn with_help_or_tip(
     error: clap::Error,
     definition: impl FnOnce() -> Command,
     words: impl IntoIterator<Item = impl Into<OsString> + Clone>,
@@ -38,7 +38,7 @@ pub(crate) fn or_help(
                 words.iter().skip(usize::from(!top.is_no_binary_name_set())).filter_map(|word| word.to_str());
             let unknown =
                 error.get(ContextKind::InvalidSubcommand).map(ToString::to_string).unwrap_or_default();
-            let group = names_in(&top, words.take_while(|word| *word != unknown));
+            let group = subcommand_path(&top, words.take_while(|word| *word != unknown));
             guess::with_tip(error, &top, &group)
         }
         _ => error,

@@ -14,9 +14,9 @@ use strongroom_daemon_home::Home;
 use strongroom_daemon_home::files::PRIVATE;
 use strongroom_model::NodeId;
 
-use crate::args::{AuditCommand, AuditFormat, AuditLogs, Form};
+use crate::args::{AuditCommand, AuditFormat, AuditLogs, OutputFormat};
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, Printer, say};
+use crate::output::{Output, Printer, paragraph};
 use crate::system::files;
 
 /// Shows, checks and exports audit logs.
@@ -24,13 +24,13 @@ pub(crate) fn run(command: &AuditCommand, printer: Printer) -> Result<Output, Cl
     match command {
         AuditCommand::Show { logs, from, format, follow } => {
             let location = LogLocation::of(logs)?;
-            match format.or((printer.form == Form::Json).then_some(AuditFormat::Json)) {
+            match format.or((printer.format == OutputFormat::Json).then_some(AuditFormat::Json)) {
                 None if printer.is_text() && !follow => show::table(&location, *from),
                 format => show::lines(&location, *from, format.unwrap_or(AuditFormat::Text), *follow),
             }
         }
         AuditCommand::Verify { logs, from, file: Some(file), .. } => {
-            verify::export(&super::home(&logs.home)?, file, *from)
+            verify::export(&super::enter_home(&logs.home)?, file, *from)
         }
         AuditCommand::Verify { logs, from, since, .. } => verify::logs(logs, *from, since.as_deref()),
         AuditCommand::Export { logs, to } => export(&LogLocation::of(logs)?, to.as_deref()),
@@ -46,7 +46,7 @@ struct LogLocation {
 
 impl LogLocation {
     fn of(logs: &AuditLogs) -> Result<Self, CliError> {
-        let home = super::home(&logs.home)?;
+        let home = super::enter_home(&logs.home)?;
         let cluster = match &logs.cluster {
             Some(cluster) => cluster.clone(),
             None => first_cluster(&home)?,
@@ -130,7 +130,7 @@ fn export(location: &LogLocation, to: Option<&Path>) -> Result<Output, CliError>
         }
         return Ok(Output::Nothing);
     };
-    files::create_folders(folder)?;
+    files::create_directories(folder)?;
     let mut written = Vec::new();
     for stream in &streams {
         let path = folder.join(format!("{}-{}.jsonl", location.cluster, stream.node.0));
@@ -138,7 +138,7 @@ fn export(location: &LogLocation, to: Option<&Path>) -> Result<Output, CliError>
         written.push(path);
     }
     let paths: String = written.iter().map(|path| format!("  {}\n", path.display())).collect();
-    Ok(say(format!("Exported the audit logs of cluster {} to:", location.cluster))
+    Ok(paragraph(format!("Exported the audit logs of cluster {} to:", location.cluster))
         .copyable(paths)
-        .with(json!({"cluster": location.cluster, "files": written})))
+        .with_json(json!({"cluster": location.cluster, "files": written})))
 }

@@ -11,7 +11,7 @@ use strongroom_model::NodeId;
 use super::{LogLocation, form};
 use crate::args::AuditFormat;
 use crate::error::{CliError, ErrorCode};
-use crate::output::Column::{Extra, Label, Whole};
+use crate::output::Column::{Fixed, Label, Optional};
 use crate::output::{self, Output, Row, Text};
 
 /// The time between two searches for new records.
@@ -86,36 +86,38 @@ pub(super) fn table(location: &LogLocation, from: u64) -> Result<Output, CliErro
     rows.sort_by_key(|(time, _)| *time);
     let columns = match is_brief {
         true => [
-            Whole("time (UTC)"),
+            Fixed("time (UTC)"),
             Label("opcode"),
-            Whole("result"),
+            Fixed("result"),
             Label("by"),
             Label("about"),
-            Whole("node"),
-            Extra("seq"),
+            Fixed("node"),
+            Optional("seq"),
         ],
         false => [
-            Whole("time"),
-            Whole("node"),
-            Whole("seq"),
-            Whole("opcode"),
+            Fixed("time"),
+            Fixed("node"),
+            Fixed("seq"),
+            Fixed("opcode"),
             Label("by"),
             Label("about"),
             Label("response"),
         ],
     };
-    let mut text = text.list(&columns, rows.into_iter().map(|(_, row)| row), "There are no such records.");
+    let mut text =
+        text.table_or(&columns, rows.into_iter().map(|(_, row)| row), "There are no such records.");
     if let Some((time, user)) = last_reset {
-        let (time, user) = (output::time(time / 1_000_000), output::visible(&user));
-        text = text.warn(format!("The last password reset by the daemon's owner was for {user}, at {time}."));
+        let (time, user) = (output::format_time(time / 1_000_000), output::visible(&user));
+        text =
+            text.warning(format!("The last password reset by the daemon's owner was for {user}, at {time}."));
     }
     if damaged > 0 {
-        text = text.warn(format!(
+        text = text.warning(format!(
             "Left out {} without a record: run `strongroom audit verify`.",
             count(damaged, "line")
         ));
     }
-    Ok(text.alone())
+    Ok(text.without_json())
 }
 
 fn tails(location: &LogLocation) -> Result<Vec<(NodeId, Tail)>, CliError> {
@@ -160,16 +162,17 @@ fn render(
 }
 
 fn row(node: NodeId, record: &Record) -> Row {
-    let (time, sequence) = (output::time(record.time_usecs / 1_000_000), format!("{:#x}", record.sequence));
+    let (time, sequence) =
+        (output::format_time(record.time_usecs / 1_000_000), format!("{:#x}", record.sequence));
     let by = record.session_user.as_deref().unwrap_or_default();
     let about = [about(record), Vec::from_iter(record.note.clone())].concat().join(" ");
     Row::new(&[&time, &node.0, &sequence, &record.opcode_name(), &by, &about, &response(record)])
-        .in_trouble(has_failed(record) || record.is_password_reset())
+        .highlighted(has_failed(record) || record.is_password_reset())
 }
 
 /// Returns a row for 80 cells. The response of a failure and the note are below it.
 fn brief_row(node: NodeId, record: &Record) -> Row {
-    let time = output::time(record.time_usecs / 1_000_000);
+    let time = output::format_time(record.time_usecs / 1_000_000);
     let time = time.split_once('-').map_or("", |(_year, rest)| rest);
     let by = record.session_user.as_deref().unwrap_or_default();
     let by = by.split_once(':').map_or(by, |(_role, name)| name);
@@ -186,8 +189,8 @@ fn brief_row(node: NodeId, record: &Record) -> Row {
         &node.0,
         &format!("{:#x}", record.sequence),
     ])
-    .in_trouble(has_failed || record.is_password_reset())
-    .noted((!notes.is_empty()).then(|| notes.join("; ")))
+    .highlighted(has_failed || record.is_password_reset())
+    .with_note((!notes.is_empty()).then(|| notes.join("; ")))
 }
 
 /// Returns the user and the keys of a record.

@@ -12,9 +12,9 @@ use strongroom_model::{Blob, NodeId};
 
 use super::LogLocation;
 use crate::args::AuditLogs;
-use crate::daemon::refused;
+use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
-use crate::output::Column::{Extra, Label, Whole};
+use crate::output::Column::{Fixed, Label, Optional};
 use crate::output::{Output, Row, Text};
 use crate::system::files;
 
@@ -25,7 +25,7 @@ const MAX_EXPORT_MIB: u64 = 4096;
 
 /// Checks the logs of one cluster or of all in a home directory: against the daemon if it runs, and against an earlier export.
 pub(super) fn logs(selection: &AuditLogs, from: u64, since: Option<&Path>) -> Result<Output, CliError> {
-    let home = crate::commands::home(&selection.home)?;
+    let home = crate::commands::enter_home(&selection.home)?;
     let key = key(&home)?;
     let mut earlier = match since {
         Some(file) => ends(&key, file, from)?,
@@ -141,7 +141,7 @@ fn key(home: &Home) -> Result<ChainKey, CliError> {
 }
 
 fn read(file: &Path) -> Result<Blob, CliError> {
-    files::read_named(file, MAX_EXPORT_MIB)
+    files::read_required(file, MAX_EXPORT_MIB)
 }
 
 /// Returns the last record of each stream in an export, after checking the export.
@@ -158,7 +158,7 @@ pub(super) fn heads(home: &Home) -> Result<Option<Vec<AuditHead>>, CliError> {
     match call(home, ControlRequest::AuditHeads) {
         Ok(heads) => Ok(Some(heads)),
         Err(ControlError::NotRunning { .. }) => Ok(None),
-        Err(error) => Err(refused(ErrorCode::Audit)(error)),
+        Err(error) => Err(map_rejection(ErrorCode::Audit)(error)),
     }
 }
 
@@ -209,7 +209,7 @@ fn tell(checked: &[Checked], complaints: &[String], by_daemon: bool) -> Result<O
     if !clusters.is_empty() {
         data["clusters"] = json!(clusters);
     }
-    Ok(text(checked, by_daemon).with(data))
+    Ok(text(checked, by_daemon).with_json(data))
 }
 
 fn text(checked: &[Checked], by_daemon: bool) -> Text {
@@ -218,14 +218,14 @@ fn text(checked: &[Checked], by_daemon: bool) -> Text {
         let (first, last) = (number(report.first), number(report.last.as_ref().map(|last| last.sequence)));
         Row::new(&[&cluster.as_deref().unwrap_or_default(), &report.hsm, &report.records, &first, &last])
     };
-    let columns = [Label("cluster"), Whole("hsm"), Whole("records"), Extra("first"), Extra("last")];
+    let columns = [Label("cluster"), Fixed("hsm"), Fixed("records"), Optional("first"), Optional("last")];
     let found = match by_daemon {
         true => "No record is missing or changed.",
         false => {
             "No record is missing or changed, according to the files alone: no daemon was available to compare."
         }
     };
-    Text::new().table(&columns, checked.iter().map(row)).say(found)
+    Text::new().table(&columns, checked.iter().map(row)).paragraph(found)
 }
 
 fn described(Checked { cluster, report }: &Checked) -> Value {

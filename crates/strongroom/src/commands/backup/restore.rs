@@ -17,7 +17,7 @@ use super::{disagreements, failed, key_ring, restore_text};
 use crate::args::Restore;
 use crate::config::client_toml;
 use crate::config::secrets::{self, Secrets};
-use crate::daemon::{self, Service, StartOptions, refused};
+use crate::daemon::{self, Service, StartOptions, map_rejection};
 use crate::error::{CliError, ErrorCode};
 use crate::output::Output;
 use crate::system::libraries;
@@ -26,8 +26,8 @@ use crate::system::privileges::as_caller;
 /// Restores an installation or a cluster.
 pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
     // What is missing must be reported before the restore, not after it.
-    let module = libraries::find()?;
-    let home = &crate::commands::home(&options.home)?;
+    let module = libraries::find_module()?;
+    let home = &crate::commands::enter_home(&options.home)?;
     let mut given = Given::open(&options.selection)?;
 
     if options.no_slot
@@ -71,7 +71,7 @@ pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
     if options.no_slot {
         client_toml::set_hidden(home, name, true)?;
     } else if !is_service_cluster(name) {
-        slot = Some(client_toml::slot_id(cluster, client_toml::give_slot(home, name)?));
+        slot = Some(client_toml::slot_id(cluster, client_toml::assign_slot(home, name)?));
     }
     Ok(restore_text::of_cluster(home, &module, &restored, cluster, slot))
 }
@@ -99,7 +99,7 @@ fn plan(home: &Home, is_running: bool, given: &mut Given, options: &Restore) -> 
     let _alone = secrets::lock(home)?;
     let planned = request(home, is_running, given, options);
     if !is_running && daemon::status(home)?.is_some() {
-        daemon::end_with_service(home)?;
+        daemon::stop_with_service(home)?;
     }
 
     let mut planned = planned?;
@@ -139,10 +139,10 @@ fn request(
         let request = to_request(options, source, given.keys.clone());
         match (call(home, ControlRequest::Backup(Ask::Restore(request))), &options.name) {
             (Err(ControlError::Exists), Some(name)) => Err(taken(home, name)?),
-            (result, _) => result.map_err(refused(ErrorCode::Backup)),
+            (result, _) => result.map_err(map_rejection(ErrorCode::Backup)),
         }
     };
-    if is_running { send() } else { daemon::start_for(home, StartOptions::default(), |_| send()) }
+    if is_running { send() } else { daemon::start_and_run(home, StartOptions::default(), |_| send()) }
 }
 
 /// Restores the files that commands write.
@@ -194,8 +194,8 @@ fn restart(home: &Home, was_running: bool, restored: &mut Restored) -> Result<St
         Restart::Now(aws) => aws,
     };
 
-    daemon::end_with_service(home)?;
-    let start = |aws| daemon::start_for(home, StartOptions { aws, ..StartOptions::default() }, Ok);
+    daemon::stop_with_service(home)?;
+    let start = |aws| daemon::start_and_run(home, StartOptions { aws, ..StartOptions::default() }, Ok);
     // The address may belong to the former machine.
     let started = start(aws.map(Some)).or_else(|error| {
         restored

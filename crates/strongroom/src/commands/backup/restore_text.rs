@@ -9,22 +9,22 @@ use strongroom_explore::report::count;
 
 use crate::commands::{node, status};
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, Text, say, time};
+use crate::output::{Output, Text, format_time, paragraph};
 
 /// Describes a dry run. It fails if the restore would do nothing.
 pub(super) fn planned(home: &Home, planned: &Restored) -> Result<Output, CliError> {
     check_not_empty(planned)?;
 
-    let created = time(planned.plan.created);
+    let created = format_time(planned.plan.created);
     let message = format!(
         "This would restore the state of {created} UTC. Nothing was changed{}",
         other_keys(home, planned)
     );
-    let mut text = say(format!("{message}.")).wrapped_fields(fields(home, planned));
+    let mut text = paragraph(format!("{message}.")).wrapped_fields(fields(home, planned));
     let mut data = json!({ "message": message, "dry_run": true });
 
     if let Some(PlannedCluster { label, nodes, objects }) = &planned.plan.cluster {
-        text = text.gap().fields([
+        text = text.blank_line().fields([
             ("token label", label.clone()),
             ("nodes", nodes.to_string()),
             ("objects", objects.to_string()),
@@ -46,10 +46,10 @@ pub(super) fn of_parts(
 
     let message = format!(
         "Restored the state of {} UTC. In the restored parts, later changes are undone, also revocations and deletions",
-        time(done.plan.created)
+        format_time(done.plan.created)
     );
     let endpoint = status::aws_endpoint(status);
-    let text = say(format!("{message}.")).wrapped_fields(fields(home, done)).gap().fields([
+    let text = paragraph(format!("{message}.")).wrapped_fields(fields(home, done)).blank_line().fields([
         ("module", module.display().to_string()),
         ("config", home.client_config().display().to_string()),
         ("AWS APIs", endpoint.as_str().unwrap_or_default().to_owned()),
@@ -69,9 +69,9 @@ pub(super) fn of_cluster(
     let message = format!("The cluster has the users and passwords of the backup{}", other_keys(home, done));
     let nodes = count(cluster.nodes.len(), "node");
     let objects = count(cluster.objects as usize, "object");
-    let text = say(format!("Restored cluster {} with {nodes} and {objects}. {message}.", cluster.name))
+    let text = paragraph(format!("Restored cluster {} with {nodes} and {objects}. {message}.", cluster.name))
         .wrapped_fields(fields(home, done))
-        .gap()
+        .blank_line()
         .fields([
             ("token label", cluster.label.clone()),
             ("slot", slot.map(|slot| slot.to_string()).unwrap_or_default()),
@@ -122,7 +122,7 @@ fn fields(
         lines.iter().enumerate().map(move |(index, line)| (if index == 0 { name } else { "" }, line.clone()))
     });
     let first = [
-        ("source", format!("{source}{} of {} UTC", plan.backup, time(plan.created))),
+        ("source", format!("{source}{} of {} UTC", plan.backup, format_time(plan.created))),
         ("restored", names(&plan.restored).join(", ")),
         ("unchanged", names(&plan.kept).join(", ")),
     ];
@@ -141,7 +141,7 @@ fn with_plan(text: Text, mut data: Value, Restored { plan, files, warnings, .. }
     data["files"] = json!(files);
     data["warnings"] = json!(warnings);
 
-    warnings.iter().fold(text, |text, warning| text.warn(format!("{warning}."))).with(data)
+    warnings.iter().fold(text, |text, warning| text.warning(format!("{warning}."))).with_json(data)
 }
 
 fn check_not_empty(Restored { plan, files, warnings, .. }: &Restored) -> Result<(), CliError> {

@@ -3,8 +3,8 @@
 use strongroom_daemon_control::{BackupInfo, BackupState, VerifiedBackup};
 use strongroom_explore::report::count;
 
-use crate::output::Column::{Extra, Label, Whole};
-use crate::output::{Row, Text, say, time};
+use crate::output::Column::{Fixed, Label, Optional};
+use crate::output::{Row, Text, format_time, paragraph};
 
 /// Returns a table with a line for each backup.
 pub(super) fn table(all: &[BackupInfo], cluster: Option<&str>) -> Text {
@@ -21,46 +21,46 @@ pub(super) fn table(all: &[BackupInfo], cluster: Option<&str>) -> Text {
         Row::new(&[
             &info.id,
             &if info.parts.is_installation { "(all)" } else { &info.cluster },
-            &time(info.created),
+            &format_time(info.created),
             &state,
             &total(info.objects),
             &total(info.users),
             &info.reason,
         ])
-        .noted(info.delete_at.map(|at| format!("can be undeleted until {}", time(at))))
+        .with_note(info.delete_at.map(|at| format!("can be undeleted until {}", format_time(at))))
     };
     let columns = [
-        Whole("id"),
+        Fixed("id"),
         Label("cluster"),
-        Whole("created (UTC)"),
-        Whole("state"),
-        Extra("objects"),
-        Extra("users"),
-        Extra("reason"),
+        Fixed("created (UTC)"),
+        Fixed("state"),
+        Optional("objects"),
+        Optional("users"),
+        Optional("reason"),
     ];
     let if_empty = match cluster {
         Some(name) => format!("No backup has a cluster {name}. `strongroom backup list` shows all."),
         None => "There are no backups. `strongroom backup create` makes one.".to_owned(),
     };
-    Text::new().list(&columns, all.iter().map(row), &if_empty)
+    Text::new().table_or(&columns, all.iter().map(row), &if_empty)
 }
 
 /// Describes a new backup.
 pub(super) fn created(info: &BackupInfo) -> Text {
-    let mut fields = vec![("created", format!("{} UTC", time(info.created)))];
+    let mut fields = vec![("created", format!("{} UTC", format_time(info.created)))];
     let text = if info.parts.is_installation {
         fields.push(("clusters", info.clusters().collect::<Vec<_>>().join(", ")));
         let extent = if info.parts.missing.is_empty() { "the whole" } else { "a part of the" };
-        say(format!("Created {} of {extent} installation.", info.id))
+        paragraph(format!("Created {} of {extent} installation.", info.id))
     } else {
         fields.extend([("users", info.users.to_string()), ("objects", info.objects.to_string())]);
-        say(format!("Created {} of cluster {}.", info.id, info.cluster))
+        paragraph(format!("Created {} of cluster {}.", info.id, info.cluster))
     };
     fields.push(("AWS APIs", info.parts.apis.join(", ")));
     let text = with_missing(text.wrapped_fields(fields), &info.parts.missing);
     match info.parts.referenced_files.join(", ") {
         files if files.is_empty() => text,
-        files => text.warn(format!(
+        files => text.warning(format!(
             "The configuration needs files that no backup contains, so store them, too: {files}."
         )),
     }
@@ -69,7 +69,7 @@ pub(super) fn created(info: &BackupInfo) -> Text {
 /// Describes the content of a backup.
 pub(super) fn verified(backup: &VerifiedBackup) -> Text {
     let mut fields = vec![
-        ("created", format!("{} UTC", time(backup.created))),
+        ("created", format!("{} UTC", format_time(backup.created))),
         ("scope", if backup.is_installation { "the whole installation" } else { "one cluster" }.to_owned()),
     ];
     for (name, users, objects) in &backup.clusters {
@@ -81,20 +81,24 @@ pub(super) fn verified(backup: &VerifiedBackup) -> Text {
         fields.push((api, counts.join(", ")));
     }
     fields.push(("files", backup.files.join(", ")));
-    let text = say(format!("Verified {}: it's intact.", backup.id));
+    let text = paragraph(format!("Verified {}: it's intact.", backup.id));
     with_missing(text.wrapped_fields(fields), &backup.missing)
 }
 
 fn with_missing(text: Text, missing: &[String]) -> Text {
     missing
         .iter()
-        .fold(text, |text, part| text.warn(format!("It lacks {part}, which the daemon couldn't read.")))
+        .fold(text, |text, part| text.warning(format!("It lacks {part}, which the daemon couldn't read.")))
 }
 
 /// Returns the sentences about a deleted backup.
 pub(super) fn deleted(info: &BackupInfo) -> String {
     let undo = |at| {
-        format!(" Until {} UTC, `strongroom backup undelete --id {}` brings it back.", time(at), info.id)
+        format!(
+            " Until {} UTC, `strongroom backup undelete --id {}` brings it back.",
+            format_time(at),
+            info.id
+        )
     };
     format!("Deleted {}.{}", info.id, info.delete_at.map(undo).unwrap_or_default())
 }

@@ -10,7 +10,7 @@ use strongroom_daemon_home::Home;
 use strongroom_os::files::{IfExists, PRIVATE, create, space};
 
 use super::unusable;
-use crate::args::BackupImage;
+use crate::args::BackupSelector;
 use crate::commands::root_keys;
 use crate::error::{CliError, ErrorCode};
 use crate::system::privileges::as_caller;
@@ -26,7 +26,7 @@ pub(super) struct Given {
 }
 
 impl Given {
-    pub(super) fn open(selection: &BackupImage) -> Result<Self, CliError> {
+    pub(super) fn open(selection: &BackupSelector) -> Result<Self, CliError> {
         let file = selection.file.as_ref().map(|path| open_image(path).map(|file| (path.clone(), file)));
         let keys = selection.keys.as_deref().map(root_keys::read);
         Ok(Self { id: selection.id.clone(), file: file.transpose()?, keys: keys.transpose()? })

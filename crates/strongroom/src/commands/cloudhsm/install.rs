@@ -32,7 +32,7 @@ pub(super) struct Installation {
 
 /// Installs everything whose path is free. Fails afterward if that doesn't include the module and the CLI.
 pub(super) fn install(jar: Option<&Path>, versions: &[String]) -> Result<Installation, CliError> {
-    let module = libraries::content()?;
+    let module = libraries::read_module()?;
     let mut journal = Journal::create()?;
     earlier::adopt_installation(&mut journal);
     earlier::adopt_replaced_copies(&mut journal);

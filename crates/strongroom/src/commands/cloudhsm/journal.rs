@@ -77,7 +77,7 @@ impl Journal {
     /// Reads the journal, after creating its directory.
     pub(super) fn create() -> Result<Self, CliError> {
         let missing = missing_directories(Path::new(ROOT));
-        files::create_for_all(Path::new(ROOT)).map_err(failure(Path::new(ROOT)))?;
+        files::create_public_directories(Path::new(ROOT)).map_err(failure(Path::new(ROOT)))?;
 
         let mut journal = Self::open()?;
         for directory in missing {
@@ -127,7 +127,7 @@ impl Journal {
     /// Creates a directory and those above it, unless they exist.
     pub(super) fn create_directory(&mut self, directory: &Path) -> Result<(), CliError> {
         for missing in missing_directories(directory).into_iter().rev() {
-            self.write(missing, Content::Directory, || files::create_for_all(missing))?;
+            self.write(missing, Content::Directory, || files::create_public_directories(missing))?;
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ use self::layout::ROOT;
 use super::Tool;
 use crate::args::CloudHsmCommand;
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, Text, say};
+use crate::output::{Output, Text, paragraph};
 use crate::system::libraries;
 
 pub(crate) fn run(command: &CloudHsmCommand) -> Result<Output, CliError> {
@@ -37,7 +37,7 @@ pub(crate) fn run(command: &CloudHsmCommand) -> Result<Output, CliError> {
             let mut journal = Journal::open()?;
             earlier::adopt_installation(&mut journal);
             let warning = install::yield_to_other_jar(&mut journal)?;
-            Ok(warning.iter().fold(Text::new(), Text::warn).alone())
+            Ok(warning.iter().fold(Text::new(), Text::warning).without_json())
         }
     }
 }
@@ -47,8 +47,8 @@ fn on(jar: Option<&Path>, versions: &[String]) -> Result<Output, CliError> {
     let links = lossy(&installation.links);
 
     let summary = format!("Strongroom answers at {} paths of AWS's client, in {ROOT}.", links.len());
-    let text = installation.warnings.iter().fold(say(summary), Text::warn);
-    Ok(text.with(json!({ "links": links, "warnings": installation.warnings })))
+    let text = installation.warnings.iter().fold(paragraph(summary), Text::warning);
+    Ok(text.with_json(json!({ "links": links, "warnings": installation.warnings })))
 }
 
 fn off() -> Result<Output, CliError> {
@@ -56,15 +56,17 @@ fn off() -> Result<Output, CliError> {
     let removed = lossy(&removal.removed);
     let left = lossy(&removal.left);
 
-    let mut text = say(format!("Removed Strongroom from {} paths of AWS's client.", removed.len()));
+    let mut text = paragraph(format!("Removed Strongroom from {} paths of AWS's client.", removed.len()));
     if !left.is_empty() {
-        text = text
-            .say(format!("These paths stay, because they aren't as `on` wrote them: {}.", left.join(", ")));
+        text = text.paragraph(format!(
+            "These paths stay, because they aren't as `on` wrote them: {}.",
+            left.join(", ")
+        ));
     }
 
     let warnings = Vec::from_iter(remaining_configuration());
-    let text = warnings.iter().fold(text, Text::warn);
-    Ok(text.with(json!({ "removed": removed, "left": left, "warnings": warnings })))
+    let text = warnings.iter().fold(text, Text::warning);
+    Ok(text.with_json(json!({ "removed": removed, "left": left, "warnings": warnings })))
 }
 
 /// Returns a warning if configuration files stay, because the libraries go on reading them.

@@ -30,7 +30,7 @@ impl Document {
                 ),
             )
         };
-        let content = files::read_within(path, MAX_CONFIG_MIB)?;
+        let content = files::read_with_limit(path, MAX_CONFIG_MIB)?;
         if !is_cloudhsm && !Config::is_cloudhsm_name(path) {
             let file = ClientFile::parse(&content.unwrap_or_default()).map_err(|error| damaged(&error))?;
             return Ok(Self::Toml(Box::new(file)));

@@ -17,7 +17,7 @@ use strongroom_model::DEFAULT_PORT;
 use crate::args::{Configure, ConfigureCommand, HomeOption, Settings};
 use crate::config::lookup;
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, say};
+use crate::output::{Output, paragraph};
 use file::Document;
 use target::Target;
 pub(crate) use tool::Tool;
@@ -52,8 +52,8 @@ pub(crate) fn run(arguments: &Configure) -> Result<Output, CliError> {
             document.remove(cluster_id)?;
             document.record_address_time(&target.path, false);
             target.write(&mut document)?;
-            let text = say(format!("Removed cluster {cluster_id} from {}.", target.path.display()));
-            Ok(text.with(json!({ "config": target.path, "removed": cluster_id })))
+            let text = paragraph(format!("Removed cluster {cluster_id} from {}.", target.path.display()));
+            Ok(text.with_json(json!({ "config": target.path, "removed": cluster_id })))
         }
     }
 }
@@ -86,42 +86,43 @@ fn change(settings: &Settings, adds: bool) -> Result<Output, CliError> {
         })
         .collect();
     let mut written = json!({ "config": target.path, "clusters": clusters });
-    let mut text = say(format!("Wrote {}.", target.path.display()));
+    let mut text = paragraph(format!("Wrote {}.", target.path.display()));
     for cluster in &config.clusters {
         let nodes = cluster.nodes.iter().map(|node| ("node", node.to_string()));
         let ca = cluster.tls.as_ref().map(|tls| ("CA", tls.files().ca.display().to_string()));
-        text = text.gap().say(format!("Cluster {}", cluster.name)).fields(nodes.chain(ca));
+        text = text.blank_line().paragraph(format!("Cluster {}", cluster.name)).fields(nodes.chain(ca));
     }
 
     if settings.addresses.len() == 1 {
-        text = text.gap().say(
+        text = text.blank_line().paragraph(
             "Programs learn the other nodes from this one, so they can't start while it's down. To avoid that, name all nodes after -a.",
         );
     }
     if let Some(missing) = target.missing(&document) {
-        text = text.gap().warn(format!("But {missing}"));
+        text = text.blank_line().warning(format!("But {missing}"));
         written["missing"] = missing.into();
     }
-    if let Some(note) = settings.library.only_for_java().filter(|_| Tool::invoked().is_none()) {
-        text = text.gap().say(format!("Note: {note}"));
+    if let Some(note) = settings.library.java_only_message().filter(|_| Tool::invoked().is_none()) {
+        text = text.blank_line().paragraph(format!("Note: {note}"));
         written["note"] = note.into();
     }
     if settings.config.is_none()
         && Tool::invoked().is_none()
         && let Ok(of_commands) = lookup::for_keys(&HomeOption::default())
-        && let Some(warning) = lookup::mismatch(&of_commands.path, None)
+        && let Some(warning) = lookup::mismatch_warning(&of_commands.path, None)
     {
-        text = text.gap().warn(format!("{warning}."));
+        text = text.blank_line().warning(format!("{warning}."));
         written["warning"] = warning.into();
     }
-    Ok(text.with(written))
+    Ok(text.with_json(written))
 }
 
 /// Returns the change that the command line asks for.
 fn wanted(settings: &Settings, document: &Document) -> Result<Change, CliError> {
     let tool = Tool::invoked();
-    let misplaced = settings.library.only_for_java().filter(|_| tool.is_some_and(|tool| !tool.is_for_java()));
-    if let Some(problem) = settings.fixed.problem(tool.is_some()).or(misplaced) {
+    let misplaced =
+        settings.library.java_only_message().filter(|_| tool.is_some_and(|tool| !tool.is_for_java()));
+    if let Some(problem) = settings.ineffective.rejection_message(tool.is_some()).or(misplaced) {
         return Err(CliError::new(ErrorCode::Usage, problem));
     }
     let pair = |certificate: &Option<PathBuf>, key: &Option<PathBuf>| match (certificate, key) {

@@ -65,7 +65,7 @@ impl Target {
         let made = match self.tool {
             Some(tool) => {
                 document.set_defaults(&Tool::default_ca(path), &tool.default_log());
-                files::create_for_all(folder)
+                files::create_public_directories(folder)
             }
             None => fs::create_dir_all(folder),
         };

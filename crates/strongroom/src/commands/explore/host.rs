@@ -91,13 +91,13 @@ impl Host for Clusters {
         let secrets = Secrets::load(home)?;
         let mut described = Vec::new();
         for token in &self.seed.tokens {
-            described.push(up::activate(home, &self.module, &token.new, &secrets, status.clone())?);
+            described.push(up::activate(home, &self.module, &token.new_cluster, &secrets, status.clone())?);
         }
         self.environment(home, folder, &described[0])
     }
 
     fn stop_daemon(&self, home: &Home) -> Result<(), RunnerError> {
-        Ok(daemon::end(home).map(drop)?)
+        Ok(daemon::stop(home).map(drop)?)
     }
 
     fn fingerprint(&self) -> String {
@@ -149,8 +149,8 @@ impl From<RunnerError> for CliError {
             RunnerError::Refused(message) => Self::new(ErrorCode::Explore, message),
             RunnerError::File(message) => Self::new(ErrorCode::File, message),
             RunnerError::FaultPlan(message) => Self::new(ErrorCode::FaultPlan, message),
-            RunnerError::Control(error) => daemon::refused(ErrorCode::Cluster)(error),
-            RunnerError::Host(message) => Self::printed(message),
+            RunnerError::Control(error) => daemon::map_rejection(ErrorCode::Cluster)(error),
+            RunnerError::Host(message) => Self::forwarded(message),
         }
     }
 }

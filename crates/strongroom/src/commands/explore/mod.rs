@@ -89,7 +89,7 @@ fn prepare(mut arguments: Explore) -> Result<(Options, Clusters), CliError> {
             "--recovery is for a server: start that with --server",
         ));
     }
-    let Explore { mut new, client, openssl, jce, .. } = arguments;
+    let Explore { new_cluster: mut new, client, openssl, jce, .. } = arguments;
     let faults = new.faults.take().map(|file| FaultPlanFile::read(&directory.join(file))).transpose()?;
     for warning in faults.iter().flat_map(FaultPlanFile::hidden_fault_warnings) {
         let _ = io::stderr().write_all(text::progress("warning", &visible(&warning)).as_bytes());
@@ -147,7 +147,7 @@ fn prepare(mut arguments: Explore) -> Result<(Options, Clusters), CliError> {
         debugger: arguments.under.map(Debugger::Under).or(arguments.shell.then(shell)),
         layout: text::progress,
     };
-    Ok((options, Clusters { module: libraries::find()?, seed, client, openssl, jce, aws, kms_seed }))
+    Ok((options, Clusters { module: libraries::find_module()?, seed, client, openssl, jce, aws, kms_seed }))
 }
 
 fn shell() -> Debugger {

@@ -84,7 +84,10 @@ mod tests {
             "--setup a --check b --aws --nodes 3 --remote-faults --calls C_Sign,C_Login --shard 1/2 old";
         let merged = merged(saved, "--failed --check c -- new --list").unwrap();
         assert_eq!((merged.setup.as_deref(), merged.check.as_deref()), (Some("a"), Some("c")));
-        assert_eq!((merged.aws, merged.new.nodes, merged.new.remote_faults), (true, Some(3), Some(None)));
+        assert_eq!(
+            (merged.aws, merged.new_cluster.nodes, merged.new_cluster.remote_faults),
+            (true, Some(3), Some(None))
+        );
         assert_eq!(merged.choice.selection().calls, ["C_Sign", "C_Login"]);
         assert_eq!((merged.shard, merged.failed), (None, true));
         assert_eq!(merged.command, ["new", "--list"]);

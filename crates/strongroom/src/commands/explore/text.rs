@@ -7,7 +7,7 @@ use strongroom_explore::report::{self, Layout, Report, count, duration};
 use strongroom_explore_runner::{Listing, Outcome, Replay, stack_lines};
 
 use crate::commands::trace::plans::table;
-use crate::output::{Output, beside, say, visible};
+use crate::output::{Output, paragraph, visible, wrap_beside_heading};
 
 /// The exit code if there are new findings, or hints that count as such.
 const FOUND: u8 = 2;
@@ -15,7 +15,7 @@ const FOUND: u8 = 2;
 const INCOMPLETE: u8 = 3;
 /// The most differences that a replay prints.
 const SHOWN_DIFFERENCES: usize = 20;
-const LAYOUT: Layout = |heading, text| beside(&io::stdout(), heading, text);
+const LAYOUT: Layout = |heading, text| wrap_beside_heading(&io::stdout(), heading, text);
 
 /// Returns what to print, and the exit code.
 pub(super) fn of(outcome: Outcome, require_complete: bool) -> (Output, u8) {
@@ -24,22 +24,22 @@ pub(super) fn of(outcome: Outcome, require_complete: bool) -> (Output, u8) {
         Outcome::Listed(listing) => (listed(&listing), 0),
         Outcome::Replayed(replay) => replayed(&replay),
         Outcome::Debugged => {
-            let text = say(
+            let text = paragraph(
                 "The fault has fired. This run isn't judged: replay it without --under or --shell to test a correction.",
             );
-            (text.with(json!({ "fired": true, "judged": false })), 0)
+            (text.with_json(json!({ "fired": true, "judged": false })), 0)
         }
     }
 }
 
 /// Formats a line of the progress.
 pub(super) fn progress(heading: &str, text: &str) -> String {
-    beside(&io::stderr(), &format!("{heading:12}"), text)
+    wrap_beside_heading(&io::stderr(), &format!("{heading:12}"), text)
 }
 
 /// Returns the report for standard error, where people read it while a program gets the JSON.
 pub(super) fn for_log(report: &Report) -> String {
-    after_progress(report, |heading, text| beside(&io::stderr(), heading, text))
+    after_progress(report, |heading, text| wrap_beside_heading(&io::stderr(), heading, text))
 }
 
 fn explored(report: &Report, require_complete: bool) -> (Output, u8) {
@@ -50,7 +50,7 @@ fn explored(report: &Report, require_complete: bool) -> (Output, u8) {
     } else {
         0
     };
-    (Output::Both(json!(report), after_progress(report, LAYOUT)), code)
+    (Output::TextAndJson(json!(report), after_progress(report, LAYOUT)), code)
 }
 
 /// Returns the text of a report without its notes, which the progress has shown.
@@ -62,7 +62,7 @@ fn listed(listing: &Listing) -> Output {
     let total =
         format!("{}, about {}", count(listing.plans.len(), "plan"), duration(listing.expected_seconds));
     // The empty line ends the progress.
-    table(say(""), &listing.plans).gap().say(total).with(json!(listing))
+    table(paragraph(""), &listing.plans).blank_line().paragraph(total).with_json(json!(listing))
 }
 
 fn replayed(Replay { finding, plan, run, verdict }: &Replay) -> (Output, u8) {
@@ -103,5 +103,5 @@ fn replayed(Replay { finding, plan, run, verdict }: &Replay) -> (Output, u8) {
     }
     text += &report::finding_lines(&finding.name, verdict.result, &verdict.headline(), &plan.name, LAYOUT);
     text += if is_same { "\nThe finding happened again.\n" } else { "\nThe finding didn't happen again.\n" };
-    (Output::Both(data, text), if verdict.cause.is_some() { FOUND } else { 0 })
+    (Output::TextAndJson(data, text), if verdict.cause.is_some() { FOUND } else { 0 })
 }

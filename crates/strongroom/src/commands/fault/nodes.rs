@@ -27,8 +27,8 @@ impl NodeFaults {
     pub(super) fn describe(&self, text: Text) -> Text {
         match &self.0 {
             Ok(nodes) if nodes.is_empty() => text,
-            Ok(nodes) => nodes.iter().fold(text.gap(), describe_node),
-            Err(error) => text.gap().warn(format!(
+            Ok(nodes) => nodes.iter().fold(text.blank_line(), describe_node),
+            Err(error) => text.blank_line().warning(format!(
                 "The faults of the nodes are unknown; `strongroom status` shows them where the daemon runs. It \
                  may be older than this command: {error}"
             )),
@@ -50,9 +50,10 @@ impl NodeFaults {
 fn describe_node(text: Text, node: &NodeStatus) -> Text {
     let number = node.node.0;
     if let Some(machine) = &node.machine {
-        return text.say(format!("The faults of node {number} are known only on its machine, {machine}."));
+        return text
+            .paragraph(format!("The faults of node {number} are known only on its machine, {machine}."));
     }
 
     let faults = node.faults.join(", ");
-    text.warn(format!("Node {number} {faults}. `strongroom fault node clear {number}` ends that."))
+    text.warning(format!("Node {number} {faults}. `strongroom fault node clear {number}` ends that."))
 }

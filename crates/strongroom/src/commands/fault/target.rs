@@ -16,10 +16,10 @@ use strongroom_wire::Stream;
 use crate::args::{ClusterArgs, ClusterSelector};
 use crate::commands::node::cluster_of;
 use crate::config::lookup;
-use crate::daemon::refused;
+use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
 use crate::output::warn;
-use crate::session::selector::{find, pick};
+use crate::session::selector::{find, select_cluster};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const PORT_VARIABLE: &str = "STRONGROOM_FAULT_PORT";
@@ -53,7 +53,7 @@ pub(super) fn send<T: FromResponse>(
 ) -> Result<Response<T>, CliError> {
     let configured = || {
         let selector = ClusterSelector { home: selection.home.clone(), cluster: selection.cluster.clone() };
-        pick(find(&selector)?.1, selection.cluster.as_deref())
+        select_cluster(find(&selector)?.1, selection.cluster.as_deref())
     };
     let local = cluster_of(selection)
         .map(|(home, cluster)| (call(&home, request.clone().for_cluster(cluster.clone())), cluster));
@@ -66,7 +66,7 @@ pub(super) fn send<T: FromResponse>(
         }
         Ok((Err(error @ ControlError::Denied { .. }), _)) => configured().map_err(|_| error)?,
         Ok((response, cluster)) => {
-            let content = response.map_err(refused(code))?;
+            let content = response.map_err(map_rejection(code))?;
             let config = Some(Home::new(selection.home.path()).client_config());
             return Ok(Response { content, cluster, config });
         }
@@ -81,7 +81,7 @@ pub(super) fn send<T: FromResponse>(
             format!("the daemon of cluster {} didn't answer: {error}", config.name),
         )
     })?;
-    let content = response.map_err(refused(code))?;
+    let content = response.map_err(map_rejection(code))?;
     Ok(Response { content, cluster: config.name, config: config.file })
 }
 
@@ -89,7 +89,7 @@ pub(super) fn send<T: FromResponse>(
 fn warn_of_mismatch(file: &Path, cluster: &str) {
     // Only the daemon itself uses the clusters of KMS and Private CA.
     if !is_service_cluster(cluster)
-        && let Some(warning) = lookup::mismatch(file, Some(cluster))
+        && let Some(warning) = lookup::mismatch_warning(file, Some(cluster))
     {
         warn(warning);
     }

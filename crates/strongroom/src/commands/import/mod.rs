@@ -33,16 +33,16 @@ pub(crate) fn run(command: &ImportCommand) -> Result<Output, CliError> {
 }
 
 fn softhsm(arguments: &ImportSoftHsm) -> Result<Output, CliError> {
-    let module = libraries::find()?;
+    let module = libraries::find_module()?;
     // All tokens are read before the first cluster is created.
     let sources = source::find(arguments)?;
-    let home = super::home(&arguments.home)?;
+    let home = super::enter_home(&arguments.home)?;
     home.prepare().map_err(CliError::from)?;
     let _alone = secrets::lock(&home)?;
     let import = |status: Status| import(&home, &status, &sources, arguments);
     let clusters = match daemon::status(&home)? {
         Some(status) => import(status)?,
-        None => daemon::start_for(&home, daemon::StartOptions::default(), import)?,
+        None => daemon::start_and_run(&home, daemon::StartOptions::default(), import)?,
     };
     let has_colon = sources.iter().any(|source| source.pin.contains(':'));
     let next =
@@ -56,7 +56,7 @@ fn softhsm(arguments: &ImportSoftHsm) -> Result<Output, CliError> {
         "message": next,
         "warnings": warnings,
     });
-    Ok(warnings.into_iter().fold(text::describe(&data), Text::warn).with(data))
+    Ok(warnings.into_iter().fold(text::describe(&data), Text::warning).with_json(data))
 }
 
 /// Creates a cluster from each token, after it has checked that none of their names is taken.
@@ -79,7 +79,7 @@ fn import(
             None => target::create(home, source, arguments.nodes)?.fill(source, &mut journal).map_err(
                 |error| {
                     let name = &source.cluster;
-                    error.then(&format!(
+                    error.with_advice(&format!(
                         "The cluster {name} is incomplete. Run the command again, which starts it over"
                     ))
                 },

@@ -59,7 +59,7 @@ pub(super) fn import(session: &Session, objects: &[Object]) -> Result<Imported, 
             Err(SkipReason::Refused(reason)) => imported.refused.push(describe(object, &reason)),
             Err(SkipReason::Failed(error)) => {
                 let done = format!("{} of {} objects were imported", imported.count, objects.len());
-                return Err(error.after(&done));
+                return Err(error.after_success(&done));
             }
         }
     }
@@ -87,7 +87,7 @@ pub(super) fn trust(session: &Session, imported: &mut Imported) -> Result<(), Cl
     for handle in &imported.trusted {
         let request =
             Request::SetAttributes { handle: *handle, template: Attributes::new().with(A::TRUSTED, true) };
-        match session.try_call_about(*handle, &request) {
+        match session.try_call_for_object(*handle, &request) {
             Ok(_) => {}
             Err(error) if FAILURES.contains(&error.code) => return Err(error.into()),
             // The object can't be changed.
@@ -136,7 +136,7 @@ fn changed(session: &Session, handle: Handle, attributes: &Attributes) -> Result
     let types: Vec<A> =
         types.filter(|attribute| !attribute.is_key_material() && *attribute != A::TRUSTED).collect();
     let request = Request::GetAttributes { handle, types: types.clone() };
-    let answers = session.call_about(handle, &request)?.into_attributes()?;
+    let answers = session.call_for_object(handle, &request)?.into_attributes()?;
     let differs = |(attribute, answer): &(A, AttributeResult)| match (attributes.get(*attribute), answer) {
         (Some(Value::Bytes(before)), AttributeResult::Value(Value::Bytes(now)))
             if *attribute == A::EC_POINT =>

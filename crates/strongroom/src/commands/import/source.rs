@@ -67,7 +67,7 @@ fn piped_pins(arguments: &ImportSoftHsm, tokens: &[Token]) -> Result<Vec<Zeroizi
     let lines =
         (0..options.count() * tokens.len()).map(|_| password::next_line().map(|line| password::typed(&line)));
     let pins: Result<Vec<_>, CliError> = lines.collect();
-    pins.map_err(|error| error.then(&format!("Give a line for each PIN of {}", names(tokens))))
+    pins.map_err(|error| error.with_advice(&format!("Give a line for each PIN of {}", names(tokens))))
 }
 
 fn open(token: &Token, arguments: &ImportSoftHsm, piped: &[Zeroizing<String>]) -> Result<Source, CliError> {
@@ -79,7 +79,7 @@ fn open(token: &Token, arguments: &ImportSoftHsm, piped: &[Zeroizing<String>]) -
                 Ok(piped.iter().find(|pin| fits(token, pin.as_bytes())).unwrap_or(first).clone())
             }
             _ => password::ask(&format!("the {kind} PIN of the SoftHSM token {:?}", token.label()))
-                .map_err(|error| error.then("Use `--pin -` to read it from standard input")),
+                .map_err(|error| error.with_advice("Use `--pin -` to read it from standard input")),
         };
     let pin = read_pin(arguments.pin.as_ref(), "user", Token::is_user_pin)?;
     let objects = token.open(pin.as_bytes()).map_err(refused)?;
@@ -143,7 +143,7 @@ fn folder(arguments: &ImportSoftHsm) -> Result<PathBuf, CliError> {
     }
     let config = arguments.config.clone().unwrap_or_else(|| BuildDefaults::default().config_path());
     let text = files::read_text(&config).map_err(|error| {
-        error.then("Name SoftHSM's configuration with --config, or its tokens with --tokendir")
+        error.with_advice("Name SoftHSM's configuration with --config, or its tokens with --tokendir")
     })?;
     Config::parse(text.as_bytes()).tokendir.ok_or_else(|| {
         let message = format!("{} has no line `{TOKENDIR} = DIR`: use --tokendir", config.display());

@@ -84,9 +84,9 @@ fn is_unfinished(
     if !journal.has_begun(cluster) {
         return Ok(false);
     }
-    client_toml::give_slot(home, &cluster.name)?;
+    client_toml::assign_slot(home, &cluster.name)?;
     let find = Request::Find { template: mark(), after: None, limit: 1 };
-    let found = Session::at(home, &cluster.name)?.call(&find)?.into_found()?;
+    let found = Session::from_saved_config(home, &cluster.name)?.call(&find)?.into_found()?;
     Ok(!found.objects.is_empty())
 }
 
@@ -116,10 +116,10 @@ pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Target,
         request_cluster(home, &mut secrets, request, None, None)?;
     }
 
-    let slot = client_toml::give_slot(home, &source.cluster)?;
+    let slot = client_toml::assign_slot(home, &source.cluster)?;
     // Applications read public keys on Edwards and Montgomery curves in SoftHSM's form, also new ones.
-    client_toml::change(home, &source.cluster, |file, slot| file.set(slot, "ec_point", "der"))?;
-    Ok(Target { slot, session: Session::at(home, &source.cluster)?, officer })
+    client_toml::edit_cluster(home, &source.cluster, |file, slot| file.set(slot, "ec_point", "der"))?;
+    Ok(Target { slot, session: Session::from_saved_config(home, &source.cluster)?, officer })
 }
 
 /// Returns the officer of the new cluster, or of one that an interrupted import has left.
@@ -179,10 +179,10 @@ impl Target {
         let initialize = Request::InitToken { password: blob(&self.officer.password), label };
         match self.done(&initialize) {
             // The last request of an interrupted import may have won the race. There is only one.
-            Err(error) if error.is_refusal(ReturnCode::FUNCTION_FAILED) => self.done(&initialize)?,
+            Err(error) if error.has_return_code(ReturnCode::FUNCTION_FAILED) => self.done(&initialize)?,
             result => result?,
         }
-        journal.begin(source, self.session.token()?.1)?;
+        journal.begin(source, self.session.label_and_serial()?.1)?;
         let mark = self.session.call(&Request::Create { template: mark() })?.into_object()?;
         self.log_in_officer()?;
         let user = user(source)?;
@@ -195,7 +195,7 @@ impl Target {
             self.log_in_officer()?;
             objects::trust(&self.session, &mut imported)?;
         }
-        let (report, (_, serial)) = (self.report(source, &imported), self.session.token()?);
+        let (report, (_, serial)) = (self.report(source, &imported), self.session.label_and_serial()?);
         // In this order, an interruption leaves the mark or the entry.
         journal.add(source, strongroom_model::split_serial(&serial).0.to_owned(), report.clone())?;
         self.done(&Request::Destroy { handle: mark.handle })?;
@@ -222,6 +222,6 @@ impl Target {
     }
 
     fn done(&self, request: &Request) -> Result<(), CliError> {
-        self.session.done(&Extras::default(), request)
+        self.session.execute(&Extras::default(), request)
     }
 }

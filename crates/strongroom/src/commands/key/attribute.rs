@@ -8,7 +8,7 @@ use super::{find_one, named, namesakes};
 use crate::args::{ApprovalOption, OneKey};
 use crate::attributes::{self, Filter};
 use crate::error::CliError;
-use crate::output::{Output, say};
+use crate::output::{Output, paragraph};
 use crate::session::SessionManager;
 
 /// Changes an attribute of a key. Officers set `trusted`, the key's owner all others.
@@ -32,11 +32,11 @@ pub(super) fn set(
         template.set(attribute, value);
         Request::SetAttributes { handle, template }
     };
-    let changed = session.call_with(Some(handle), &extras, &request)?.into_object()?;
+    let changed = session.call_with_extras(Some(handle), &extras, &request)?.into_object()?;
     if [AttributeType::LABEL, AttributeType::ID].contains(&attribute) {
         namesakes::warn_of_collisions(&session, &changed, None);
     }
 
-    let text = say(format!("Set the attribute {name} of the key {}.", named(&session, changed.handle)));
-    Ok(text.with(json!({"message": "Attribute set successfully"})))
+    let text = paragraph(format!("Set the attribute {name} of the key {}.", named(&session, changed.handle)));
+    Ok(text.with_json(json!({"message": "Attribute set successfully"})))
 }

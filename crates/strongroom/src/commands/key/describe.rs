@@ -3,7 +3,7 @@
 use serde_json::Value;
 use strongroom_model::{AttributeType, Handle};
 
-use crate::output::{Text, limited, plain, quoted_label};
+use crate::output::{Text, abbreviated, plain_text, quoted_label};
 use crate::session::Session;
 use crate::session::node_views::INCONSISTENT;
 
@@ -27,10 +27,10 @@ pub(crate) fn named(session: &Session, handle: Handle) -> String {
 
 /// Adds a sentence about a new key, its reference, ID and uses. `verb` says how it came to be.
 pub(super) fn new_key(text: Text, verb: &str, key: &Value) -> Text {
-    let id = plain(&key["attributes"]["id"]);
+    let id = plain_text(&key["attributes"]["id"]);
     let id = if id == "0x" { String::new() } else { id };
-    let fields = [("key-reference", plain(&key["key-reference"])), ("id", id), ("uses", uses(key))];
-    warned(text.say(format!("{verb} the {}.", title(key))).fields(fields), key)
+    let fields = [("key-reference", plain_text(&key["key-reference"])), ("id", id), ("uses", uses(key))];
+    warned(text.paragraph(format!("{verb} the {}.", title(key))).fields(fields), key)
 }
 
 /// Adds all that is known about a key.
@@ -38,10 +38,13 @@ pub(super) fn whole_key(text: Text, key: &Value) -> Text {
     let info = &key["key-info"];
     let users = |member: &str| {
         let users = info[member].as_array().into_iter().flatten();
-        users.map(|user| plain(&user["username"])).collect::<Vec<_>>().join(", ")
+        users.map(|user| plain_text(&user["username"])).collect::<Vec<_>>().join(", ")
     };
     let quorum = |member: &str| {
-        Some(&info["key-quorum-values"][member]).filter(|value| **value != 0).map(plain).unwrap_or_default()
+        Some(&info["key-quorum-values"][member])
+            .filter(|value| **value != 0)
+            .map(plain_text)
+            .unwrap_or_default()
     };
     let attributes = || key["attributes"].as_object().into_iter().flatten();
     let flags = |is_set: bool| {
@@ -49,26 +52,29 @@ pub(super) fn whole_key(text: Text, key: &Value) -> Text {
         flags.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ")
     };
     let fields = [
-        ("key-reference", plain(&key["key-reference"])),
-        ("label", limited(&plain(&key["attributes"]["label"]))),
+        ("key-reference", plain_text(&key["key-reference"])),
+        ("label", abbreviated(&plain_text(&key["attributes"]["label"]))),
         ("owner", users("key-owners")),
         ("shared with", users("shared-users")),
         ("manage quorum", quorum("manage-key-quorum-value")),
         ("use quorum", quorum("use-key-quorum-value")),
-        ("coverage", plain(&info["cluster-coverage"])),
+        ("coverage", plain_text(&info["cluster-coverage"])),
         ("uses", uses(key)),
         ("true", flags(true)),
         ("false", flags(false)),
     ];
     let others = attributes()
         .filter(|(name, value)| !value.is_boolean() && *value != "0x" && !NAMED.contains(&name.as_str()))
-        .map(|(name, value)| (name.as_str(), plain(value)));
-    warned(text.say(format!("The {}", title(key))).wrapped_fields(fields.into_iter().chain(others)), key)
+        .map(|(name, value)| (name.as_str(), plain_text(value)));
+    warned(
+        text.paragraph(format!("The {}", title(key))).wrapped_fields(fields.into_iter().chain(others)),
+        key,
+    )
 }
 
 /// Returns words such as `private key "web" (rsa)`.
 fn title(key: &Value) -> String {
-    let [label, class, key_type] = NAMED.map(|name| plain(&key["attributes"][name]));
+    let [label, class, key_type] = NAMED.map(|name| plain_text(&key["attributes"][name]));
     format!("{} {} ({key_type})", class.replace('-', " "), quoted_label(&label))
 }
 
@@ -79,7 +85,7 @@ fn uses(key: &Value) -> String {
 
 fn warned(text: Text, key: &Value) -> Text {
     match key["key-info"]["cluster-coverage"] == INCONSISTENT {
-        true => text.warn("A node lacks this key or doesn't answer: run `strongroom status`."),
+        true => text.warning("A node lacks this key or doesn't answer: run `strongroom status`."),
         false => text,
     }
 }

@@ -15,7 +15,7 @@ use super::{find, find_half};
 use crate::args::{Encoding, OneKey};
 use crate::attributes::{Filter, class_name};
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, say};
+use crate::output::{Output, paragraph};
 use crate::session::{Session, SessionManager};
 use crate::tokens::write_new;
 
@@ -70,8 +70,8 @@ pub(super) fn run(
         PROVIDER_LABEL => "the PKCS#11 URI of the private key",
         _ => "a reference to the private key",
     };
-    Ok(say(format!("Wrote {content} to {}.", path.display()))
-        .with(json!({"message": format!("{message}: {}", path.display())})))
+    Ok(paragraph(format!("Wrote {content} to {}.", path.display()))
+        .with_json(json!({"message": format!("{message}: {}", path.display())})))
 }
 
 fn public_key(session: &Session, key: &ObjectInfo) -> Result<Vec<u8>, CliError> {
@@ -137,7 +137,7 @@ fn uri(session: &Session, key: &ObjectInfo) -> Result<String, CliError> {
         ));
     }
 
-    let (token, serial) = session.token()?;
+    let (token, serial) = session.label_and_serial()?;
     let (serial, _) = strongroom_model::split_serial(&serial);
     let mut uri = format!(
         "pkcs11:token={};serial={}",

@@ -17,7 +17,7 @@ use crate::session::{SessionManager, node_views};
 
 /// Generates a secret key.
 pub(super) fn symmetric(sessions: &SessionManager, command: &SymmetricCommand) -> Result<Output, CliError> {
-    let (Symmetric { new_key, key_length_bytes, terms }, key_type, mechanism) = match command {
+    let (Symmetric { new_key, key_length_bytes, acl }, key_type, mechanism) = match command {
         SymmetricCommand::Aes(arguments) => (arguments, KeyType::Aes, MechanismType::AES_KEY_GEN),
         SymmetricCommand::GenericSecret(arguments) => {
             (arguments, KeyType::GenericSecret, MechanismType::GENERIC_SECRET_KEY_GEN)
@@ -30,7 +30,7 @@ pub(super) fn symmetric(sessions: &SessionManager, command: &SymmetricCommand) -
     id::for_generated(&session, &mut [&mut template])?;
 
     let request = Request::GenerateKey { mechanism: Mechanism::plain(mechanism), template };
-    let key = session.call_with(None, &template::terms(&session, terms)?, &request)?.into_object()?;
+    let key = session.call_with_extras(None, &template::terms(&session, acl)?, &request)?.into_object()?;
     super::made("Generated", &session, &key, &new_key.attributes)
 }
 
@@ -86,19 +86,19 @@ fn make_pair(
     let quorums = [pair.manage_private_key_quorum_value.0, pair.use_private_key_quorum_value.0];
     let extras = template::terms_of_parts(&session, &pair.share_crypto_users, quorums)?;
     let request = Request::GeneratePair { mechanism: Mechanism::plain(mechanism), public, private };
-    let (public, private) = session.call_with(None, &extras, &request)?.into_pair()?;
+    let (public, private) = session.call_with_extras(None, &extras, &request)?.into_pair()?;
     namesakes::warn_of_collisions(&session, &public, None);
     let warnings = [
         usages::missing(&public, "--public-attributes", &pair.public_attributes),
         usages::missing(&private, "--private-attributes", &pair.private_attributes),
     ];
-    let public = node_views::key(&session, &public)?;
-    let private = node_views::key(&session, &private)?;
+    let public = node_views::describe_key(&session, &public)?;
+    let private = node_views::describe_key(&session, &private)?;
 
     let mut text =
         describe::new_key(describe::new_key(Text::new(), "Generated", &public), "Generated", &private);
     if !has_id {
-        text = text.warn(
+        text = text.warning(
             "The pair has no ID, as on CloudHSM. Many PKCS#11 clients need the same id=0x... on both keys.",
         );
     }

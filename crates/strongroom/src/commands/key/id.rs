@@ -56,12 +56,13 @@ pub(super) fn for_unwrapped(
         handle: key.handle,
         template: Attributes::new().with(A::ID, Value::Bytes(id)),
     };
-    match session.try_call_about(key.handle, &request) {
+    match session.try_call_for_object(key.handle, &request) {
         Ok(_) => Ok(()),
         // The user has asked for a key that can't be modified.
         Err(error) if error.code == ReturnCode::ACTION_PROHIBITED => Ok(()),
         Err(error) => {
-            Err(CliError::from(error).after(&format!("the key {} was unwrapped", key.handle.reference())))
+            Err(CliError::from(error)
+                .after_success(&format!("the key {} was unwrapped", key.handle.reference())))
         }
     }
 }

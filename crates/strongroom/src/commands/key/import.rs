@@ -60,7 +60,7 @@ pub(super) fn run(
         let key = by_unwrapping(&session, wrapping_filter, &der, template)?;
         return made(VERB, &session, &key, &new_key.attributes);
     }
-    if class == ObjectClass::PrivateKey && session.is_like_cloudhsm_cli()? {
+    if class == ObjectClass::PrivateKey && session.imitates_cloudhsm_cli()? {
         let why = "cloudhsm-cli imports only public keys from files, and private keys must be unwrapped: name an RSA \
                    private key with unwrap=true in --wrapping-filter";
         return Err(CliError::new(ErrorCode::Usage, format!("{why}; {}", Quirk::VendorCli.remedy())));
@@ -73,7 +73,8 @@ pub(super) fn run(
     for (attribute, value) in material {
         template.set(attribute, value);
     }
-    let key = session.call_with(None, &Extras::default(), &Request::Create { template })?.into_object()?;
+    let key =
+        session.call_with_extras(None, &Extras::default(), &Request::Create { template })?.into_object()?;
     made(VERB, &session, &key, &new_key.attributes)
 }
 
@@ -99,7 +100,7 @@ fn by_unwrapping(
     };
     let request =
         Request::Unwrap { mechanism, unwrapping: wrapping.handle, wrapped, template: template.clone() };
-    let key = session.call_with(Some(wrapping.handle), &Extras::default(), &request)?.into_object()?;
+    let key = session.call_with_extras(Some(wrapping.handle), &Extras::default(), &request)?.into_object()?;
     id::for_unwrapped(session, &template, &key)?;
     Ok(key)
 }
@@ -107,15 +108,15 @@ fn by_unwrapping(
 fn by_aes(session: &Session, wrapping: &ObjectInfo, der: &Blob) -> Result<(Mechanism, Blob), CliError> {
     let mechanism = Mechanism::plain(BY);
     let operation = Operation { key: wrapping.handle, mechanism: mechanism.clone(), data: der.clone() };
-    let encrypted = session.call_about(wrapping.handle, &Request::Encrypt(operation));
+    let encrypted = session.call_for_object(wrapping.handle, &Request::Encrypt(operation));
     let wrapped = encrypted.map_err(with_remedy)?.into_bytes()?;
     Ok((mechanism, wrapped))
 }
 
 /// Adds what to do under profiles whose AES key wrap takes only keys, not data.
 fn with_remedy(error: CliError) -> CliError {
-    match error.is_refusal(ReturnCode::MECHANISM_INVALID) {
-        true => error.then("Name an RSA private key with unwrap=true in --wrapping-filter"),
+    match error.has_return_code(ReturnCode::MECHANISM_INVALID) {
+        true => error.with_advice("Name an RSA private key with unwrap=true in --wrapping-filter"),
         false => error,
     }
 }

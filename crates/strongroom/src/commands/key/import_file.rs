@@ -9,8 +9,8 @@ use crate::args::ImportFile;
 use crate::attributes;
 use crate::error::{CliError, ErrorCode};
 use crate::input::password::PasswordArg;
-use crate::output::Column::{Label, Whole};
-use crate::output::{Output, Row, plain, quoted_label, say};
+use crate::output::Column::{Fixed, Label};
+use crate::output::{Output, Row, paragraph, plain_text, quoted_label};
 use crate::seed::loader::Loader;
 use crate::seed::read_entry_file;
 use crate::session::SessionManager;
@@ -46,21 +46,22 @@ pub(super) fn run(sessions: &SessionManager, arguments: &ImportFile) -> Result<O
     }
 
     let mut text = if created.is_empty() {
-        say(format!("Nothing was imported: {label} is already there."))
+        paragraph(format!("Nothing was imported: {label} is already there."))
     } else {
-        let columns = [Whole("key-reference"), Label("label"), Whole("class"), Whole("id")];
-        say(format!("Imported {label} {}.", session.as_whom())).table(&columns, created.iter().map(row))
+        let columns = [Fixed("key-reference"), Label("label"), Fixed("class"), Fixed("id")];
+        paragraph(format!("Imported {label} {}.", session.describe_login()))
+            .table(&columns, created.iter().map(row))
     };
     let warnings: Vec<String> = loader.warnings().into_iter().map(|(_, warning)| warning).collect();
     for warning in &warnings {
-        text = text.warn(format!("{warning}."));
+        text = text.warning(format!("{warning}."));
     }
-    Ok(text.with(json!({"created": created, "warnings": warnings})))
+    Ok(text.with_json(json!({"created": created, "warnings": warnings})))
 }
 
 fn row(object: &Value) -> Row {
     let [reference, label, class, id] =
-        ["key-reference", "label", "class", "id"].map(|name| plain(&object[name]));
+        ["key-reference", "label", "class", "id"].map(|name| plain_text(&object[name]));
     Row::new(&[&reference, &label, &class, &id])
 }
 

@@ -8,8 +8,8 @@ use crate::args::Access;
 use crate::attributes::{self, Filter};
 use crate::cloudhsm_cli;
 use crate::error::{CliError, ErrorCode};
-use crate::output::Column::{Extra, Label, Whole};
-use crate::output::{Output, Row, Text, plain};
+use crate::output::Column::{Fixed, Label, Optional};
+use crate::output::{Output, Row, Text, plain_text};
 use crate::session::{Session, SessionManager, node_views};
 
 /// The number of keys on a page, as in cloudhsm-cli.
@@ -48,7 +48,7 @@ pub(super) fn run(
     let verbose = verbose && !(is_admin && session.has_cli_quirk(Quirk::BriefAdminList)?);
 
     let found = find(&session, &filter)?;
-    let counts = session.is_like_cloudhsm_cli()?;
+    let counts = session.imitates_cloudhsm_cli()?;
     let skipped = match start {
         None => 0,
         Some(Start { count: Some(count), .. }) if counts => count.min(found.len()),
@@ -66,32 +66,32 @@ pub(super) fn run(
     if is_text {
         if verbose && !shown.is_empty() {
             for key in shown {
-                text = describe::whole_key(text.gap(), &node_views::key(&session, key)?);
+                text = describe::whole_key(text.blank_line(), &node_views::describe_key(&session, key)?);
             }
         } else {
             let rows = shown.iter().map(|key| row(&session, key)).collect::<Result<Vec<_>, _>>()?;
             let columns = [
-                Whole("key-reference"),
+                Fixed("key-reference"),
                 Label("label"),
-                Whole("class"),
-                Whole("type"),
-                Extra("bits"),
-                Extra("id"),
+                Fixed("class"),
+                Fixed("type"),
+                Optional("bits"),
+                Optional("id"),
             ];
-            text = text.list(&columns, rows, if_empty);
+            text = text.table_or(&columns, rows, if_empty);
         }
         if let Some(next) = next {
-            text = text.say(format!(
+            text = text.paragraph(format!(
                 "{} of {} keys; the next: --starting-token {next}",
                 shown.len(),
                 found.len()
             ));
         }
-        return Ok(text.alone());
+        return Ok(text.without_json());
     }
     let described = shown
         .iter()
-        .map(|key| if verbose { node_views::key(&session, key) } else { briefly(&session, key) })
+        .map(|key| if verbose { node_views::describe_key(&session, key) } else { briefly(&session, key) })
         .collect::<Result<Vec<_>, _>>()?;
     let mut data = json!({
         "matched_keys": described,
@@ -101,7 +101,7 @@ pub(super) fn run(
     if let Some(next) = next {
         data["next_token"] = next.into();
     }
-    Ok(text.with(data))
+    Ok(text.with_json(data))
 }
 
 fn briefly(session: &Session, key: &ObjectInfo) -> Result<Json, CliError> {
@@ -111,7 +111,7 @@ fn briefly(session: &Session, key: &ObjectInfo) -> Result<Json, CliError> {
 
 fn row(session: &Session, key: &ObjectInfo) -> Result<Row, CliError> {
     let shown = values(session, key.handle, &[AttributeType::LABEL, AttributeType::ID])?;
-    let [label, id] = ["label", "id"].map(|name| shown.get(name).map(plain).unwrap_or_default());
+    let [label, id] = ["label", "id"].map(|name| shown.get(name).map(plain_text).unwrap_or_default());
     Ok(Row::new(&[
         &key.handle.reference(),
         &label,
@@ -124,7 +124,8 @@ fn row(session: &Session, key: &ObjectInfo) -> Result<Row, CliError> {
 
 fn values(session: &Session, handle: Handle, types: &[AttributeType]) -> Result<Map<String, Json>, CliError> {
     let values = session.attributes(handle, types)?;
-    let shown = types.iter().filter_map(|attribute| attributes::shown(*attribute, values.get(*attribute)?));
+    let shown =
+        types.iter().filter_map(|attribute| attributes::to_json_member(*attribute, values.get(*attribute)?));
     Ok(shown.map(|(name, value)| (name.to_string(), value)).collect())
 }
 

@@ -26,7 +26,7 @@ pub(crate) use self::search::{find, find_half, find_objects, find_one};
 use crate::args::{Import, KeyCommand, OneKey, Share};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, Printer, Text, say};
+use crate::output::{Output, Printer, Text, paragraph};
 use crate::session::{Session, SessionManager, node_views};
 
 /// Manages keys. The output is that of cloudhsm-cli.
@@ -66,7 +66,7 @@ pub(crate) fn run(
 /// `--attributes`.
 fn made(verb: &str, session: &Session, key: &ObjectInfo, given: &[String]) -> Result<Output, CliError> {
     namesakes::warn_of_collisions(session, key, None);
-    let view = node_views::key(session, key)?;
+    let view = node_views::describe_key(session, key)?;
     let mut data = json!({"key": view});
     if verb == import::VERB {
         data["message"] = "Successfully imported key".into();
@@ -81,9 +81,9 @@ fn delete(sessions: &SessionManager, OneKey { access, filter }: &OneKey) -> Resu
     let session = sessions.login(access, Role::CryptoUser)?;
     let key = find_one(&session, &filter, "so none was deleted")?;
     let name = named(&session, key.handle);
-    session.call_about(key.handle, &Request::Destroy { handle: key.handle })?.into_done()?;
-    Ok(say(format!("Deleted the key {name} {}.", session.as_whom()))
-        .with(json!({"message": "Key deleted successfully"})))
+    session.call_for_object(key.handle, &Request::Destroy { handle: key.handle })?.into_done()?;
+    Ok(paragraph(format!("Deleted the key {name} {}.", session.describe_login()))
+        .with_json(json!({"message": "Key deleted successfully"})))
 }
 
 fn share(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<Output, CliError> {
@@ -100,13 +100,13 @@ fn share(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<O
     let key = find_half(&session, &filter, ObjectClass::PrivateKey, consequence)?;
     let handle = key.handle;
     let request = Request::Share { handle, user: username.clone(), shared };
-    session.call_with(Some(handle), &extras, &request)?.into_done()?;
+    session.call_with_extras(Some(handle), &extras, &request)?.into_done()?;
     if shared {
         namesakes::warn_of_collisions(&session, &key, Some(username));
     }
 
     let message = if shared { "Key shared successfully" } else { "Key unshared successfully" };
     let state = if shared { "now" } else { "no longer" };
-    let text = say(format!("The key {} is {state} shared with {username}.", named(&session, handle)));
-    Ok(text.with(json!({"message": message})))
+    let text = paragraph(format!("The key {} is {state} shared with {username}.", named(&session, handle)));
+    Ok(text.with_json(json!({"message": message})))
 }

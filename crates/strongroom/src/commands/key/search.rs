@@ -44,7 +44,7 @@ pub(crate) fn find_half(
     let Some(wanted) = keys.iter().find(|key| key.class == class).cloned() else {
         return only_one(session, keys, consequence);
     };
-    if session.is_like_cloudhsm_cli()? {
+    if session.imitates_cloudhsm_cli()? {
         return only_one(session, keys, consequence);
     }
 
@@ -80,9 +80,9 @@ pub(super) fn find_visible(session: &Session, filter: &Filter) -> Result<Vec<Obj
     let mut keys = read_pages(filter, |template, after, limit| {
         Ok(session.call(&Request::Find { template, after, limit })?.into_found()?)
     })?;
-    for node in session.nodes_of_session() {
+    for node in session.session_object_nodes() {
         keys.extend(read_pages(filter, |template, after, limit| {
-            Ok(session.ask(node, &Request::Find { template, after, limit })?.into_found()?)
+            Ok(session.call_node(node, &Request::Find { template, after, limit })?.into_found()?)
         })?);
     }
 
@@ -99,7 +99,7 @@ pub(super) fn find_hidden(session: &Session, filter: &Filter) -> Result<Vec<Obje
 
     match hidden {
         // An older daemon on another machine doesn't know the request.
-        Err(error) if error.is_refusal(ReturnCode::FUNCTION_NOT_SUPPORTED) => Ok(Vec::new()),
+        Err(error) if error.has_return_code(ReturnCode::FUNCTION_NOT_SUPPORTED) => Ok(Vec::new()),
         hidden => hidden,
     }
 }
@@ -153,7 +153,7 @@ fn only_one(session: &Session, mut keys: Vec<ObjectInfo>, consequence: &str) -> 
             format!("no key matches the filter, {consequence}: run `strongroom key list`"),
         )),
         1 => Ok(keys.remove(0)),
-        several if session.is_like_cloudhsm_cli()? => Err(CliError::verbatim(format!(
+        several if session.imitates_cloudhsm_cli()? => Err(CliError::verbatim(format!(
             "Key selection criteria matched {several} keys. Refine selection criteria to select a single key."
         ))),
         several => Err(CliError::new(

@@ -4,7 +4,7 @@
 use strongroom_model::{AttributeType as A, Attributes, KeyTerms, KeyType, ObjectClass, Quirk, UserName};
 use strongroom_wire::Extras;
 
-use crate::args::{KeyTermsArgs, NewKeyArgs};
+use crate::args::{KeyAclArgs, NewKeyArgs};
 use crate::attributes;
 use crate::error::{CliError, ErrorCode};
 use crate::session::{Session, SessionManager};
@@ -95,7 +95,7 @@ const DECIDED: [(A, &str); 4] = [
 ];
 
 /// Returns the users and quorum values of a new key.
-pub(super) fn terms(session: &Session, terms: &KeyTermsArgs) -> Result<Extras, CliError> {
+pub(super) fn terms(session: &Session, terms: &KeyAclArgs) -> Result<Extras, CliError> {
     terms_of_parts(
         session,
         &terms.share_crypto_users,
@@ -112,7 +112,7 @@ pub(super) fn terms_of_parts(
 ) -> Result<Extras, CliError> {
     let [manage_quorum, use_quorum] = quorums.map(Option::unwrap_or_default);
     // A node can't tell a given zero from a missing option.
-    if quorums != [None, None] && manage_quorum.max(use_quorum) <= 1 && session.is_like_cloudhsm_cli()? {
+    if quorums != [None, None] && manage_quorum.max(use_quorum) <= 1 && session.imitates_cloudhsm_cli()? {
         return Err(CliError::verbatim(KeyTerms::QUORUM_TOO_LOW));
     }
     Ok(Extras {
@@ -167,7 +167,7 @@ mod tests {
 
     fn made(given: &[&str]) -> Result<Attributes, String> {
         let given: Vec<String> = given.iter().map(ToString::to_string).collect();
-        let sessions = SessionManager::of_one_command();
+        let sessions = SessionManager::single_command();
         of_parts(&sessions, "l", false, &given, ObjectClass::SecretKey, KeyType::Aes, KeyOrigin::Generate)
             .map(|template| template.attributes)
             .map_err(|error| error.to_string())
@@ -194,7 +194,7 @@ mod tests {
         ] {
             assert!(made(given).unwrap_err().contains(said), "{given:?}");
         }
-        let sessions = SessionManager::of_one_command();
+        let sessions = SessionManager::single_command();
         let session =
             of_parts(&sessions, "l", true, &[], ObjectClass::SecretKey, KeyType::Aes, KeyOrigin::Generate);
         assert!(session.unwrap_err().to_string().contains("strongroom interactive"));

@@ -12,7 +12,7 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::Output;
 use crate::session::SessionManager;
 use crate::system::files::read_output;
-use crate::tokens::{from_base64, meanings, read_tokens};
+use crate::tokens::{from_base64, possible_decodings, read_tokens};
 
 /// Unwraps a key.
 pub(super) fn run(sessions: &SessionManager, command: &UnwrapCommand) -> Result<Output, CliError> {
@@ -53,7 +53,7 @@ fn wrapped(arguments: &Unwrap) -> Result<Vec<Blob>, CliError> {
         (Some(text), _) => from_base64(text).map(|wrapped| vec![wrapped]).ok_or_else(|| {
             CliError::new(ErrorCode::Usage, "--data isn't base64: give the bytes in a file with --data-path")
         }),
-        (None, Some(path)) => Ok(meanings(read_output(path)?, "wrapped_key_data")),
+        (None, Some(path)) => Ok(possible_decodings(read_output(path)?, "wrapped_key_data")),
         (None, None) => {
             Err(CliError::new(ErrorCode::Usage, "there is no wrapped key: give --data or --data-path"))
         }
@@ -80,8 +80,8 @@ fn with(
 
     let mut template =
         template.for_session(&session)?.with(A::CLASS, class.to_ck()).with(A::KEY_TYPE, key_type.to_ck());
-    let mut extras = template::terms(&session, &arguments.terms)?;
-    extras.approvals = session.approved_by(tokens)?.approvals;
+    let mut extras = template::terms(&session, &arguments.acl)?;
+    extras.approvals = session.approval_extras(tokens)?.approvals;
     // Giving such a key an ID later would need approvals.
     if extras.terms.manage_quorum > 1 {
         id::for_generated(&session, &mut [&mut template])?;
@@ -92,7 +92,7 @@ fn with(
     for wrapped in wrapped {
         let request =
             Request::Unwrap { mechanism: mechanism.clone(), unwrapping, wrapped, template: template.clone() };
-        match session.call_with(Some(unwrapping), &extras, &request) {
+        match session.call_with_extras(Some(unwrapping), &extras, &request) {
             Ok(response) => {
                 let key = response.into_object()?;
                 id::for_unwrapped(&session, &template, &key)?;

@@ -42,11 +42,11 @@ pub(super) fn add_warnings(
 ) -> Result<Output, CliError> {
     let warnings: Vec<String> = warnings.into_iter().flatten().collect();
     for warning in &warnings {
-        text = text.warn(format!("{warning}."));
+        text = text.warning(format!("{warning}."));
     }
 
-    if !warnings.is_empty() && !crate::cloudhsm_cli::is_invoked() && !session.is_like_cloudhsm_cli()? {
+    if !warnings.is_empty() && !crate::cloudhsm_cli::is_invoked() && !session.imitates_cloudhsm_cli()? {
         data["warnings"] = json!(warnings);
     }
-    Ok(text.with(data))
+    Ok(text.with_json(data))
 }

@@ -9,7 +9,7 @@ use super::find_one;
 use crate::args::{Gcm, Oaep, Wrap, WrapCommand};
 use crate::attributes::{Filter, hex, parse_hex};
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, plain, say};
+use crate::output::{Output, paragraph, plain_text};
 use crate::session::SessionManager;
 use crate::tokens::{read_tokens, to_base64, write_new};
 
@@ -90,14 +90,14 @@ fn with(
         (Filter::parse(&arguments.payload_filter)?, Filter::parse(&arguments.wrapping_filter)?);
     let tokens = read_tokens([&arguments.payload_approval, &arguments.wrapping_approval])?;
     let session = sessions.login(&arguments.access, Role::CryptoUser)?;
-    let extras = session.approved_by(tokens)?;
+    let extras = session.approval_extras(tokens)?;
 
     let payload = find_one(&session, &payload, "so there is nothing to wrap")?.handle;
     let wrapping = find_one(&session, &wrapping, "so there is nothing to wrap with")?.handle;
     let request = Request::Wrap { mechanism, wrapping, key: payload };
     // If one of the keys is a session key, only its node can wrap.
     let at = if payload.location() == ObjectLocation::Cluster { wrapping } else { payload };
-    let mut wrapped = session.call_with(Some(at), &extras, &request)?.into_bytes()?;
+    let mut wrapped = session.call_with_extras(Some(at), &extras, &request)?.into_bytes()?;
     let mut data = json!({
         "payload_key_reference": payload.reference(),
         "wrapping_key_reference": wrapping.reference(),
@@ -108,18 +108,18 @@ fn with(
         wrapped = Blob::from(rest);
     }
     let [payload, wrapping] = [payload, wrapping].map(|key| super::named(&session, key));
-    let text = say(format!("Wrapped the key {payload} with the key {wrapping}."))
-        .fields([("iv", plain(&data["iv"]))]);
+    let text = paragraph(format!("Wrapped the key {payload} with the key {wrapping}."))
+        .fields([("iv", plain_text(&data["iv"]))]);
     let text = match &arguments.path {
         Some(path) => {
             write_new(path, PRIVATE, &wrapped)?;
             data["path"] = json!(path);
-            text.say(format!("Wrote the wrapped key to {}.", path.display()))
+            text.paragraph(format!("Wrote the wrapped key to {}.", path.display()))
         }
         None => {
             data["wrapped_key_data"] = to_base64(&wrapped).into();
-            text.say("The wrapped key in base64:").copyable(plain(&data["wrapped_key_data"]))
+            text.paragraph("The wrapped key in base64:").copyable(plain_text(&data["wrapped_key_data"]))
         }
     };
-    Ok(text.with(data))
+    Ok(text.with_json(data))
 }

@@ -9,7 +9,7 @@ use strongroom_twin::{Answer, Answers, Difference, DifferenceKind, Subject, comp
 use crate::args::ProfileArg;
 use crate::config::twin;
 use crate::error::CliError;
-use crate::output::{Output, Text, say};
+use crate::output::{Output, Text, paragraph};
 
 /// Without `--all`, the most groups of each kind, and the most names in a list.
 const MAX_REFUSALS: usize = 50;
@@ -26,7 +26,7 @@ pub(super) fn run(devices: [&ProfileArg; 2], shows_all: bool) -> Result<Output, 
     let comparison = compare(&first?, &second?);
     let [one, other] = devices;
     let differences = &comparison.differences;
-    let mut text = say(format!(
+    let mut text = paragraph(format!(
         "{one} and {other} differ in {} of {}.",
         differences.len(),
         count(comparison.compared, "answer")
@@ -38,7 +38,8 @@ pub(super) fn run(devices: [&ProfileArg; 2], shows_all: bool) -> Result<Output, 
             DifferenceKind::Values => format!("Defaults and values, as {one} / {other}"),
             DifferenceKind::Codes => format!("Return codes, as {one} / {other}"),
         };
-        text = section(text.gap().say(format!("{heading} ({}):", alike.len())), alike, shows_all);
+        text =
+            section(text.blank_line().paragraph(format!("{heading} ({}):", alike.len())), alike, shows_all);
     }
     let differences =
         differences.iter().map(|Difference { kind, subject, question, answers: [first, second] }| {
@@ -50,7 +51,9 @@ pub(super) fn run(devices: [&ProfileArg; 2], shows_all: bool) -> Result<Output, 
                 "second": second.to_string(),
             })
         });
-    Ok(text.with(json!({ "compared": comparison.compared, "differences": differences.collect::<Vec<_>>() })))
+    Ok(text.with_json(
+        json!({ "compared": comparison.compared, "differences": differences.collect::<Vec<_>>() }),
+    ))
 }
 
 /// Adds a line for the questions that differ in the same way for the same subjects.
@@ -80,7 +83,7 @@ fn section(mut text: Text, differences: &[Difference], shows_all: bool) -> Text 
     }
     match groups.len().saturating_sub(max_groups) {
         0 => text,
-        rest => text.explain(format!("--all shows {rest} more.")),
+        rest => text.detail(format!("--all shows {rest} more.")),
     }
 }
 

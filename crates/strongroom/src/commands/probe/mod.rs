@@ -22,7 +22,7 @@ use self::pin::PinSource;
 use crate::args::{Probe, ProbeCommand};
 use crate::error::{CliError, ErrorCode};
 use crate::input::prompt;
-use crate::output::{Output, Text, beside, say, visible};
+use crate::output::{Output, Text, paragraph, visible, wrap_beside_heading};
 use crate::system::files::{self, quoted};
 
 /// The only argument of a child process. It's no part of the command line's grammar.
@@ -205,7 +205,7 @@ fn conclude(
     if !is_read_only && objects_before != objects_after {
         return Err(failure(format!("{file} is complete, but the number of objects has changed. {objects}")));
     }
-    let mut text = say(format!("Wrote {answered} to {}. {objects}.", output.display()));
+    let mut text = paragraph(format!("Wrote {answered} to {}. {objects}.", output.display()));
     if let Some(objects) = objects_before.filter(|_| *is_read_only) {
         let warning = format!(
             "The token has {}, so the probe has only read its description and its mechanisms. For all answers, use an \
@@ -216,13 +216,15 @@ fn conclude(
         tell("read-only", &format!("{warning}."));
     }
     if !unanswered.is_empty() {
-        text = unanswered.iter().fold(text.gap().warn("These questions have no answer:"), Text::explain);
+        text = unanswered
+            .iter()
+            .fold(text.blank_line().warning("These questions have no answer:"), Text::detail);
     }
     Ok(text
-        .gap()
-        .say("Next:")
+        .blank_line()
+        .paragraph("Next:")
         .copyable(format!("  strongroom probe compare {file}\n  strongroom up --profile {file}"))
-        .with(json!({
+        .with_json(json!({
             "output": output.to_string_lossy(),
             "answers": answers.count(),
             "unanswered": unanswered,
@@ -260,8 +262,8 @@ fn save(output: &Path, answers: &Answers) -> Result<(), CliError> {
 
 fn tell(heading: &str, text: &str) {
     // The result doesn't depend on it.
-    let _ =
-        io::stderr().write_all(beside(&io::stderr(), &format!("{heading:11}"), &visible(text)).as_bytes());
+    let _ = io::stderr()
+        .write_all(wrap_beside_heading(&io::stderr(), &format!("{heading:11}"), &visible(text)).as_bytes());
 }
 
 fn failure(error: impl ToString) -> CliError {

@@ -99,7 +99,7 @@ pub(super) fn hide_variables(command: &mut Command) {
 
 /// Goes by the file, because a token can claim any maker.
 fn is_own_module(module: &Path) -> bool {
-    libraries::find().is_ok_and(|own| canonical(module).is_ok_and(|module| module == own))
+    libraries::find_module().is_ok_and(|own| canonical(module).is_ok_and(|module| module == own))
 }
 
 /// A device whose PINs are `user:password` may state the lengths of the password.

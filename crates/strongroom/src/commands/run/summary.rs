@@ -140,7 +140,7 @@ fn describe(UnfiredFault { cluster, source, status }: &UnfiredFault, own_cluster
 fn plans_of(tokens: &RunFolder) -> impl Iterator<Item = FaultPlanStatus> {
     for report in tokens.reports().into_iter().filter(|report| report.plan.is_none()) {
         // It may have ended meanwhile, or been killed.
-        let _ = crate::daemon::end(&Home::new(report.home));
+        let _ = crate::daemon::stop(&Home::new(report.home));
     }
     tokens.reports().into_iter().filter_map(|report| report.plan)
 }

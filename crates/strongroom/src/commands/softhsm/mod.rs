@@ -42,7 +42,7 @@ pub(crate) fn run(command: &SoftHsmCommand) -> Result<Output, CliError> {
 
 fn on(library: &SoftHsmLibrary, force: bool, is_strict: bool) -> Result<Output, CliError> {
     let switches = switch::find(library.path.as_deref())?;
-    let module = crate::system::libraries::find()?;
+    let module = crate::system::libraries::find_module()?;
     let mut text = Text::new();
     let mut warnings = Vec::new();
     let mut switched = Vec::new();
@@ -63,7 +63,7 @@ fn on(library: &SoftHsmLibrary, force: bool, is_strict: bool) -> Result<Output, 
 
         let twin = is_strict.then(|| strict::probe(&library_to_probe(switch)?)).transpose()?;
         switched.push((path.clone(), switch::turn_on(switch, &module, &own_path()?, twin.as_deref())?));
-        text = text.say(format!("Strongroom now answers at {path}."));
+        text = text.paragraph(format!("Strongroom now answers at {path}."));
 
         if library.path.is_none() && !switch::is_packaged(switch) {
             warnings
@@ -80,7 +80,7 @@ fn on(library: &SoftHsmLibrary, force: bool, is_strict: bool) -> Result<Output, 
     );
     let (path, command) = &switched[0];
     let paths: Vec<_> = switched.iter().map(|(path, _)| path).collect();
-    Ok(warn(text.say(&message), &warnings).with(json!({
+    Ok(warn(text.paragraph(&message), &warnings).with_json(json!({
         "on": true,
         "path": path,
         "paths": paths,
@@ -106,30 +106,33 @@ fn off(library: &SoftHsmLibrary) -> Result<Output, CliError> {
     let mut left = Vec::new();
 
     if switches.is_empty() {
-        text = text.say("SoftHSM isn't installed, so nothing has changed.");
+        text = text.paragraph("SoftHSM isn't installed, so nothing has changed.");
     }
     for switch in &switches {
         let path = switch.library.display();
         let Some(restored) = switch::turn_off(switch)? else {
-            text = text.say(format!("Strongroom isn't in the place of {path}, so nothing has changed."));
+            text =
+                text.paragraph(format!("Strongroom isn't in the place of {path}, so nothing has changed."));
             continue;
         };
 
         if restored.was_replaced {
-            text = text.say(format!("{path} stays, because it isn't the module that `on` has installed."));
+            text =
+                text.paragraph(format!("{path} stays, because it isn't the module that `on` has installed."));
             left.push(lossy(&switch.library));
         } else {
-            text = text.say(format!("{path} is as it was before `strongroom softhsm on`."));
+            text = text.paragraph(format!("{path} is as it was before `strongroom softhsm on`."));
         }
         for folder in &restored.left {
-            text = text.say(format!("{} stays, because it has other files.", folder.display()));
+            text = text.paragraph(format!("{} stays, because it has other files.", folder.display()));
             left.push(lossy(folder));
         }
     }
 
     let warnings = tokens::unseen_by_softhsm(&switches);
     let path = switches.first().map(|switch| lossy(&switch.library));
-    Ok(warn(text, &warnings).with(json!({ "on": false, "path": path, "left": left, "warnings": warnings })))
+    Ok(warn(text, &warnings)
+        .with_json(json!({ "on": false, "path": path, "left": left, "warnings": warnings })))
 }
 
 fn status(library: &SoftHsmLibrary) -> Result<Output, CliError> {
@@ -142,7 +145,7 @@ fn status(library: &SoftHsmLibrary) -> Result<Output, CliError> {
         let state = switch::state(switch)?;
         let path = switch.library.display();
         let command = switch.command().filter(|_| state == State::On);
-        text = text.say(match &command {
+        text = text.paragraph(match &command {
             Some(command) => format!("Strongroom answers at {path}, with the command {}.", command.display()),
             None => format!("Strongroom isn't in the place of {path}."),
         });
@@ -158,8 +161,8 @@ fn status(library: &SoftHsmLibrary) -> Result<Output, CliError> {
     let first = &switches[0];
     let verb = if first.twin().is_some() { "on --strict" } else { "on" };
     let problem = problems.first().map(|problem| format!("{problem}: run {} again.", advice(verb, library)));
-    let (text, tokens) = tokens::describe(problem.iter().fold(text, Text::warn).gap(), first);
-    Ok(text.with(json!({
+    let (text, tokens) = tokens::describe(problem.iter().fold(text, Text::warning).blank_line(), first);
+    Ok(text.with_json(json!({
         "on": commands[0].is_some(),
         "strict": first.twin().is_some(),
         "path": lossy(&first.library),
@@ -179,7 +182,8 @@ fn problem(switch: &Switch, command: Option<&Path>) -> Option<String> {
         Some(format!("The command {} is gone", command.display()))
     } else if switch::is_of_root(&switch.library) && !switch::is_of_root(command) {
         Some(format!("Root runs {}, which another user can replace", command.display()))
-    } else if crate::system::libraries::find().is_ok_and(|module| !switch::has_module(switch, &module)) {
+    } else if crate::system::libraries::find_module().is_ok_and(|module| !switch::has_module(switch, &module))
+    {
         Some("The module is from another version of Strongroom".to_owned())
     } else {
         None
@@ -189,7 +193,7 @@ fn problem(switch: &Switch, command: Option<&Path>) -> Option<String> {
 /// Adds warnings to a text. Without a terminal they go to standard error, since scripts discard the output.
 fn warn(text: Text, warnings: &[String]) -> Text {
     if io::stdout().is_terminal() {
-        return warnings.iter().fold(text, Text::warn);
+        return warnings.iter().fold(text, Text::warning);
     }
 
     for warning in warnings {

@@ -13,7 +13,7 @@ use strongroom_softhsm_files::{Config, Header, Switch, TokenDirectory, header};
 use super::{failure, file_failure, lossy, own_path, switch, unseen};
 use crate::config::{client_toml, secrets};
 use crate::error::CliError;
-use crate::output::Column::{Extra, Prose, Whole};
+use crate::output::Column::{Fixed, Optional, Wrapped};
 use crate::output::{Output, Row, Text};
 use crate::system::privileges;
 
@@ -57,7 +57,7 @@ pub(super) fn describe(text: Text, switch: &Switch) -> (Text, Vec<Value>) {
     let mut problems = Vec::new();
     let (folder, tokens) = match list(Some(switch), |problem| problems.push(problem)) {
         Ok(found) => found,
-        Err(error) => return (text.warn(error.message()), Vec::new()),
+        Err(error) => return (text.warning(error.message()), Vec::new()),
     };
     let origin =
         |directory: &TokenDirectory| if directory.is_of_softhsm() { "SoftHSM" } else { "Strongroom" };
@@ -65,10 +65,10 @@ pub(super) fn describe(text: Text, switch: &Switch) -> (Text, Vec<Value>) {
         .iter()
         .map(|(directory, header)| Row::new(&[&header.slot(), &header.name(), &origin(directory)]));
     let text = match tokens.is_empty() {
-        true => text.say(format!("{} has no tokens.", folder.display())),
+        true => text.paragraph(format!("{} has no tokens.", folder.display())),
         false => text
-            .say(format!("The tokens in {}:", folder.display()))
-            .table(&[Whole("slot"), Prose("label"), Extra("created by")], rows),
+            .paragraph(format!("The tokens in {}:", folder.display()))
+            .table(&[Fixed("slot"), Wrapped("label"), Optional("created by")], rows),
     };
     let mut described = Vec::new();
     for (directory, token) in &tokens {
@@ -83,7 +83,7 @@ pub(super) fn describe(text: Text, switch: &Switch) -> (Text, Vec<Value>) {
         }));
         problems.extend(warning);
     }
-    (problems.iter().fold(text, Text::warn), described)
+    (problems.iter().fold(text, Text::warning), described)
 }
 
 /// Runs this program again, with the home directory of a token's daemon.

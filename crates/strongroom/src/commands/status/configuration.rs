@@ -26,7 +26,7 @@ impl Configuration {
         let own = home.client_config();
         let mut warnings = Vec::new();
         if own.exists() {
-            warnings.extend(lookup::mismatch(&own, None));
+            warnings.extend(lookup::mismatch_warning(&own, None));
         }
 
         let mut errors = Vec::new();
@@ -51,7 +51,7 @@ impl Configuration {
             ("commands", to_text(self.commands.as_ref())),
             ("applications", to_text(self.applications.as_ref())),
         ];
-        text.gap().say("Configuration").fields(fields)
+        text.blank_line().paragraph("Configuration").fields(fields)
     }
 
     /// Adds the members `config` and `warnings` to the JSON.

@@ -7,8 +7,8 @@ use strongroom_explore::report::{count, duration};
 
 use crate::commands::node;
 use crate::config::{secrets, twin};
-use crate::output::Column::{Label, Prose, Whole};
-use crate::output::{Row, Text, time};
+use crate::output::Column::{Fixed, Label, Wrapped};
+use crate::output::{Row, Text, format_time};
 
 /// The most clusters for which a terminal also shows the nodes of those without trouble.
 const FEW_CLUSTERS: usize = 2;
@@ -31,7 +31,7 @@ pub(super) fn describe(
         let rows = troubled
             .iter()
             .flat_map(|cluster| cluster.troubles.iter().map(|trouble| row(&cluster.name, trouble)));
-        text = text.gap().table(&[Label("cluster"), Prose("trouble"), Whole("since")], rows);
+        text = text.blank_line().table(&[Label("cluster"), Wrapped("trouble"), Fixed("since")], rows);
     }
     text = with_warnings(text, warnings);
 
@@ -47,20 +47,23 @@ pub(super) fn describe(
     let (mut follows_table, mut has_all) = (true, true);
     for cluster in clusters {
         let has_table = text.width().is_none() || is_long(cluster);
-        text = if has_table || follows_table { text.gap() } else { text }.say(summary(cluster, twins));
+        text = if has_table || follows_table { text.blank_line() } else { text }
+            .paragraph(summary(cluster, twins));
         if has_table {
             text = node::table(text, cluster);
         }
         (follows_table, has_all) = (has_table, has_all && has_table);
     }
     if !has_all {
-        text = text.gap().say("`strongroom node list --cluster NAME` shows the nodes of a cluster.");
+        text = text
+            .blank_line()
+            .paragraph("`strongroom node list --cluster NAME` shows the nodes of a cluster.");
     }
 
     for cluster in super::saved_quorums(status) {
-        text = text.gap().say(secrets::saved_quorum_note(&cluster));
+        text = text.blank_line().paragraph(secrets::saved_quorum_note(&cluster));
     }
-    text.gap().say(format!("Daemon {}, process {}", status.version, status.pid)).fields([
+    text.blank_line().paragraph(format!("Daemon {}, process {}", status.version, status.pid)).fields([
         ("home", status.home.display().to_string()),
         ("AWS API", super::aws_endpoint(status).as_str().unwrap_or_default().to_owned()),
         ("CA for AWS", super::aws_ca_bundle(status).unwrap_or_default().display().to_string()),
@@ -71,7 +74,7 @@ pub(super) fn describe(
 
 /// Adds a paragraph for each warning.
 pub(super) fn with_warnings(text: Text, warnings: &[String]) -> Text {
-    warnings.iter().fold(text, |text, warning| text.gap().warn(format!("{warning}.")))
+    warnings.iter().fold(text, |text, warning| text.blank_line().warning(format!("{warning}.")))
 }
 
 /// Returns the first line.
@@ -82,11 +85,13 @@ fn verdict(status: &Status, troubled: &[&ClusterTroubles]) -> Text {
     let (troubled, also) =
         (troubled.len() - usize::from(has_own), if has_own { "the daemon and in " } else { "" });
     match (all, troubled) {
-        (_, 0) if has_own => text.warn("Trouble in the daemon."),
-        (0, _) => text.say("The daemon runs, but it has no cluster. Create one with `strongroom up`."),
-        (_, 0) => text.say(format!("No trouble: {} with {}.", count(all, "cluster"), count(nodes, "node"))),
-        (1, _) => text.warn(format!("Trouble in {also}the only cluster.")),
-        _ => text.warn(format!("Trouble in {also}{troubled} of {all} clusters.")),
+        (_, 0) if has_own => text.warning("Trouble in the daemon."),
+        (0, _) => text.paragraph("The daemon runs, but it has no cluster. Create one with `strongroom up`."),
+        (_, 0) => {
+            text.paragraph(format!("No trouble: {} with {}.", count(all, "cluster"), count(nodes, "node")))
+        }
+        (1, _) => text.warning(format!("Trouble in {also}the only cluster.")),
+        _ => text.warning(format!("Trouble in {also}{troubled} of {all} clusters.")),
     }
 }
 
@@ -108,8 +113,8 @@ fn row(cluster: &str, Trouble { severity, text, cause, since_ms, .. }: &Trouble)
     let is_bad = *severity == Severity::Bad;
     let text = format!("{}{text}", if is_bad { "" } else { "Warning: " });
     Row::new(&[&cluster, &text, &since_ms.map(since).unwrap_or_default()])
-        .in_trouble(is_bad)
-        .noted(cause.clone())
+        .highlighted(is_bad)
+        .with_note(cause.clone())
 }
 
 /// Formats the time at which a trouble began.
@@ -118,6 +123,6 @@ fn since(ms: u64) -> String {
         Ok(age) if age.as_secs() == 0 => "just now".to_owned(),
         Ok(age) if age < DAY => format!("{} ago", duration(age.as_secs() as f64)),
         // The clock may have been set back.
-        _ => format!("{} UTC", time(ms / 1000)),
+        _ => format!("{} UTC", format_time(ms / 1000)),
     }
 }

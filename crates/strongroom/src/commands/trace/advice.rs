@@ -233,7 +233,7 @@ mod tests {
             );
             summary.add(number, line.as_bytes()).unwrap();
         }
-        let Output::Text(text) = summary.text().alone() else { panic!("no text") };
+        let Output::Text(text) = summary.text().without_json() else { panic!("no text") };
         for finding in [
             "2 calls of C_GenerateKey with CKR_MECHANISM_INVALID, the first in line 1, by CKM_DES_KEY_GEN.",
             "a call of C_GenerateKey with CKR_MECHANISM_INVALID, in line 2, by CKM_DES2_KEY_GEN.",

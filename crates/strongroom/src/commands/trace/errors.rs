@@ -6,9 +6,9 @@ use strongroom_daemon_control::{CallOrigin, ControlRequest, FailedCall, call};
 
 use crate::args::ClusterArgs;
 use crate::commands::node::cluster_of;
-use crate::daemon::refused;
+use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, Text, say};
+use crate::output::{Output, Text, paragraph};
 
 const UNSEEN: &str = "A call that finds no running node is listed when its process next reaches one. With \
                       STRONGROOM_LOG=debug, an application prints its failed calls.";
@@ -25,16 +25,17 @@ struct Listed {
 pub(super) fn list(selection: &ClusterArgs, limit: u16) -> Result<Output, CliError> {
     let (home, cluster) = cluster_of(selection)?;
     let request = ControlRequest::FailedCallsWithOrigins { cluster: cluster.clone(), limit };
-    let calls: Vec<(FailedCall, CallOrigin)> = call(&home, request).map_err(refused(ErrorCode::NoCluster))?;
+    let calls: Vec<(FailedCall, CallOrigin)> =
+        call(&home, request).map_err(map_rejection(ErrorCode::NoCluster))?;
     let calls: Vec<_> = calls.into_iter().map(|(call, origin)| Listed { call, origin }).collect();
 
     let lines: Vec<String> = calls.iter().map(line).collect();
     let text = if calls.is_empty() {
-        say(format!("The daemon has seen no call of cluster {cluster} fail in the last hour."))
+        paragraph(format!("The daemon has seen no call of cluster {cluster} fail in the last hour."))
     } else {
         lines.iter().fold(Text::new(), Text::copyable)
     };
-    Ok(text.gap().say(UNSEEN).with(json!({ "calls": calls, "lines": lines })))
+    Ok(text.blank_line().paragraph(UNSEEN).with_json(json!({ "calls": calls, "lines": lines })))
 }
 
 fn line(Listed { call, origin }: &Listed) -> String {

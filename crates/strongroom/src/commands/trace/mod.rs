@@ -16,7 +16,7 @@ use strongroom_daemon_home::Home;
 
 use super::node::select;
 use crate::args::TraceCommand;
-use crate::daemon::refused;
+use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
 use summary::Summary;
@@ -44,7 +44,7 @@ pub(crate) fn run(command: &TraceCommand, printer: Printer) -> Result<Output, Cl
         TraceCommand::Errors { last, selection } => errors::list(selection, *last),
         TraceCommand::Summary { file } => {
             let summary = read(file)?;
-            Ok(summary.text().with(summary.json()))
+            Ok(summary.text().with_json(summary.json()))
         }
     }
 }
@@ -90,7 +90,7 @@ pub(super) fn record_aws_calls(home: &Home) -> Result<(), CliError> {
 /// Begins to record, or goes on, and returns calls from a number on.
 fn fetch(home: &Home, cluster: &str, from: Option<u64>) -> Result<RecordedCalls, CliError> {
     let request = ControlRequest::Calls { cluster: cluster.to_owned(), from };
-    call(home, request).map_err(refused(ErrorCode::NoCluster))
+    call(home, request).map_err(map_rejection(ErrorCode::NoCluster))
 }
 
 /// Returns what `trace summary` advises for the lines of a recording.

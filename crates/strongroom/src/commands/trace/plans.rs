@@ -15,8 +15,8 @@ use super::{PAUSE, fetch};
 use crate::args::Choice;
 use crate::daemon;
 use crate::error::{CliError, ErrorCode};
-use crate::output::Column::{Extra, Label, Whole};
-use crate::output::{Output, Printer, Row, Text, say};
+use crate::output::Column::{Fixed, Label, Optional};
+use crate::output::{Output, Printer, Row, Text, paragraph};
 
 /// The nodes of a cluster that only a file tells about.
 const USUAL_NODES: usize = 2;
@@ -49,10 +49,10 @@ pub(super) fn of_cluster(
     let mut next = fetch(home, cluster, None)?.next;
     let clusters = daemon::status(home)?.into_iter().flat_map(|status| status.clusters);
     let nodes = clusters.filter(|has| has.name == cluster).map(|has| has.nodes.len()).sum();
-    let text = say(format!(
+    let text = paragraph(format!(
         "Recording the calls to cluster {cluster}. Run the application, then press {END_OF_INPUT}."
     ));
-    printer.print(Ok(text.with(json!({ "recording": true }))));
+    printer.print(Ok(text.with_json(json!({ "recording": true }))));
     let (open, closed) = std::sync::mpsc::channel::<()>();
     thread::spawn(move || {
         // An error also means that nobody writes there any more.
@@ -100,9 +100,9 @@ fn plans(bytes: &[u8], choice: &Choice, nodes: usize) -> Result<Output, CliError
     plans.check_limit().map_err(|message| CliError::new(ErrorCode::Explore, message))?;
     let total = format!("{} for {}", count(plans.required.len(), "plan"), count(calls, "call"));
     Ok(table(Text::new(), &plans.required)
-        .gap()
-        .say(total)
-        .with(json!({ "calls": calls, "plans": plans.required })))
+        .blank_line()
+        .paragraph(total)
+        .with_json(json!({ "calls": calls, "plans": plans.required })))
 }
 
 /// Adds a table with a line for each plan.
@@ -112,7 +112,7 @@ pub(crate) fn table(text: Text, plans: &[Plan]) -> Text {
         let [mechanism, key] = [&plan.mechanism, &plan.key].map(|text| text.as_deref().unwrap_or_default());
         Row::new(&[&plan.call, &error.trim_end(), &plan.failure.round(), &key, &mechanism])
     };
-    let columns = [Whole("call"), Whole("failure"), Whole("round"), Label("key"), Extra("mechanism")];
+    let columns = [Fixed("call"), Fixed("failure"), Fixed("round"), Label("key"), Optional("mechanism")];
     text.table(&columns, plans.iter().map(row))
 }
 

@@ -13,7 +13,7 @@ use strongroom_model::{AWS_OK, Function, Handle, ObjectLocation};
 use strongroom_wire::NoForecast;
 
 use super::advice::advice;
-use crate::output::Column::{Extra, Prose, Whole};
+use crate::output::Column::{Fixed, Optional, Wrapped};
 use crate::output::{Row, Text};
 
 /// A line of a recording.
@@ -227,23 +227,26 @@ impl Summary {
             let errors = function.errors.iter().map(|(code, count)| format!("{count} x {code}"));
             let each = format!("{:.3}", function.micros as f64 / 1000.0 / function.calls as f64);
             Row::new(&[name, &function.calls, &errors.collect::<Vec<_>>().join(", "), &each])
-                .in_trouble(!function.errors.is_empty())
+                .highlighted(!function.errors.is_empty())
         };
-        let columns = [Whole("function"), Whole("calls"), Prose("errors"), Extra("ms each")];
+        let columns = [Fixed("function"), Fixed("calls"), Wrapped("errors"), Optional("ms each")];
         let mut text = Text::new().table(&columns, self.functions.iter().map(row));
         for alike in advice(self).chunk_by(|one, next| one.instead == next.instead) {
-            text = alike.iter().fold(text.gap(), |text, advice| text.say(&advice.finding));
-            text = text.explain(format!("Instead: {}", alike[0].instead));
+            text = alike.iter().fold(text.blank_line(), |text, advice| text.paragraph(&advice.finding));
+            text = text.detail(format!("Instead: {}", alike[0].instead));
         }
         if !self.no_forecast.is_empty() {
-            text = text.gap();
+            text = text.blank_line();
         }
         for (reason, calls) in &self.no_forecast {
             let calls = count(*calls, "call");
-            text = text.say(format!("No forecast for CloudHSM for {calls} {}.", NoForecast::explain(reason)));
+            text = text
+                .paragraph(format!("No forecast for CloudHSM for {calls} {}.", NoForecast::explain(reason)));
         }
         if self.unfinished {
-            text = text.gap().say("The last line of the recording is incomplete, so its call isn't counted.");
+            text = text
+                .blank_line()
+                .paragraph("The last line of the recording is incomplete, so its call isn't counted.");
         }
         text
     }

@@ -39,11 +39,14 @@ impl<'a> Clusters<'a> {
         // All clusters that exist are checked before anything is created.
         for token in &seed.tokens {
             // Its passwords are saved, and a new cluster would replace them.
-            daemon::check_served(status, &token.new.cluster)?;
-            if let Some(cluster) = find(status, &token.new.cluster) {
+            daemon::check_available(status, &token.new_cluster.cluster)?;
+            if let Some(cluster) = find(status, &token.new_cluster.cluster) {
                 clusters.check_existing(token, cluster)?;
             } else if let Some(plan) = plan {
-                plan.check_for_new(&token.new.cluster, token.new.nodes.unwrap_or(DEFAULT_NODES))?;
+                plan.check_for_new(
+                    &token.new_cluster.cluster,
+                    token.new_cluster.nodes.unwrap_or(DEFAULT_NODES),
+                )?;
             }
         }
         if let Err(error) = clusters.fill(seed, status) {
@@ -63,10 +66,10 @@ impl<'a> Clusters<'a> {
     /// Fails if a cluster differs from its options, or has objects that are in the way of its entries.
     fn check_existing(&mut self, token: &'a Token, cluster: &ClusterStatus) -> Result<(), CliError> {
         let home = self.home;
-        let new = &token.new;
+        let new = &token.new_cluster;
 
         existing::check_same(new, home, cluster, self.secrets.of(&new.cluster))?;
-        client_toml::give_slot(home, &new.cluster)?;
+        client_toml::assign_slot(home, &new.cluster)?;
         existing::check_quorum(new, home)?;
         self.warnings.extend(existing::check_passwords(new, home, &mut self.secrets)?);
 
@@ -76,7 +79,7 @@ impl<'a> Clusters<'a> {
 
     fn fill(&mut self, seed: &'a Seed, status: &Status) -> Result<(), CliError> {
         for (index, token) in seed.tokens.iter().enumerate() {
-            let name = &token.new.cluster;
+            let name = &token.new_cluster.cluster;
             if find(status, name).is_none() {
                 self.create(token)?;
             }
@@ -86,23 +89,23 @@ impl<'a> Clusters<'a> {
 
             // Clusters that get their slots at once would get them in the order of their names.
             if index + 1 < seed.tokens.len() {
-                client_toml::give_slot(self.home, name)?;
+                client_toml::assign_slot(self.home, name)?;
             }
         }
         Ok(())
     }
 
     fn create(&mut self, token: &'a Token) -> Result<(), CliError> {
-        let name = &token.new.cluster;
+        let name = &token.new_cluster.cluster;
 
-        let Err(error) = create(&token.new, self.home, &mut self.secrets) else {
+        let Err(error) = create(&token.new_cluster, self.home, &mut self.secrets) else {
             self.created.push(name);
             self.loaders.extend(token.open(self.home)?);
             return Ok(());
         };
 
         // The daemon may have been creating the cluster for an `up` that was killed.
-        if error.is(ErrorCode::ClusterExists)
+        if error.has_code(ErrorCode::ClusterExists)
             && let Ok(Some(status)) = daemon::status(self.home)
             && let Some(cluster) = find(&status, name)
         {
@@ -120,7 +123,8 @@ impl<'a> Clusters<'a> {
         for name in self.created {
             let request = ControlRequest::DeleteCluster { cluster: name.to_owned() };
             if call::<BackupInfo>(self.home, request).is_err() {
-                error = error.then(&format!("The new cluster {name} is incomplete, and can't be deleted"));
+                error =
+                    error.with_advice(&format!("The new cluster {name} is incomplete, and can't be deleted"));
             }
         }
         error

@@ -10,7 +10,7 @@ use super::DEFAULT_NODES;
 use crate::args::{NewCluster, NewUser};
 use crate::config::secrets::{ClusterSecrets, Secrets, UserSecret};
 use crate::config::twin;
-use crate::daemon::refused;
+use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
 use crate::input::password::{self, blob};
 use crate::seed;
@@ -63,7 +63,7 @@ fn with_approval_keys(
 
     for (name, key) in names.into_iter().zip(keys) {
         let key = key?;
-        officers.approval_keys.insert(name.clone(), SigningKey::saved(home, &key)?.public_key()?);
+        officers.approval_keys.insert(name.clone(), SigningKey::from_saved(home, &key)?.public_key()?);
         users.approval_keys.insert(name, key);
     }
     Ok(Some(officers))
@@ -93,7 +93,7 @@ pub(crate) fn request_cluster(
     };
     match call(home, request) {
         Ok(()) => {
-            twin::forget(home, &name)?;
+            twin::remove(home, &name)?;
             seed::remove_public_files(home, &name)
         }
         Err(error) => {
@@ -102,7 +102,7 @@ pub(crate) fn request_cluster(
                 secrets.remove(&name);
                 secrets.save(home)?;
             }
-            Err(refused(ErrorCode::Cluster)(error))
+            Err(map_rejection(ErrorCode::Cluster)(error))
         }
     }
 }
@@ -139,7 +139,7 @@ fn new_secret<'a>(
     let username = name.clone();
     if let Some(given) = password {
         let password = given.read_new()?.to_string();
-        return Ok(UserSecret { username, password, is_unseen: given.is_unseen() });
+        return Ok(UserSecret { username, password, is_unseen: given.is_from_stdin() });
     }
 
     // The saved password can also be one that somebody chose for a deleted cluster. It may be weak, or not

@@ -174,7 +174,7 @@ type Asked = (Role, UserName, Option<(Zeroizing<String>, bool)>);
 /// Returns the users that the options name. Passwords are read in the same order as for a new cluster, because each can be a
 /// line of standard input.
 fn asked(new: &NewCluster) -> Result<Vec<Asked>, CliError> {
-    let read = |given: &password::PasswordArg| given.read().map(|password| (password, given.is_unseen()));
+    let read = |given: &password::PasswordArg| given.read().map(|password| (password, given.is_from_stdin()));
     let mut asked = Vec::new();
     if let Some(given) = &new.officer_password {
         asked.push((Role::Admin, UserName::first_officer(), Some(read(given)?)));

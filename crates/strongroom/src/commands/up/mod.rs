@@ -30,7 +30,7 @@ use crate::args::{self, NewCluster};
 use crate::config::secrets::{self, ClusterSecrets, Secrets};
 use crate::config::twin::{self, TwinFile};
 use crate::config::{client_toml, lookup};
-use crate::daemon::{self, StartOptions, refused};
+use crate::daemon::{self, StartOptions, map_rejection};
 use crate::error::{CliError, ErrorCode};
 use crate::input::password::PORTABLE_PIN_LEN;
 use crate::output::{Output, Printer};
@@ -43,10 +43,10 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// Starts the daemon and creates a cluster. Changes nothing that exists.
 pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliError> {
-    let module = libraries::find()?;
-    let seed = Seed::read(&arguments.new)?;
+    let module = libraries::find_module()?;
+    let seed = Seed::read(&arguments.new_cluster)?;
     let kms_seed = arguments.kms_seed.as_deref().map(SeedFile::read).transpose()?;
-    let home = super::home(&arguments.home)?;
+    let home = super::enter_home(&arguments.home)?;
     let mut described =
         without_unseen_pins(&home, start(arguments, &seed, kms_seed.as_ref(), &home, &module)?)?;
     ClusterOptions::of(seed.first(), &[]).report(&home);
@@ -56,14 +56,19 @@ pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliE
         described["console"] = super::console::url(&status);
         described["metrics"] = super::console::metrics_url(&status);
     }
-    add_warnings(&mut described, lookup::mismatch(&home.client_config(), Some(&arguments.new.cluster)));
+    add_warnings(
+        &mut described,
+        lookup::mismatch_warning(&home.client_config(), Some(&arguments.new_cluster.cluster)),
+    );
     add_warnings(&mut described, super::status::inactive_apis(&home));
 
     let mut text = text::describe(&described);
-    if arguments.new.own_ca && client_toml::anchor_file(&home, &arguments.new.cluster)?.is_none() {
-        text = text::with_certification(text, &arguments.new.cluster);
+    if arguments.new_cluster.own_ca
+        && client_toml::anchor_file(&home, &arguments.new_cluster.cluster)?.is_none()
+    {
+        text = text::with_certification(text, &arguments.new_cluster.cluster);
     }
-    let described = text.with(described);
+    let described = text.with_json(described);
     if !arguments.foreground {
         return Ok(described);
     }
@@ -130,9 +135,9 @@ fn start(
     };
     // With --foreground, the caller manages the daemon.
     if arguments.foreground {
-        return daemon::launch_for(home, options, work);
+        return daemon::launch_and_run(home, options, work);
     }
-    daemon::start_for(home, options, work)
+    daemon::start_and_run(home, options, work)
 }
 
 /// Gives a running daemon the KMS keys and the clusters that it lacks, and describes how to use them.
@@ -147,7 +152,7 @@ fn fill(
     // The keys come first, so that a health check for the cluster also waits for them.
     let seeded = kms_seed.map(|file| file.load(home)).transpose()?;
 
-    let plan = arguments.new.faults.as_deref().map(FaultPlanFile::read).transpose()?;
+    let plan = arguments.new_cluster.faults.as_deref().map(FaultPlanFile::read).transpose()?;
     let mut described = bring_up(home, module, seed, plan.as_ref(), status)?;
     if let Some(seeded) = seeded {
         described["kms_seed"] = json!(seeded);
@@ -159,7 +164,7 @@ fn fill(
 fn use_store(arguments: &args::Up, home: &Home) -> Result<(), CliError> {
     let Some(address) = &arguments.store else { return Ok(()) };
     let request = ControlRequest::UseEtcd(arguments.certificates.settings(address));
-    call(home, request).map_err(refused(ErrorCode::Store))
+    call(home, request).map_err(map_rejection(ErrorCode::Store))
 }
 
 /// Waits until the daemon ends, and ends it at a signal. A supervisor may send the signal as soon as it has
@@ -172,7 +177,7 @@ fn stay(home: &Home, print_ready: impl FnOnce()) -> Result<Output, CliError> {
 
     while home.is_taken() {
         if signals.recv_timeout(PAUSE).is_ok() {
-            daemon::end(home)?;
+            daemon::stop(home)?;
         }
     }
     Ok(Output::Nothing)
@@ -187,16 +192,16 @@ pub(super) fn bring_up(
     plan: Option<&FaultPlanFile>,
     status: &Status,
 ) -> Result<Value, CliError> {
-    let twin_file = TwinFile::of(seed.first())?;
+    let twin_file = TwinFile::read(seed.first())?;
     let Clusters { secrets, mut warnings, created, .. } = Clusters::provide(home, seed, plan, status)?;
     for name in created {
         own_clusters::adopt(home, name)?;
     }
 
     let mut tokens = Vec::new();
-    for new in seed.tokens.iter().map(|token| &token.new) {
+    for new in seed.tokens.iter().map(|token| &token.new_cluster) {
         if let Some(file) = &twin_file {
-            client_toml::give_slot(home, &new.cluster)?;
+            client_toml::assign_slot(home, &new.cluster)?;
             file.install(home, new)?;
         }
         if let Some(plan) = plan {
@@ -228,20 +233,20 @@ pub(super) fn activate(
 ) -> Result<Value, CliError> {
     if new.capacity.is_some() {
         let request = ControlRequest::LimitCapacity { cluster: new.cluster.clone(), hsm_type: new.capacity };
-        call::<()>(home, request).map_err(refused(ErrorCode::FaultPlan))?;
+        call::<()>(home, request).map_err(map_rejection(ErrorCode::FaultPlan))?;
     }
     if new.listen {
         call::<()>(home, ControlRequest::Listen { cluster: new.cluster.clone() })
-            .map_err(refused(ErrorCode::Cluster))?;
+            .map_err(map_rejection(ErrorCode::Cluster))?;
         status = daemon::running_status(home)?;
     }
 
-    let slot_index = client_toml::give_slot(home, &new.cluster)?;
+    let slot_index = client_toml::assign_slot(home, &new.cluster)?;
     let cluster = find(&status, &new.cluster).ok_or(ControlError::UnexpectedResponse)?;
     let secrets = secrets.of(&cluster.name);
     let mut described = describe(home, module, slot_index, cluster, secrets, status.pid);
     described["saved_quorum"] =
-        secrets.is_some_and(|saved| secrets::is_quorum(home, &cluster.name, saved)).into();
+        secrets.is_some_and(|saved| secrets::has_quorum(home, &cluster.name, saved)).into();
     described["warnings"] = json!(warnings(new, &status, cluster, secrets));
     if status.etcd.is_some() {
         add_warnings(&mut described, super::status::name_conflict(home, &cluster.name));
@@ -257,7 +262,7 @@ pub(super) fn activate(
             true => ControlRequest::AllowDaemonWideFaults { cluster, port },
             false => ControlRequest::AllowRemoteFaults { cluster, port },
         };
-        let port: Option<u16> = call(home, request).map_err(refused(ErrorCode::FaultPlan))?;
+        let port: Option<u16> = call(home, request).map_err(map_rejection(ErrorCode::FaultPlan))?;
         described["remote_faults"] = json!({ "port": port });
     }
 

@@ -7,7 +7,7 @@ use strongroom_explore::report::count;
 use strongroom_os::terminal::command_to_export;
 
 use crate::config::{secrets, twin};
-use crate::output::{Text, quoted_label, say, suggestions};
+use crate::output::{Text, paragraph, quoted_label, suggestions};
 use crate::system::files::quoted;
 
 /// Describes a cluster, from the JSON that `up` prints otherwise.
@@ -60,22 +60,23 @@ pub(crate) fn describe(cluster: &Value) -> Text {
     let trial = trial(cluster);
     let rules = twin::title(&cluster["twin"]).unwrap_or_else(|| format!("profile {}", member("profile")));
     let mut text =
-        say(format!("Cluster {} is running: {}, {rules}.", member("cluster"), count(nodes, "node")));
+        paragraph(format!("Cluster {} is running: {}, {rules}.", member("cluster"), count(nodes, "node")));
     let overridden: Vec<_> =
         cluster["twin"]["overridden"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     if !overridden.is_empty() {
         let overridden = overridden.join(", ");
-        text = text.say(format!("These answers would weaken keys, and need --weak-defaults: {overridden}."));
+        text = text
+            .paragraph(format!("These answers would weaken keys, and need --weak-defaults: {overridden}."));
     }
     if cluster["saved_quorum"] == true {
-        text = text.say(secrets::saved_quorum_note(member("cluster")));
+        text = text.paragraph(secrets::saved_quorum_note(member("cluster")));
     }
     for warning in list("warnings").iter().filter_map(Value::as_str) {
-        text = text.warn(format!("{warning}."));
+        text = text.warning(format!("{warning}."));
     }
     for alias in seed["moved_aliases"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-        text =
-            text.warn(format!("{alias} keeps another target than the seed file's. UpdateAlias changes it."));
+        text = text
+            .warning(format!("{alias} keeps another target than the seed file's. UpdateAlias changes it."));
     }
 
     // STRONGROOM_CONFIG would also override the STRONGROOM_HOME of the reader's next cluster.
@@ -83,18 +84,18 @@ pub(crate) fn describe(cluster: &Value) -> Text {
         Some(_) => command_to_export("STRONGROOM_CONFIG", member("config")),
         None => command_to_export("STRONGROOM_HOME", member("home")),
     };
-    text.gap()
+    text.blank_line()
         .fields(fields)
-        .gap()
-        .say("Try it:")
+        .blank_line()
+        .paragraph("Try it:")
         .copyable(format!("  {export}"))
         .copyable(format!("  pkcs11-tool --module {module} {trial}"))
 }
 
 /// Adds the next step for a cluster that waits for a certificate from the user's CA.
 pub(super) fn with_certification(text: Text, cluster: &str) -> Text {
-    text.gap()
-        .say("Then save its certificate request, sign that with your CA, and run `strongroom cluster initialize`:")
+    text.blank_line()
+        .paragraph("Then save its certificate request, sign that with your CA, and run `strongroom cluster initialize`:")
         .copyable(format!("  {}", suggestions::command(&format!("cluster certificates --cluster {cluster} --save pems"))))
 }
 
@@ -151,7 +152,7 @@ mod tests {
             "cluster": "default", "profile": "standard", "nodes": [{}], "module": "/a b/m.so", "config": "/h/client.toml",
             "token_label": "default", "crypto_users": [{"username": "app", "pin": "app:it's $HOME"}],
         });
-        let Output::Text(text) = describe(&cluster).alone() else { panic!("no text") };
+        let Output::Text(text) = describe(&cluster).without_json() else { panic!("no text") };
         assert!(text.starts_with("Cluster default is running: 1 node, profile standard.\n"), "{text}");
         let command = text.lines().last().expect("a line").trim().replace("pkcs11-tool", "printf '%s\\n'");
         let printed = std::process::Command::new("sh").args(["-c", &command]).output().expect("a shell");

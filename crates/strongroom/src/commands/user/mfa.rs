@@ -10,7 +10,7 @@ use crate::args::{ApprovalOption, User};
 use crate::commands::second_factor;
 use crate::error::{CliError, ErrorCode};
 use crate::input::{password, prompt};
-use crate::output::{Output, say};
+use crate::output::{Output, paragraph};
 use crate::session::{LoggedInUser, SessionManager};
 use crate::system::files::read_key_file;
 
@@ -43,20 +43,20 @@ pub(crate) fn register(
         ));
     }
 
-    let password = change_password.then(|| password::new("the new password", None)).transpose()?;
+    let password = change_password.then(|| password::read_new("the new password", None)).transpose()?;
     let proof =
         second_factor::signed(&session, ChallengeKind::Registration, user.role, &user.username, token)?;
     let public_key = read_key_file(&prompt::ask_path("Enter public key PEM file path")?)?.public_key()?;
     let key = OwnKey { public_key, proof };
     let request = Request::ChangeMfa { role: user.role, user: user.username.clone(), key: Some(key) };
-    session.done(&Extras::default(), &request)?;
+    session.execute(&Extras::default(), &request)?;
 
     let mut saved = None;
     if let Some(password) = password {
         saved = set_password(&session, user, &password, None, &Extras::default(), Request::ChangePassword)
-            .map_err(|error| error.after("the second factor is set up"))?;
+            .map_err(|error| error.after_success("the second factor is set up"))?;
     }
-    let text = say(format!("Set up the second factor of {}.", named(user.role, &user.username)));
+    let text = paragraph(format!("Set up the second factor of {}.", named(user.role, &user.username)));
     Ok(with_saved(text, name_and_role(&user.username, user.role), saved))
 }
 
@@ -68,6 +68,6 @@ pub(crate) fn deregister(
 ) -> Result<Output, CliError> {
     let (session, extras) = sessions.login_with_approval(&user.access, Role::Admin, approval)?;
     let request = Request::ChangeMfa { role: user.role, user: user.username.clone(), key: None };
-    session.done(&extras, &request)?;
+    session.execute(&extras, &request)?;
     Ok(described("Removed the second factor of", user))
 }

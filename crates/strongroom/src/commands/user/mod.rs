@@ -20,8 +20,8 @@ use crate::cloudhsm_cli;
 use crate::config::secrets::Secrets;
 use crate::error::CliError;
 use crate::input::password::{self, PasswordArg, blob};
-use crate::output::Column::{Extra, Label, Whole};
-use crate::output::{Output, Row, Text, plain, say};
+use crate::output::Column::{Fixed, Label, Optional};
+use crate::output::{Output, Row, Text, paragraph, plain_text};
 use crate::session::{Session, SessionManager, node_views};
 use crate::tokens::read_tokens;
 
@@ -59,13 +59,13 @@ fn create(sessions: &SessionManager, arguments: &UserWithPassword) -> Result<Out
     let (session, extras) =
         sessions.login_with_approval(&arguments.user.access, Role::Admin, &arguments.approval)?;
     let password = new_password(&session, arguments)?;
-    session.done(&extras, &Request::CreateUser(new_login(&arguments.user, &password)))?;
+    session.execute(&extras, &Request::CreateUser(new_login(&arguments.user, &password)))?;
     Ok(described("Created", &arguments.user))
 }
 
 fn delete(sessions: &SessionManager, user: &User, approval: &ApprovalOption) -> Result<Output, CliError> {
     let (session, extras) = sessions.login_with_approval(&user.access, Role::Admin, approval)?;
-    session.done(&extras, &Request::DeleteUser { role: user.role, user: user.username.clone() })?;
+    session.execute(&extras, &Request::DeleteUser { role: user.role, user: user.username.clone() })?;
 
     let firsts = Secrets::update(session.home(), |secrets| {
         let before = secrets.first(session.cluster(), user.role);
@@ -73,13 +73,15 @@ fn delete(sessions: &SessionManager, user: &User, approval: &ApprovalOption) -> 
         [before, secrets.first(session.cluster(), user.role)]
     });
 
-    let mut text = say(format!("Deleted {} {}.", named(user.role, &user.username), session.as_whom()));
-    if let Some([Some(before), Some(now)]) = firsts.map_err(|error| error.after("the user was deleted"))?
+    let mut text =
+        paragraph(format!("Deleted {} {}.", named(user.role, &user.username), session.describe_login()));
+    if let Some([Some(before), Some(now)]) =
+        firsts.map_err(|error| error.after_success("the user was deleted"))?
         && before != now
     {
-        text = text.warn(format!("Commands that name no user now log in as {now}."));
+        text = text.warning(format!("Commands that name no user now log in as {now}."));
     }
-    Ok(text.with(name_and_role(&user.username, user.role)))
+    Ok(text.with_json(name_and_role(&user.username, user.role)))
 }
 
 fn change_password(
@@ -99,7 +101,7 @@ fn change_password(
         false => Request::ChangePassword,
     };
     let saved = set_password(&session, user, &password, arguments.password.as_ref(), &extras, request)?;
-    let text = say(format!("Changed the password of {}.", named(user.role, &user.username)));
+    let text = paragraph(format!("Changed the password of {}.", named(user.role, &user.username)));
     Ok(with_saved(text, name_and_role(&user.username, user.role), saved))
 }
 
@@ -113,7 +115,7 @@ fn set_password(
     request: fn(Login) -> Request,
 ) -> Result<Option<PathBuf>, CliError> {
     let logged_in = session.logged_in_user();
-    session.done(extras, &request(new_login(user, password)))?;
+    session.execute(extras, &request(new_login(user, password)))?;
     let saved = save_password(session.home(), session.cluster(), user.role, &user.username, password, given)?;
     if logged_in.is_some_and(|logged_in| (logged_in.role, &logged_in.user) == (user.role, &user.username)) {
         // A user with a second factor can't log in this way. The next command then asks for a login.
@@ -135,17 +137,17 @@ fn save_password(
     let noted = Secrets::update(home, |secrets| {
         secrets.user_mut(cluster, role, name).is_some_and(|known| {
             known.password = password.to_string();
-            known.is_unseen = given.is_none_or(PasswordArg::is_unseen);
+            known.is_unseen = given.is_none_or(PasswordArg::is_from_stdin);
             true
         })
     });
-    let is_saved = noted.map_err(|error| error.after("the password was changed"))? == Some(true);
+    let is_saved = noted.map_err(|error| error.after_success("the password was changed"))? == Some(true);
     Ok(is_saved.then(|| home.secrets()))
 }
 
 /// Completes the output about a new password with the file in which it was saved.
 fn with_saved(text: Text, mut data: Value, saved: Option<PathBuf>) -> Output {
-    let Some(file) = saved else { return text.with(data) };
+    let Some(file) = saved else { return text.with_json(data) };
 
     data["password_file"] = json!(file.to_string_lossy());
     let sentence = format!(
@@ -153,29 +155,39 @@ fn with_saved(text: Text, mut data: Value, saved: Option<PathBuf>) -> Output {
          backups, delete the user's entry there.",
         file.display()
     );
-    text.say(sentence).with(data)
+    text.paragraph(sentence).with_json(data)
 }
 
 fn list(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> {
-    let session = sessions.anonymous(&access.selector)?;
-    let users = node_views::users(&node_views::ask_all(&session, &Request::ListUsers, Response::into_users)?);
-    let columns =
-        [Label("username"), Whole("role"), Whole("locked"), Extra("mfa"), Extra("quorum"), Whole("coverage")];
+    let session = sessions.connect(&access.selector)?;
+    let users = node_views::describe_users(&node_views::query_all_nodes(
+        &session,
+        &Request::ListUsers,
+        Response::into_users,
+    )?);
+    let columns = [
+        Label("username"),
+        Fixed("role"),
+        Fixed("locked"),
+        Optional("mfa"),
+        Optional("quorum"),
+        Fixed("coverage"),
+    ];
     Ok(Text::new()
-        .list(&columns, users.iter().map(row), "The cluster has no users, because it isn't initialized.")
-        .with(json!({"users": users})))
+        .table_or(&columns, users.iter().map(row), "The cluster has no users, because it isn't initialized.")
+        .with_json(json!({"users": users})))
 }
 
 /// Returns the line of a user, from its JSON.
 fn row(user: &Value) -> Row {
     let [name, role, locked, coverage] =
-        ["username", "role", "locked", "cluster-coverage"].map(|member| plain(&user[member]));
-    let [mfa, quorum] = ["mfa", "quorum"].map(|member| plain(&user[member][0]["status"]));
+        ["username", "role", "locked", "cluster-coverage"].map(|member| plain_text(&user[member]));
+    let [mfa, quorum] = ["mfa", "quorum"].map(|member| plain_text(&user[member][0]["status"]));
     let is_trouble = locked != "false"
         || [&role, &coverage, &mfa, &quorum].iter().any(|cell| *cell == node_views::INCONSISTENT);
     let role = if role == Role::Appliance.name() { "internal" } else { &role };
     let locked = locked.parse().map_or(locked.as_str(), |is_locked| if is_locked { "yes" } else { "no" });
-    Row::new(&[&name, &role, &locked, &mfa, &quorum, &coverage]).in_trouble(is_trouble)
+    Row::new(&[&name, &role, &locked, &mfa, &quorum, &coverage]).highlighted(is_trouble)
 }
 
 fn replicate(
@@ -186,21 +198,24 @@ fn replicate(
 ) -> Result<Output, CliError> {
     let tokens = read_tokens([&approval.approval])?;
     let (role, name) = (user.role, user.username.clone());
-    match sessions.two(&user.access, clusters)? {
+    match sessions.replication_pair(&user.access, clusters)? {
         None => {
             let session = sessions.login(&user.access, Role::Admin)?;
-            session.done(&Extras::default(), &Request::ReplicateUser { role, user: name })?;
+            session.execute(&Extras::default(), &Request::ReplicateUser { role, user: name })?;
         }
         Some(both) => {
             let [from, to] = sessions.login_to_both(&both, Role::Admin)?;
-            let (_, serial) = to.token()?;
+            let (_, serial) = to.label_and_serial()?;
             let request = Request::ExtractMaskedUser { role, user: name.clone(), to: serial };
             let masked = from.call(&request)?.into_bytes()?;
-            to.done(&to.approved_by(tokens)?, &Request::InsertMaskedUser { role, user: name, masked })?;
+            to.execute(
+                &to.approval_extras(tokens)?,
+                &Request::InsertMaskedUser { role, user: name, masked },
+            )?;
         }
     }
-    Ok(say(format!("Replicated {}.", named(role, &user.username)))
-        .with(json!({"message": "Successfully replicated user"})))
+    Ok(paragraph(format!("Replicated {}.", named(role, &user.username)))
+        .with_json(json!({"message": "Successfully replicated user"})))
 }
 
 /// Returns true if the user has registered a key.
@@ -223,7 +238,7 @@ fn new_password(session: &Session, arguments: &UserWithPassword) -> Result<Zeroi
         session.check_users_need_no_approval()?;
     }
 
-    password::new(&format!("the new password of {}", user.username), password.as_ref())
+    password::read_new(&format!("the new password of {}", user.username), password.as_ref())
 }
 
 fn new_login(user: &User, password: &str) -> Login {
@@ -232,7 +247,7 @@ fn new_login(user: &User, password: &str) -> Login {
 
 /// Returns the output of a change to a user. The sentence about it begins with `done`.
 fn described(done: &str, User { username, role, .. }: &User) -> Output {
-    say(format!("{done} {}.", named(*role, username))).with(name_and_role(username, *role))
+    paragraph(format!("{done} {}.", named(*role, username))).with_json(name_and_role(username, *role))
 }
 
 /// Returns words such as "the crypto user bob".

@@ -10,10 +10,10 @@ use crate::args::Access;
 use crate::commands::second_factor::challenges;
 use crate::config::secrets::Secrets;
 use crate::error::CliError;
-use crate::output::{Output, say};
+use crate::output::{Output, paragraph};
 use crate::session::{Session, SessionManager};
 use crate::system::files::read_key_file;
-use crate::tokens::{SigningKey, read_signed};
+use crate::tokens::{SigningKey, read_signed_challenges};
 
 /// Registers the key with which the logged-in user approves.
 pub(crate) fn run(
@@ -22,8 +22,10 @@ pub(crate) fn run(
     public_key: &Path,
     signed: &Path,
 ) -> Result<Output, CliError> {
-    let key =
-        OwnKey { public_key: read_key_file(public_key)?.public_key()?, proof: read_signed(signed, None)? };
+    let key = OwnKey {
+        public_key: read_key_file(public_key)?.public_key()?,
+        proof: read_signed_challenges(signed, None)?,
+    };
     register(&sessions.login(access, Role::Admin)?, key)
 }
 
@@ -38,21 +40,23 @@ pub(crate) fn with_private_key(
     let logged_in = session.require_login()?;
 
     let drawn = challenges(&session, ChallengeKind::Registration, logged_in.role, &logged_in.user)?;
-    let proof = drawn.into_iter().map(|challenge| key.answer(challenge)).collect::<Result<_, _>>()?;
+    let proof = drawn.into_iter().map(|challenge| key.sign_challenge(challenge)).collect::<Result<_, _>>()?;
     register(&session, OwnKey { public_key: key.public_key()?, proof })
 }
 
 fn register(session: &Session, key: OwnKey) -> Result<Output, CliError> {
     let logged_in = session.require_login()?;
-    session.done(&Extras::default(), &Request::RegisterQuorumKey(key))?;
+    session.execute(&Extras::default(), &Request::RegisterQuorumKey(key))?;
 
     // The key that `up` has saved no longer approves anything.
     Secrets::update(session.home(), |secrets| {
         secrets.set_approval_key(session.cluster(), &logged_in.user, None)
     })
-    .map_err(|error| error.after("the key was registered"))?;
+    .map_err(|error| error.after_success("the key was registered"))?;
 
-    let text =
-        say(format!("Registered the quorum approval key of {}.", named(logged_in.role, &logged_in.user)));
-    Ok(text.with(name_and_role(&logged_in.user, logged_in.role)))
+    let text = paragraph(format!(
+        "Registered the quorum approval key of {}.",
+        named(logged_in.role, &logged_in.user)
+    ));
+    Ok(text.with_json(name_and_role(&logged_in.user, logged_in.role)))
 }

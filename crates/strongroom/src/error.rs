@@ -1,4 +1,4 @@
-//! Why a command failed: a message for people and a code for programs.
+//! [`CliError`], the error of all commands: a message for people, a code for programs, and an optional hint.
 
 use std::fmt;
 
@@ -10,6 +10,7 @@ use strongroom_model::{Error, ReturnCode};
 use strongroom_seed::KeyFileError;
 use strongroom_wire::UnexpectedResponse;
 
+/// Defines [`ErrorCode`] from a list of variants, each with the text that is printed for it.
 macro_rules! error_codes {
     ($($(#[doc = $meaning:literal])+ $name:ident = $code:literal,)*) => {
         /// A code for failures that have no PKCS#11 return code. `docs/reference/errors.md` lists them.
@@ -19,7 +20,7 @@ macro_rules! error_codes {
         }
 
         impl ErrorCode {
-            /// All codes.
+            /// Every code, for comparison with the manual.
             #[cfg(test)]
             const ALL: &[Self] = &[$(Self::$name),*];
 
@@ -34,21 +35,21 @@ macro_rules! error_codes {
 }
 
 error_codes! {
-    /// The command line is wrong: an unknown or missing option, or a value that the option can't have.
+    /// The command line has an unknown option, a missing option or an invalid value.
     Usage = "SR-USAGE",
     /// The command works only in interactive mode, or only outside it.
     Interactive = "SR-INTERACTIVE",
-    /// The terminal or standard input gave no answer.
+    /// Required input can't be read from the terminal or from standard input.
     Input = "SR-INPUT",
     /// A file or directory can't be read or written.
     File = "SR-FILE",
-    /// The file that the command would write exists.
+    /// The file that the command would write already exists.
     FileExists = "SR-FILE-EXISTS",
-    /// A file has other content than the command needs.
+    /// A file doesn't have the content that the command expects.
     FileContent = "SR-FILE-CONTENT",
-    /// A file of quorum tokens or challenges is damaged, edited or not signed.
+    /// A file of quorum tokens or challenges is corrupt, edited or unsigned.
     TokenFile = "SR-TOKEN-FILE",
-    /// A configuration file is missing or wrong.
+    /// A configuration file is missing or invalid.
     Config = "SR-CONFIG",
     /// The home directory can't be used.
     Home = "SR-HOME",
@@ -56,49 +57,49 @@ error_codes! {
     Secrets = "SR-SECRETS",
     /// The PKCS#11 module isn't installed where the command looks for it.
     Module = "SR-MODULE",
-    /// No daemon runs in the home directory.
+    /// No daemon is running for the home directory.
     NoDaemon = "SR-NO-DAEMON",
-    /// A daemon runs in the home directory already.
+    /// A daemon is already running for the home directory.
     DaemonRuns = "SR-DAEMON-RUNS",
-    /// The daemon doesn't start, answer or stop.
+    /// The daemon failed to start, respond or stop.
     Daemon = "SR-DAEMON",
-    /// The command and the daemon or node have different versions.
+    /// The command's version differs from that of the daemon or node.
     Version = "SR-VERSION",
-    /// There is no such cluster.
+    /// The selected cluster doesn't exist.
     NoCluster = "SR-NO-CLUSTER",
-    /// There is a cluster of this name already.
+    /// A cluster with the requested name already exists.
     ClusterExists = "SR-CLUSTER-EXISTS",
-    /// The daemon refused to create or change a cluster.
+    /// The daemon rejected a request to create or change a cluster.
     Cluster = "SR-CLUSTER",
-    /// The clusters can't be put into etcd or moved, or a machine can't join.
+    /// The clusters can't be stored in etcd or moved, or a machine can't join.
     Store = "SR-STORE",
-    /// The daemon refused to add, remove or disturb a node.
+    /// The daemon rejected a request to add or remove a node, or to inject a fault into a node.
     Node = "SR-NODE",
-    /// A fault plan has a mistake, or the daemon allows none.
+    /// A fault plan is invalid, or the daemon doesn't allow fault plans.
     FaultPlan = "SR-FAULT-PLAN",
-    /// The command can't be explored, or there is no exploration to repeat.
+    /// `explore` can't explore the user's command, or has no earlier exploration to replay.
     Explore = "SR-EXPLORE",
-    /// A token can't be probed, or the probe has stopped.
+    /// A token can't be probed, or the probe stopped early.
     Probe = "SR-PROBE",
-    /// A twin's file is missing, unfinished or wrong.
+    /// A twin's file is missing, incomplete or invalid.
     Twin = "SR-TWIN",
-    /// SoftHSM's library can't be replaced or restored, or a token can't be served in its place.
+    /// SoftHSM's library can't be replaced or restored, or a token can't be served in SoftHSM mode.
     SoftHsm = "SR-SOFTHSM",
     /// The daemon couldn't create, read or change a backup.
     Backup = "SR-BACKUP",
-    /// An audit log is missing, damaged or changed.
+    /// An audit log is missing, corrupt or modified.
     Audit = "SR-AUDIT",
-    /// The AWS API can't be reached, or refused the call.
+    /// The AWS API is unreachable, or rejected the call.
     Aws = "SR-AWS",
-    /// No user is logged in, or another one than the command needs.
+    /// No user is logged in, or the command needs a different user.
     Login = "SR-LOGIN",
     /// A password is wrong or unusable.
     Password = "SR-PASSWORD",
-    /// No key matches the filter, or several do.
+    /// A filter that must match exactly one key matches none or several.
     KeyFilter = "SR-KEY-FILTER",
-    /// The key can't be used for this command.
+    /// The selected key is unsuitable for the command.
     Key = "SR-KEY",
-    /// Something failed that should never fail.
+    /// An operation that should be infallible has failed.
     Internal = "SR-INTERNAL",
 }
 
@@ -108,24 +109,24 @@ impl fmt::Display for ErrorCode {
     }
 }
 
-/// Why a command failed.
+/// The error of a failed command. It's displayed as the message followed by the code in parentheses.
 #[derive(Debug)]
 pub(crate) struct CliError {
     message: String,
     code: Code,
-    remedy: Option<Box<Hint>>,
+    hint: Option<Box<Hint>>,
 }
 
-/// What the user can do about a failure. It's apart from the message, which scripts compare.
+/// Advice on how to resolve an error. It's printed separately, because scripts compare the error's message.
 #[derive(Debug)]
 pub(crate) struct Hint {
     pub(crate) message: String,
-    /// Command lines to copy.
+    /// Command lines that the user can copy and run.
     pub(crate) commands: Vec<String>,
 }
 
 impl Hint {
-    /// Returns a remedy without commands to copy.
+    /// Creates a hint without commands.
     pub(crate) const fn new(message: String) -> Self {
         Self { message, commands: Vec::new() }
     }
@@ -134,74 +135,79 @@ impl Hint {
 impl fmt::Display for Hint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)?;
-        self.commands.iter().try_for_each(|command| write!(f, "\n  {command}"))
+        for command in &self.commands {
+            write!(f, "\n  {command}")?;
+        }
+        Ok(())
     }
 }
 
+/// The code that is printed after an error's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Code {
     Command(ErrorCode),
     Pkcs11(ReturnCode),
-    /// The message stands alone.
+    /// The message is printed without a code.
     None,
 }
 
 impl CliError {
-    /// A failure with its message: what failed, why, and what to run.
+    /// Creates an error. The message should state what failed, why, and what to run.
     pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self { message: message.into(), code: Code::Command(code), remedy: None }
+        Self { message: message.into(), code: Code::Command(code), hint: None }
     }
 
-    /// A failure with the text that AWS's cloudhsm-cli prints for it. Scripts compare it, so nothing is added.
+    /// Creates an error with the exact text of AWS's cloudhsm-cli. No code is appended, because scripts
+    /// compare the text.
     pub(crate) fn verbatim(message: impl Into<String>) -> Self {
-        Self { message: message.into(), code: Code::None, remedy: None }
+        Self { message: message.into(), code: Code::None, hint: None }
     }
 
-    /// A failure that another process has printed, with its code.
+    /// Creates an error from one that another process has formatted. `text` already includes the code.
     pub(crate) fn forwarded(text: String) -> Self {
-        Self { message: text, code: Code::None, remedy: None }
+        Self::verbatim(text)
     }
 
-    /// Returns the message without its code.
+    /// Returns the message without the code.
     pub(crate) fn message(&self) -> &str {
         &self.message
     }
 
-    /// Returns what the user can do, if the message doesn't say it.
+    /// Returns the advice that is printed separately from the message, if there is any.
     pub(crate) fn hint(&self) -> Option<&Hint> {
-        self.remedy.as_deref()
+        self.hint.as_deref()
     }
 
-    /// Adds a remedy if there is one, and leaves the message as it is.
-    pub(crate) fn with_hint(self, remedy: impl Into<Option<Hint>>) -> Self {
-        Self { remedy: remedy.into().map(Box::new), ..self }
+    /// Sets the hint, without changing the message.
+    pub(crate) fn with_hint(self, hint: impl Into<Option<Hint>>) -> Self {
+        Self { hint: hint.into().map(Box::new), ..self }
     }
 
-    /// Returns whether the failure has this code.
+    /// Returns whether the error has the given `SR-…` code.
     pub(crate) fn has_code(&self, code: ErrorCode) -> bool {
         self.code == Code::Command(code)
     }
 
-    /// Returns whether the cluster refused with this code.
+    /// Returns whether the error has the given PKCS#11 return code.
     pub(crate) fn has_return_code(&self, code: ReturnCode) -> bool {
         self.code == Code::Pkcs11(code)
     }
 
-    /// Puts in front of the message what succeeded before the failure.
-    pub(crate) fn after_success(mut self, done: &str) -> Self {
-        self.message = format!("{done}, but {}", self.message);
+    /// Prefixes the message with the step that succeeded before the error: "the key was created, but …".
+    pub(crate) fn after_success(mut self, completed_step: &str) -> Self {
+        self.message = format!("{completed_step}, but {}", self.message);
         self
     }
 
-    /// Puts in front of the message what it's about, such as a line of a file.
-    pub(crate) fn at_location(mut self, place: &str) -> Self {
-        self.message = format!("{place}: {}", self.message);
+    /// Prefixes the message with the location of the error, such as a file and a line.
+    pub(crate) fn at_location(mut self, location: &str) -> Self {
+        self.message = format!("{location}: {}", self.message);
         self
     }
 
-    /// Adds to the message what the user can do.
-    pub(crate) fn with_advice(mut self, remedy: &str) -> Self {
-        self.message = format!("{}. {remedy}", self.message);
+    /// Appends a sentence to the message, usually about what the user can do.
+    pub(crate) fn with_advice(mut self, advice: &str) -> Self {
+        self.message = format!("{}. {advice}", self.message);
         self
     }
 }
@@ -220,7 +226,7 @@ impl fmt::Display for CliError {
 impl From<Error> for CliError {
     fn from(error: Error) -> Self {
         let code = if error.is_verbatim { Code::None } else { Code::Pkcs11(error.code) };
-        Self { message: error.message, code, remedy: None }
+        Self { message: error.message, code, hint: None }
     }
 }
 

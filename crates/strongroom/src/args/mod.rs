@@ -139,7 +139,7 @@ pub(crate) fn parse_command_line(words: &[OsString]) -> (OutputFormat, Result<Co
 /// Returns the form and the command of a line that clap has accepted. From now on, messages suggest commands
 /// for its home directory and cluster.
 pub(crate) fn from_matches(matches: &ArgMatches) -> Result<(OutputFormat, Command), clap::Error> {
-    crate::output::suggestions::select(matches);
+    crate::output::suggestions::set_target(matches);
     let mut command = Command::from_arg_matches(matches)?;
     audit::forget_default_format(&mut command, matches);
     Ok((OutputFormat::of(matches)?, command))

@@ -50,7 +50,7 @@ pub(crate) fn is_invoked() -> bool {
 }
 
 /// Parses the command line. As in AWS's tool, a wrong one ends the process with clap's text and the code 2.
-pub(crate) fn read(words: &[OsString]) -> Result<args::Command, clap::Error> {
+pub(crate) fn parse_command_line(words: &[OsString]) -> Result<args::Command, clap::Error> {
     let config = Arg::new("config").long("config").global(true).value_parser(value_parser!(PathBuf));
     let config =
         config.value_name("CONFIG").help(format!("Configuration file [default: {CLOUDHSM_CLI_FILE}]"));

@@ -65,7 +65,8 @@ fn explain(grammar: &Grammar, words: &[Zeroizing<String>], error: &clap::Error, 
     // Programs compare the message. The only options of these commands are `--json` and `--human`.
     let error =
         error.to_string().replace("[OPTIONS] <COMMAND>", "<COMMAND>").replace("quit [OPTIONS]", "quit");
-    printer.print_usage_error(&error, ["help", &names].join(" ").trim_end())
+    printer.print_usage_error(&error, ["help", &names].join(" ").trim_end());
+    false
 }
 
 /// Returns true if the next line is a password.

@@ -1,4 +1,7 @@
-//! Prints results: text for people on a terminal, else JSON in the format of cloudhsm-cli.
+//! Prints the results of commands: as text on a terminal, and otherwise as JSON in cloudhsm-cli's format.
+//!
+//! A command builds a [`Text`] and attaches the equivalent JSON with [`Text::with_json`]. The [`Printer`]
+//! then chooses one of the two.
 
 pub(crate) mod suggestions;
 mod table;
@@ -10,182 +13,226 @@ use serde_json::Value;
 use strongroom_model::DateTime;
 use strongroom_text::is_hidden;
 pub(crate) use strongroom_text::visible;
-pub(crate) use table::{Column, Row};
-use text::Screen;
-pub(crate) use text::{Text, abbreviated, paragraph, quoted_label, wrap_beside_heading};
 
+pub(crate) use self::table::{Column, Row};
+use self::text::Screen;
+pub(crate) use self::text::{Text, abbreviated, paragraph, quoted_label, wrap_beside_heading};
 use crate::args::OutputFormat;
 use crate::cloudhsm_cli;
 use crate::error::{CliError, ErrorCode, Hint};
 
-/// The output of a command that succeeded.
+/// The output of a command that ran to its end.
 #[derive(Debug)]
 pub(crate) enum Output {
-    /// A result for programs, `{"error_code":0,"data":...}`, and the same for people. [`Text::with`] creates it.
-    TextAndJson(Value, String),
-    /// Text that is printed as it is, in each form.
+    /// A result in both formats. The JSON is printed as `{"error_code":0,"data":...}`.
+    TextAndJson { text: String, data: Value },
+    /// Text that is printed unchanged, whatever the output format is.
     Text(String),
-    /// Nothing.
+    /// The command succeeded and prints nothing.
     Nothing,
-    /// Nothing, after another program, whose exit code becomes ours.
+    /// The process exits with this code, such as that of a child process, and prints nothing more.
     Exit(u8),
-    /// Nothing, after the commands of an interactive session.
+    /// Interactive mode has ended, and has already printed the result of each command.
     InteractiveEnded {
-        /// True if all of them succeeded.
+        /// Whether all commands succeeded.
         success: bool,
     },
 }
 
-/// The layout of JSON.
+/// The layout of JSON output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Style {
-    /// On one line.
+enum JsonStyle {
+    /// A single line.
     Line,
-    /// On several lines, for terminals.
+    /// Indented, for terminals.
     Pretty,
-    /// On several lines, with the members in the order of cloudhsm-cli.
+    /// Indented, with the members in cloudhsm-cli's order.
     CloudHsmCli,
 }
 
-/// Prints results and failures in the form that the user wants.
+/// Prints results and errors in the format that the user has selected.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Printer {
-    /// The form that the command line has asked for.
+    /// The format that the command line selects.
     pub(crate) format: OutputFormat,
-    /// True if a person reads standard output.
-    is_read: bool,
-    style: Style,
+    /// Whether standard output is treated as a terminal that a person reads.
+    is_terminal: bool,
+    json_style: JsonStyle,
 }
 
 impl Printer {
-    /// The printer of cloudhsm-cli, which is the same for terminals and pipes.
+    /// The printer that imitates cloudhsm-cli, which prints the same JSON to terminals and pipes.
     pub(crate) const CLOUDHSM_CLI: Self =
-        Self { format: OutputFormat::Json, is_read: false, style: Style::CloudHsmCli };
+        Self { format: OutputFormat::Json, is_terminal: false, json_style: JsonStyle::CloudHsmCli };
 
     /// Returns the printer for a single command.
     pub(crate) fn new(format: OutputFormat) -> Self {
-        Self { format, is_read: io::stdout().is_terminal(), style: Style::Line }
+        Self { format, is_terminal: io::stdout().is_terminal(), json_style: JsonStyle::Line }
     }
 
-    /// Returns the printer for a line of interactive mode. Lines that weren't typed get the output of a pipe.
-    /// A line without `--json` and `--human` has this printer's form.
-    pub(crate) fn for_line(self, format: OutputFormat, is_typed: bool) -> Self {
-        if self.style == Style::CloudHsmCli {
+    /// Returns the printer for one line of interactive mode.
+    ///
+    /// A line without `--json` or `--human` inherits this printer's format. Unless the line was typed at a
+    /// terminal, standard output is treated as a pipe.
+    pub(crate) fn for_line(self, line_format: OutputFormat, is_typed: bool) -> Self {
+        if self.json_style == JsonStyle::CloudHsmCli {
             return self;
         }
 
-        let format = if format == OutputFormat::Auto { self.format } else { format };
-        let is_read = is_typed && io::stdout().is_terminal();
-        Self { format, is_read, style: if is_read { Style::Pretty } else { Style::Line } }
+        let format = if line_format == OutputFormat::Auto { self.format } else { line_format };
+        let is_terminal = is_typed && io::stdout().is_terminal();
+        let json_style = if is_terminal { JsonStyle::Pretty } else { JsonStyle::Line };
+        Self { format, is_terminal, json_style }
     }
 
-    /// Returns true if results are text.
+    /// Returns whether results are printed as text instead of JSON.
     pub(crate) fn is_text(self) -> bool {
-        self.format == OutputFormat::Human || (self.format == OutputFormat::Auto && self.is_read)
+        match self.format {
+            OutputFormat::Human => true,
+            OutputFormat::Json => false,
+            OutputFormat::Auto => self.is_terminal,
+        }
     }
 
-    /// Returns true if failures are text on standard error. In a pipe they are JSON even with `--human`, which scripts rely on.
+    /// Returns whether errors are printed as text on standard error. In a pipe, errors are JSON even with
+    /// `--human`, and scripts rely on this.
     pub(crate) fn has_text_errors(self) -> bool {
-        self.is_read && self.is_text()
+        self.is_terminal && self.is_text()
     }
 
-    /// Prints the result of a command. Returns true if the command succeeded.
-    pub(crate) fn print(self, outcome: Result<Output, CliError>) -> bool {
-        match outcome {
-            Ok(Output::TextAndJson(_, text)) if self.is_text() => write(&text, true),
-            Ok(Output::TextAndJson(mut data, _)) => {
-                suggestions::complete_json(&mut data);
-                write(&json(0, &data, None, self.style), true)
-            }
-            Ok(Output::Text(text)) => write(&text, true),
-            Ok(Output::Nothing) => write("", true),
-            Ok(Output::Exit(code)) => write("", code == 0),
-            Ok(Output::InteractiveEnded { success }) => write("", success),
-            Err(error) if self.has_text_errors() => complain(&error.to_string(), [], error.hint()),
+    /// Prints the result of a command. Returns whether the command succeeded and its output could be written.
+    pub(crate) fn print(self, result: Result<Output, CliError>) -> bool {
+        match result {
+            Ok(output) => self.print_output(output),
             Err(error) => {
-                let message = suggestions::complete(&error.to_string());
-                write(&json(1, &message.into(), error.hint(), self.style), false)
+                self.print_error(&error);
+                false
             }
         }
     }
 
-    /// Prints clap's error about a command line, and names the command that prints `help`. Returns false.
-    pub(crate) fn print_usage_error(self, error: &str, help: &str) -> bool {
-        // `--home` is global. If its variable is set, clap shows it as part of the command line.
-        let text = error.replace(" --home <DIR>", "");
+    /// Prints clap's message about an invalid command line, and refers the user to `help_command`.
+    pub(crate) fn print_usage_error(self, clap_message: &str, help_command: &str) {
+        // `--home` is a global option. If its environment variable is set, clap lists it in the usage line.
+        let text = clap_message.replace(" --home <DIR>", "");
         let text = text.strip_prefix("error: ").unwrap_or(&text);
         let text = text.split("\n\nFor more information").next().unwrap_or(text);
+
         if self.has_text_errors() {
             let (message, details) = text.split_once('\n').unwrap_or((text, ""));
-            let see = CliError::new(ErrorCode::Usage, format!("See `{help}`")).to_string();
-            return complain(message, details.lines().chain(["", &see]), None);
+            let see_help = CliError::new(ErrorCode::Usage, format!("See `{help_command}`")).to_string();
+            print_error_text(message, details.lines().chain(["", &see_help]), None);
+            return;
         }
-        let paragraphs = text.split("\n\n").map(|part| part.split_whitespace().collect::<Vec<_>>().join(" "));
-        let message = format!("{}; see `{help}`", paragraphs.collect::<Vec<_>>().join(". "));
-        self.print(Err(CliError::new(ErrorCode::Usage, message)))
+
+        let paragraphs: Vec<String> = text.split("\n\n").map(collapse_whitespace).collect();
+        let message = format!("{}; see `{help_command}`", paragraphs.join(". "));
+        self.print_error(&CliError::new(ErrorCode::Usage, message));
+    }
+
+    fn print_output(self, output: Output) -> bool {
+        match output {
+            Output::TextAndJson { text, .. } if self.is_text() => write_stdout(&text),
+            Output::TextAndJson { mut data, .. } => {
+                suggestions::complete_json(&mut data);
+                write_stdout(&format_json(0, &data, None, self.json_style))
+            }
+            Output::Text(text) => write_stdout(&text),
+            Output::Nothing => flush_stdout(),
+            Output::Exit(code) => flush_stdout() && code == 0,
+            Output::InteractiveEnded { success } => flush_stdout() && success,
+        }
+    }
+
+    fn print_error(self, error: &CliError) {
+        if self.has_text_errors() {
+            print_error_text(&error.to_string(), [], error.hint());
+        } else {
+            let message = suggestions::complete(&error.to_string());
+            write_stdout(&format_json(1, &message.into(), error.hint(), self.json_style));
+        }
     }
 }
 
-/// Prints a warning on standard error, where it doesn't disturb programs that read the result.
+/// Prints a warning on standard error, where it doesn't disturb programs that parse the result.
 pub(crate) fn warn(message: impl AsRef<str>) {
-    let text = Text::on(Screen::of(&io::stderr())).paragraph(format!("warning: {}", message.as_ref()));
+    let text = Text::on(Screen::detect(&io::stderr())).paragraph(format!("warning: {}", message.as_ref()));
     let _ = io::stderr().write_all(text.lines.as_bytes());
 }
 
-/// Prints an error and further lines on standard error. Returns false.
-fn complain<'d>(message: &str, details: impl IntoIterator<Item = &'d str>, remedy: Option<&Hint>) -> bool {
-    let text = Text::on(Screen::of(&io::stderr())).warning(format!("error: {message}"));
-    let mut text = details.into_iter().fold(text, Text::paragraph);
-    if let Some(remedy) = remedy {
-        text = text.blank_line().hint(remedy);
+/// Prints an error message on standard error, followed by the lines in `details` and the hint.
+fn print_error_text<'d>(message: &str, details: impl IntoIterator<Item = &'d str>, hint: Option<&Hint>) {
+    let mut text = Text::on(Screen::detect(&io::stderr())).warning(format!("error: {message}"));
+    for line in details {
+        text = text.paragraph(line);
+    }
+    if let Some(hint) = hint {
+        text = text.blank_line().hint(hint);
     }
 
-    // The exit code says it, too.
+    // If standard error can't be written, the exit code still reports the failure.
     let _ = io::stderr().write_all(text.lines.as_bytes());
-    false
 }
 
-/// Prints on standard output. Returns `success`, unless that fails.
-fn write(text: &str, success: bool) -> bool {
+/// Writes to standard output and flushes it. Returns false if that fails.
+fn write_stdout(text: &str) -> bool {
     match io::stdout().write_all(text.as_bytes()).and_then(|()| io::stdout().flush()) {
-        Ok(()) => success,
-        // The reader has closed the pipe because it needs no more.
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => success,
+        Ok(()) => true,
+        // A reader such as `head` closes the pipe once it has read enough, which isn't a failure.
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => true,
         Err(error) => {
-            // Standard error is the only place left for this message.
             let _ = writeln!(io::stderr(), "the output can't be written: {error}");
             false
         }
     }
 }
 
-/// Formats JSON with an error code, as cloudhsm-cli does. Under that name it has no remedy.
-fn json(error_code: u8, data: &Value, remedy: Option<&Hint>, style: Style) -> String {
-    let indented = |data: String| {
-        format!("{{\n  \"error_code\": {error_code},\n  \"data\": {}\n}}\n", data.replace('\n', "\n  "))
-    };
-    let remedy = remedy.map(|remedy| Value::from(suggestions::complete(&remedy.to_string())));
-    let member = |before: &str| remedy.as_ref().map(|remedy| format!("{before}{remedy}")).unwrap_or_default();
+fn flush_stdout() -> bool {
+    write_stdout("")
+}
 
-    let text = match style {
-        Style::Line => format!("{{\"error_code\":{error_code},\"data\":{data}{}}}\n", member(",\"remedy\":")),
-        Style::Pretty => indented(format!("{data:#}{}", member(",\n\"remedy\": "))),
-        Style::CloudHsmCli => indented(cloudhsm_cli::member_order::format(data)),
+fn collapse_whitespace(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// Wraps `data` in cloudhsm-cli's envelope, `{"error_code":N,"data":...}`.
+///
+/// A hint becomes the additional member `remedy`, except in the style that imitates cloudhsm-cli exactly.
+fn format_json(error_code: u8, data: &Value, hint: Option<&Hint>, style: JsonStyle) -> String {
+    let hint = hint.map(|hint| Value::from(suggestions::complete(&hint.to_string())));
+
+    let json = match style {
+        JsonStyle::Line => {
+            let hint_member = hint.map(|hint| format!(",\"remedy\":{hint}")).unwrap_or_default();
+            format!("{{\"error_code\":{error_code},\"data\":{data}{hint_member}}}\n")
+        }
+        JsonStyle::Pretty => {
+            let hint_member = hint.map(|hint| format!(",\n\"remedy\": {hint}")).unwrap_or_default();
+            indented_envelope(error_code, &format!("{data:#}{hint_member}"))
+        }
+        JsonStyle::CloudHsmCli => indented_envelope(error_code, &cloudhsm_cli::member_order::format(data)),
     };
-    // People read it on terminals. Strings have all hidden characters but the ends of lines, so the value stays the same.
-    let is_escaped = |character: char| is_hidden(character) && character != '\n';
-    if !text.contains(is_escaped) {
-        return text;
+    escape_hidden_characters(json)
+}
+
+fn indented_envelope(error_code: u8, data: &str) -> String {
+    format!("{{\n  \"error_code\": {error_code},\n  \"data\": {}\n}}\n", data.replace('\n', "\n  "))
+}
+
+/// Replaces control and invisible characters with `\uXXXX`, because JSON is also read on terminals.
+///
+/// Apart from line feeds, such characters occur only inside JSON strings, so the parsed value doesn't change.
+fn escape_hidden_characters(json: String) -> String {
+    if !json.contains(needs_escape) {
+        return json;
     }
-    let mut escaped = String::with_capacity(text.len());
-    for character in text.chars() {
-        if is_escaped(character) {
-            let units = character
-                .encode_utf16(&mut [0; 2])
-                .iter()
-                .map(|unit| format!("\\u{unit:04x}"))
-                .collect::<String>();
-            escaped.push_str(&units);
+
+    let mut escaped = String::with_capacity(json.len());
+    for character in json.chars() {
+        if needs_escape(character) {
+            for unit in character.encode_utf16(&mut [0; 2]) {
+                escaped.push_str(&format!("\\u{unit:04x}"));
+            }
         } else {
             escaped.push(character);
         }
@@ -193,16 +240,20 @@ fn json(error_code: u8, data: &Value, remedy: Option<&Hint>, style: Style) -> St
     escaped
 }
 
-/// Formats a string or a number of JSON for people. Null is empty.
+fn needs_escape(character: char) -> bool {
+    is_hidden(character) && character != '\n'
+}
+
+/// Formats a JSON value for text output: a string without its quotes, and null as the empty string.
 pub(crate) fn plain_text(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),
-        other => other.to_string(),
+        _ => value.to_string(),
     }
 }
 
-/// Formats a time for people, in UTC.
+/// Formats a Unix timestamp as `YYYY-MM-DD hh:mm:ss`, in UTC.
 pub(crate) fn format_time(seconds: u64) -> String {
     let DateTime { year, month, day, hour, minute, second } = DateTime::from_unix(seconds);
     format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}")
@@ -220,7 +271,7 @@ mod tests {
             "\u{2066}a\u{2069}\u{e0041}",
             "Schlüssel 鍵 مفتاح 🔑",
         ] {
-            let printed = json(0, &label.into(), None, Style::Line);
+            let printed = format_json(0, &label.into(), None, JsonStyle::Line);
             assert!(!printed.chars().any(|letter| is_hidden(letter) && letter != '\n'), "{printed}");
             assert_eq!(serde_json::from_str::<Value>(&printed).unwrap()["data"], label);
         }
@@ -234,9 +285,9 @@ mod tests {
     #[test]
     fn both_styles_are_the_same_json() {
         let data = serde_json::json!({"users": [{"username": "admin"}], "text": "two\nlines"});
-        let remedy = Hint { message: "Run:".to_owned(), commands: vec!["this".to_owned()] };
-        let [line, broad] = [Style::Line, Style::Pretty]
-            .map(|style| serde_json::from_str::<Value>(&json(0, &data, Some(&remedy), style)).unwrap());
+        let hint = Hint { message: "Run:".to_owned(), commands: vec!["this".to_owned()] };
+        let [line, broad] = [JsonStyle::Line, JsonStyle::Pretty]
+            .map(|style| serde_json::from_str::<Value>(&format_json(0, &data, Some(&hint), style)).unwrap());
         assert_eq!(line["remedy"], "Run:\n  this");
         assert_eq!(line, broad);
         assert_eq!(line["data"], data);

@@ -1,4 +1,5 @@
-//! Gives the commands that messages suggest the `--home` and `--cluster` of the running command.
+//! Adds the running command's `--home` and `--cluster` to the commands that messages suggest, so that a
+//! copied command acts on the same cluster.
 
 use std::cell::RefCell;
 use std::env;
@@ -9,15 +10,17 @@ use clap::parser::ValueSource;
 use serde_json::Value;
 use strongroom_text::CommandTarget;
 
-/// The members of results that have sentences. All others have data, such as labels.
-const SENTENCES: [&str; 4] = ["cause", "message", "problem", "warnings"];
+/// The members of a JSON result that contain messages. All other members contain data, such as labels, which
+/// must not be changed.
+const MESSAGE_MEMBERS: [&str; 4] = ["cause", "message", "problem", "warnings"];
 
 thread_local! {
+    /// The home directory and the cluster of the running command.
     static TARGET: RefCell<CommandTarget> = RefCell::default();
 }
 
-/// Remembers what a command line has selected.
-pub(crate) fn select(matches: &ArgMatches) {
+/// Records the home directory and the cluster that a command line selects.
+pub(crate) fn set_target(matches: &ArgMatches) {
     let creates_cluster = matches!(matches.subcommand_name(), Some("up" | "run" | "explore"));
     let mut command = matches;
     while let Some((_, subcommand)) = command.subcommand() {
@@ -27,7 +30,8 @@ pub(crate) fn select(matches: &ArgMatches) {
     let home = command.try_get_one::<PathBuf>("home").ok().flatten().cloned();
     let is_home_in_environment = env::var_os("STRONGROOM_HOME").map(PathBuf::from) == home;
 
-    // In interactive mode, the default is the cluster that the user has selected for the session.
+    // The default name of a new cluster isn't a selection. Any other default value of `--cluster` is the
+    // cluster that the user has selected for interactive mode.
     let mut cluster = command.try_get_one::<String>("cluster").ok().flatten().cloned();
     if creates_cluster && command.value_source("cluster") == Some(ValueSource::DefaultValue) {
         cluster = None;
@@ -36,32 +40,33 @@ pub(crate) fn select(matches: &ArgMatches) {
     TARGET.set(CommandTarget { home, is_home_in_environment, cluster });
 }
 
-/// Returns the command line for `words`, such as `key list`.
+/// Returns the full command line for `words`, such as `strongroom key list --cluster payments` for
+/// `key list`.
 pub(crate) fn command(words: &str) -> String {
     TARGET.with_borrow(|target| target.command(words))
 }
 
-/// Completes the commands in a message.
+/// Adds `--home` and `--cluster`, where needed, to each `` `strongroom …` `` command in a message.
 pub(crate) fn complete(message: &str) -> String {
     TARGET.with_borrow(|target| target.complete(message).into_owned())
 }
 
-/// Completes the commands in the sentences of a result.
+/// Applies [`complete`] to all messages in a JSON result.
 pub(crate) fn complete_json(result: &mut Value) {
-    complete_within(result, false);
+    complete_recursively(result, false);
 }
 
-fn complete_within(value: &mut Value, is_sentence: bool) {
+fn complete_recursively(value: &mut Value, is_message: bool) {
     match value {
-        Value::String(text) if is_sentence => *text = complete(text),
+        Value::String(text) if is_message => *text = complete(text),
         Value::Array(items) => {
             for item in items {
-                complete_within(item, is_sentence);
+                complete_recursively(item, is_message);
             }
         }
         Value::Object(members) => {
             for (name, member) in members {
-                complete_within(member, SENTENCES.contains(&name.as_str()));
+                complete_recursively(member, MESSAGE_MEMBERS.contains(&name.as_str()));
             }
         }
         _ => {}

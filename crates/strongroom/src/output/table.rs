@@ -1,24 +1,29 @@
-//! Tables that fit the terminal. Their important columns come first, because a narrow terminal loses the last ones.
+//! Lays out tables so that they fit the terminal.
+//!
+//! List the important columns of a table first: a narrow terminal drops columns from the right.
 
 use unicode_width::UnicodeWidthStr;
 
-use super::text::{GAP, Text, abbreviated, shortened, wrapped};
+use super::text::{Color, GAP, Text, abbreviated, shortened, wrapped};
 
-/// The cells that a column of labels or prose keeps until all extra columns are gone.
-const COMFORTABLE: usize = 32;
-/// The cells that such a column always keeps.
-const NARROWEST: usize = 10;
+/// The width in cells that label and wrapped columns keep until all optional columns have been dropped.
+const PREFERRED_MIN_WIDTH: usize = 32;
+/// The width in cells below which label and wrapped columns are never narrowed.
+const MIN_WIDTH: usize = 10;
+/// The width in cells up to which a label never counts as unusually long. A UUID has 36 characters, and a
+/// SHA-1 digest in hexadecimal with `0x` has 42.
+const MAX_ORDINARY_LABEL_WIDTH: usize = 42;
 
-/// The heading of a column, and what happens to the column in a terminal that is too narrow.
+/// A column's heading, and how the column adapts to a terminal that is too narrow.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Column {
-    /// Its cells stay whole.
+    /// The column keeps its full width.
     Fixed(&'static str),
-    /// Its cells lose their middle.
+    /// Long values are shortened in the middle.
     Label(&'static str),
-    /// Its cells get several lines.
+    /// Long values are wrapped onto several lines.
     Wrapped(&'static str),
-    /// It's left out.
+    /// The column is dropped silently.
     Optional(&'static str),
 }
 
@@ -34,140 +39,184 @@ impl Column {
 #[derive(Debug)]
 pub(crate) struct Row {
     cells: Vec<String>,
-    is_trouble: bool,
+    color: Color,
     note: Option<String>,
 }
 
 impl Row {
-    /// Creates a row with a cell for each column.
+    /// Creates a row from one string for each column.
     pub(crate) fn from_cells(cells: impl IntoIterator<Item = String>) -> Self {
-        let shown = |cell: String| if cell.is_empty() { "-".to_owned() } else { abbreviated(&cell) };
-        Self { cells: cells.into_iter().map(shown).collect(), is_trouble: false, note: None }
+        let cells =
+            cells.into_iter().map(|cell| if cell.is_empty() { "-".to_owned() } else { abbreviated(&cell) });
+        Self { cells: cells.collect(), color: Color::Default, note: None }
     }
 
-    /// Does the same as [`Self::from_cells`] for values of different types.
+    /// Creates a row from one value of any type for each column.
     pub(crate) fn new(cells: &[&dyn ToString]) -> Self {
         Self::from_cells(cells.iter().map(|cell| cell.to_string()))
     }
 
-    /// Gives the row the colour of trouble. Its cells must say the same.
-    pub(crate) fn highlighted(self, is_trouble: bool) -> Self {
-        Self { is_trouble, ..self }
+    /// Colors the row red if `has_problem` is true. Color isn't always available, so the cells must state the
+    /// problem too.
+    pub(crate) fn highlighted(self, has_problem: bool) -> Self {
+        Self { color: if has_problem { Color::Red } else { Color::Default }, ..self }
     }
 
-    /// Adds a line below the row.
+    /// Sets a note that is printed below the row.
     pub(crate) fn with_note(self, note: Option<String>) -> Self {
         Self { note, ..self }
+    }
+
+    fn header(columns: &[Column]) -> Self {
+        let cells = columns.iter().map(|column| column.heading().to_uppercase()).collect();
+        Self { cells, color: Color::Default, note: None }
     }
 }
 
 impl Text {
-    /// Adds a table, or the sentence `if_empty` if there are no rows.
+    /// Adds a table, or `empty_message` if there are no rows.
     pub(crate) fn table_or(
         self,
         columns: &[Column],
         rows: impl IntoIterator<Item = Row>,
-        if_empty: &str,
+        empty_message: &str,
     ) -> Self {
         let mut rows = rows.into_iter().peekable();
-        if rows.peek().is_none() { self.paragraph(if_empty) } else { self.table(columns, rows) }
+        if rows.peek().is_none() { self.paragraph(empty_message) } else { self.table(columns, rows) }
     }
 
-    /// Adds a table.
+    /// Adds a table. If columns that aren't optional had to be dropped, a line below the table names them.
     pub(crate) fn table(mut self, columns: &[Column], rows: impl IntoIterator<Item = Row>) -> Self {
         let rows: Vec<Row> = rows.into_iter().collect();
-        let mut layout: Vec<_> =
-            columns.iter().enumerate().map(|(at, column)| Place::of(at, *column, &rows)).collect();
-        let lost = self.screen.width.map(|room| fit(&mut layout, room)).unwrap_or_default();
-        let cells = columns.iter().map(|column| column.heading().to_uppercase()).collect();
-        for row in std::iter::once(Row { cells, is_trouble: false, note: None }).chain(rows) {
-            self = self.row(&layout, &row);
+        let mut layout: Vec<_> = columns
+            .iter()
+            .enumerate()
+            .map(|(index, column)| SizedColumn::new(index, *column, &rows))
+            .collect();
+        let dropped_headings = match self.screen.width {
+            Some(line_width) => shrink_to_fit(&mut layout, line_width),
+            None => Vec::new(),
+        };
+
+        self = self.row(&layout, &Row::header(columns));
+        for row in &rows {
+            self = self.row(&layout, row);
         }
-        match lost.is_empty() {
-            true => self,
-            false => self.paragraph(format!("A wider terminal also shows: {}.", lost.join(", "))),
+
+        if dropped_headings.is_empty() {
+            return self;
         }
+        self.paragraph(format!("A wider terminal also shows: {}.", dropped_headings.join(", ")))
     }
 
-    fn row(mut self, layout: &[Place], row: &Row) -> Self {
-        let parts = |place: &Place| {
-            let cell = &row.cells[place.at];
-            match (self.screen.width, place.column) {
-                // In a pipe, a long cell moves the rest of its own row.
-                (None, _) => vec![cell.clone()],
-                (_, Column::Wrapped(_)) => {
-                    wrapped(cell, Some(place.width)).iter().map(|line| shortened(line, place.width)).collect()
-                }
-                _ => vec![shortened(cell, place.width)],
-            }
-        };
-        let cells: Vec<Vec<String>> = layout.iter().map(parts).collect();
-        for at in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
+    fn row(mut self, layout: &[SizedColumn], row: &Row) -> Self {
+        let cells: Vec<Vec<String>> = layout.iter().map(|column| self.cell_lines(column, row)).collect();
+        let height = cells.iter().map(Vec::len).max().unwrap_or(0);
+
+        for line_index in 0..height {
             let mut line = String::new();
-            for (cell, place) in cells.iter().zip(layout) {
-                let part = cell.get(at).map_or("", String::as_str);
-                line.extend([part, &" ".repeat(place.width.saturating_sub(part.width())), GAP]);
+            for (cell, column) in cells.iter().zip(layout) {
+                let content = cell.get(line_index).map_or("", String::as_str);
+                let padding = " ".repeat(column.width.saturating_sub(content.width()));
+                line.extend([content, &padding, GAP]);
             }
-            self.push(line.trim_end(), row.is_trouble);
+            self.push_line(line.trim_end(), row.color);
         }
+
         match &row.note {
-            Some(note) => self.indented_paragraph(GAP, note, row.is_trouble),
+            Some(note) => self.indented_paragraph(GAP, note, row.color),
             None => self,
         }
     }
+
+    /// Returns the lines of one cell, fitted to the width of its column.
+    fn cell_lines(&self, column: &SizedColumn, row: &Row) -> Vec<String> {
+        let cell = &row.cells[column.index];
+        // In a pipe, a long cell isn't shortened. It pushes the rest of its own row to the right instead.
+        if self.screen.width.is_none() {
+            return vec![cell.clone()];
+        }
+
+        match column.kind {
+            Column::Wrapped(_) => {
+                wrapped(cell, Some(column.width)).iter().map(|line| shortened(line, column.width)).collect()
+            }
+            _ => vec![shortened(cell, column.width)],
+        }
+    }
 }
 
-/// A column with its width in cells.
+/// A column with the width that the layout gives it.
 #[derive(Debug)]
-struct Place {
-    at: usize,
-    column: Column,
+struct SizedColumn {
+    /// The position of the column's cell in each [`Row`].
+    index: usize,
+    kind: Column,
     width: usize,
 }
 
-impl Place {
-    /// Makes a column as wide as its cells, except for labels that are much longer than most.
-    fn of(at: usize, column: Column, rows: &[Row]) -> Self {
-        let mut widths: Vec<usize> = rows.iter().map(|row| row.cells[at].width()).collect();
-        widths.sort_unstable();
-        let mut width = widths.last().copied().unwrap_or(0);
-        if matches!(column, Column::Label(_) | Column::Optional(_)) && !rows.is_empty() {
-            let median = widths[(widths.len() - 1) / 2];
-            // A UUID has 36 characters, and a SHA-1 in hexadecimal 42.
-            let most = (2 * median).max(42);
-            let usual = widths.iter().rfind(|width| **width <= most).copied().unwrap_or(0);
-            width = width.min(usual.max(2 * NARROWEST));
+impl SizedColumn {
+    /// Sizes a column for its widest cell. Label and optional columns ignore cells that are much wider than
+    /// the median, so that one long label doesn't widen every row.
+    fn new(index: usize, kind: Column, rows: &[Row]) -> Self {
+        let mut cell_widths: Vec<usize> = rows.iter().map(|row| row.cells[index].width()).collect();
+        cell_widths.sort_unstable();
+        let mut width = cell_widths.last().copied().unwrap_or(0);
+
+        if matches!(kind, Column::Label(_) | Column::Optional(_)) && !rows.is_empty() {
+            let median = cell_widths[(cell_widths.len() - 1) / 2];
+            let outlier_threshold = (2 * median).max(MAX_ORDINARY_LABEL_WIDTH);
+            let widest_ordinary = cell_widths.iter().rfind(|width| **width <= outlier_threshold);
+            width = width.min(widest_ordinary.copied().unwrap_or(0).max(2 * MIN_WIDTH));
         }
-        Self { at, column, width: width.max(column.heading().len()) }
+
+        Self { index, kind, width: width.max(kind.heading().len()) }
     }
 
-    /// Returns the width after labels and prose have been limited to `most` cells.
-    fn within(&self, most: usize) -> usize {
-        match self.column {
-            Column::Label(heading) | Column::Wrapped(heading) => self.width.min(most.max(heading.len())),
+    /// Returns the column's width if label and wrapped columns are limited to `width_limit` cells.
+    fn limited_width(&self, width_limit: usize) -> usize {
+        match self.kind {
+            Column::Label(heading) | Column::Wrapped(heading) => {
+                self.width.min(width_limit.max(heading.len()))
+            }
             Column::Fixed(_) | Column::Optional(_) => self.width,
         }
     }
 }
 
-/// Removes columns and narrows others until a line has at most `room` cells, or one column is left. Returns the headings of the
-/// removed columns that weren't extra.
-fn fit(layout: &mut Vec<Place>, room: usize) -> Vec<&'static str> {
-    let fits = |layout: &[Place], most| {
-        layout.iter().map(|place| place.within(most) + GAP.len()).sum::<usize>() <= room + GAP.len()
-    };
-    let is_extra = |place: &Place| matches!(place.column, Column::Optional(_));
-    while let Some(last) = layout.iter().rposition(is_extra).filter(|_| !fits(layout, COMFORTABLE)) {
-        layout.remove(last);
+/// Drops and narrows columns until a line fits into `line_width` cells, or only one column is left. Returns
+/// the headings of the dropped columns that weren't optional.
+fn shrink_to_fit(layout: &mut Vec<SizedColumn>, line_width: usize) -> Vec<&'static str> {
+    while table_width(layout, PREFERRED_MIN_WIDTH) > line_width
+        && let Some(last_optional) =
+            layout.iter().rposition(|column| matches!(column.kind, Column::Optional(_)))
+    {
+        layout.remove(last_optional);
     }
-    let mut lost = Vec::new();
-    while layout.len() > 1 && !fits(layout, NARROWEST) {
-        lost.splice(..0, layout.pop().map(|place| place.column.heading()));
+
+    let mut dropped_headings = Vec::new();
+    while layout.len() > 1
+        && table_width(layout, MIN_WIDTH) > line_width
+        && let Some(last) = layout.pop()
+    {
+        dropped_headings.insert(0, last.kind.heading());
     }
-    let widest = layout.iter().map(|place| place.width).max().unwrap_or(0);
-    let most = (NARROWEST..=widest).rfind(|most| fits(layout, *most)).unwrap_or(NARROWEST);
-    layout.iter_mut().for_each(|place| place.width = place.within(most));
-    lost
+
+    // The remaining columns are narrowed only as far as necessary.
+    let widest = layout.iter().map(|column| column.width).max().unwrap_or(0);
+    let width_limit =
+        (MIN_WIDTH..=widest).rfind(|limit| table_width(layout, *limit) <= line_width).unwrap_or(MIN_WIDTH);
+    for column in layout {
+        column.width = column.limited_width(width_limit);
+    }
+
+    dropped_headings
+}
+
+/// Returns the width of a table's lines if label and wrapped columns are limited to `width_limit` cells.
+fn table_width(layout: &[SizedColumn], width_limit: usize) -> usize {
+    let content_width: usize = layout.iter().map(|column| column.limited_width(width_limit)).sum();
+    content_width + layout.len().saturating_sub(1) * GAP.len()
 }
 
 #[cfg(test)]
@@ -178,7 +227,7 @@ mod tests {
 
     fn table(width: Option<usize>, columns: &[Column], rows: &[&[&str]]) -> String {
         let row = |cells: &&[&str]| Row::from_cells(cells.iter().map(|cell| (*cell).to_owned()));
-        Text::on(Screen { width, has_colour: false }).table(columns, rows.iter().map(row)).lines
+        Text::on(Screen { width, has_color: false }).table(columns, rows.iter().map(row)).lines
     }
 
     #[test]

@@ -1,49 +1,62 @@
-//! Text for people: sentences, names with values, and tables, which fit the terminal.
+//! Builds text output from paragraphs and name-value lists, wrapped to the width of the terminal.
+//!
+//! Widths are measured in terminal cells. Most characters take one cell, but some take two or none.
 
-use std::env;
-use std::io;
+use std::{env, io, mem};
 
 use serde_json::Value;
 use strongroom_os::terminal::{self, Stream};
 use unicode_width::UnicodeWidthStr;
 
-use super::{Output, visible};
+use super::{Output, suggestions, visible};
 use crate::error::Hint;
-use crate::output::suggestions;
 
-/// The width of a terminal that doesn't tell its own, in cells.
-const USUAL_WIDTH: usize = 80;
-/// The space between two columns, and before names with values.
+/// The width that is assumed for a terminal that doesn't report its size, in cells.
+const DEFAULT_WIDTH: usize = 80;
+/// The space between two columns, and the indentation of fields and details.
 pub(super) const GAP: &str = "  ";
-/// What stands in the place of the middle of a long text.
-const OMISSION: &str = "...";
-/// The most cells of a label in a sentence.
-const LONGEST_LABEL: usize = 60;
+/// The marker that replaces the middle of a shortened string.
+const ELLIPSIS: &str = "...";
+/// The maximum width of a key's label inside a message, in cells.
+const MAX_LABEL_WIDTH: usize = 60;
 
-/// The place where text is shown.
+/// The capabilities of the stream that text is printed to.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Screen {
-    /// The cells of a line; `None` for a pipe or a file.
+    /// The line width in cells, or `None` for a pipe or a file.
     pub(super) width: Option<usize>,
-    pub(super) has_colour: bool,
+    pub(super) has_color: bool,
 }
 
 impl Screen {
-    /// Describes standard output or standard error.
-    pub(super) fn of(stream: &impl Stream) -> Self {
+    /// Detects the capabilities of standard output or standard error.
+    pub(super) fn detect(stream: &impl Stream) -> Self {
         if !stream.is_terminal() {
-            return Self { width: None, has_colour: false };
+            return Self { width: None, has_color: false };
         }
-        let told = terminal::width(stream);
-        let named = env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
-        let width = told.into_iter().chain(named).find(|width| *width > 0).unwrap_or(USUAL_WIDTH);
-        let has_colour =
-            env::var_os("NO_COLOR").is_none_or(|value| value.is_empty()) && terminal::enable_colors(stream);
-        Self { width: Some(width), has_colour }
+
+        let reported_width = terminal::width(stream);
+        let configured_width = env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
+        let width = [reported_width, configured_width].into_iter().flatten().find(|width| *width > 0);
+
+        let allows_color = env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+        let has_color = allows_color && terminal::enable_colors(stream);
+        Self { width: Some(width.unwrap_or(DEFAULT_WIDTH)), has_color }
     }
 }
 
-/// Lines for people. Each method escapes the characters that a terminal would obey, because other users choose names and labels.
+/// How a line is colored on a terminal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Color {
+    Default,
+    /// For errors, warnings and table rows that show a problem.
+    Red,
+}
+
+/// A builder for the text output of a command.
+///
+/// Every method escapes control characters. The text can contain names and labels that other users have
+/// chosen, and those users must not be able to control the reader's terminal.
 #[derive(Debug)]
 #[must_use]
 pub(crate) struct Text {
@@ -51,15 +64,15 @@ pub(crate) struct Text {
     pub(super) lines: String,
 }
 
-/// Begins a text for standard output with a sentence.
-pub(crate) fn paragraph(sentence: impl AsRef<str>) -> Text {
-    Text::new().paragraph(sentence)
+/// Starts a text for standard output with one paragraph.
+pub(crate) fn paragraph(content: impl AsRef<str>) -> Text {
+    Text::new().paragraph(content)
 }
 
 impl Text {
-    /// Begins a text for standard output.
+    /// Starts an empty text for standard output.
     pub(crate) fn new() -> Self {
-        Self::on(Screen::of(&io::stdout()))
+        Self::on(Screen::detect(&io::stdout()))
     }
 
     pub(super) const fn on(screen: Screen) -> Self {
@@ -71,22 +84,22 @@ impl Text {
         self.screen.width
     }
 
-    /// Adds sentences.
-    pub(crate) fn paragraph(self, sentences: impl AsRef<str>) -> Self {
-        self.indented_paragraph("", sentences.as_ref(), false)
+    /// Adds a paragraph, wrapped to the width of the terminal.
+    pub(crate) fn paragraph(self, content: impl AsRef<str>) -> Self {
+        self.indented_paragraph("", content.as_ref(), Color::Default)
     }
 
-    /// Adds sentences about trouble.
-    pub(crate) fn warning(self, sentences: impl AsRef<str>) -> Self {
-        self.indented_paragraph("", sentences.as_ref(), true)
+    /// Adds a paragraph about a problem, which is red on a terminal with colors.
+    pub(crate) fn warning(self, content: impl AsRef<str>) -> Self {
+        self.indented_paragraph("", content.as_ref(), Color::Red)
     }
 
-    /// Adds sentences that belong to the line before them.
-    pub(crate) fn detail(self, sentences: impl AsRef<str>) -> Self {
-        self.indented_paragraph(GAP, sentences.as_ref(), false)
+    /// Adds an indented paragraph that elaborates on the previous line.
+    pub(crate) fn detail(self, content: impl AsRef<str>) -> Self {
+        self.indented_paragraph(GAP, content.as_ref(), Color::Default)
     }
 
-    /// Adds an empty line, unless the text is empty.
+    /// Adds a blank line, unless the text is still empty.
     pub(crate) fn blank_line(mut self) -> Self {
         if !self.lines.is_empty() {
             self.lines.push('\n');
@@ -94,24 +107,26 @@ impl Text {
         self
     }
 
-    /// Adds lines that people copy. They stay whole.
+    /// Adds lines without wrapping them, so that the user can copy them.
     pub(crate) fn copyable(mut self, lines: impl AsRef<str>) -> Self {
-        lines.as_ref().lines().for_each(|line| self.push(&visible(line), false));
+        for line in lines.as_ref().lines() {
+            self.push_line(&visible(line), Color::Default);
+        }
         self
     }
 
-    /// Adds a sentence and the commands that it announces.
-    pub(crate) fn hint(self, remedy: &Hint) -> Self {
-        let commands = remedy.commands.iter().map(|command| format!("{GAP}{command}"));
-        commands.fold(self.paragraph(&remedy.message), Self::copyable)
+    /// Adds the message of a hint, followed by its commands.
+    pub(crate) fn hint(self, hint: &Hint) -> Self {
+        let commands = hint.commands.iter().map(|command| format!("{GAP}{command}"));
+        commands.fold(self.paragraph(&hint.message), Self::copyable)
     }
 
-    /// Adds a line for each name that has a value. The values stay whole.
+    /// Adds an aligned `name  value` line for each field whose value isn't empty. Values are never wrapped.
     pub(crate) fn fields<'n>(self, fields: impl IntoIterator<Item = (&'n str, impl AsRef<str>)>) -> Self {
         self.fields_within(None, fields)
     }
 
-    /// Does the same as [`Self::fields`], but divides long values between words.
+    /// Adds fields like [`Self::fields`], but wraps values that are too long for the terminal.
     pub(crate) fn wrapped_fields<'n>(
         self,
         fields: impl IntoIterator<Item = (&'n str, impl AsRef<str>)>,
@@ -120,108 +135,129 @@ impl Text {
         self.fields_within(width, fields)
     }
 
-    /// Returns the output of a command that has this text for people, and this JSON for programs.
+    /// Finishes the output of a command. `data` is printed instead of the text if the output format is JSON.
     pub(crate) fn with_json(self, data: Value) -> Output {
-        Output::TextAndJson(data, self.lines)
+        Output::TextAndJson { text: self.lines, data }
     }
 
-    /// Returns the output of a command that has only this text.
+    /// Finishes the output of a command that prints this text in every output format.
     pub(crate) fn without_json(self) -> Output {
         Output::Text(self.lines)
     }
 
-    pub(super) fn indented_paragraph(self, indent: &str, sentences: &str, is_trouble: bool) -> Self {
-        self.hanging_paragraph(indent, &visible(&suggestions::complete(sentences)), is_trouble)
+    pub(super) fn indented_paragraph(self, indent: &str, content: &str, color: Color) -> Self {
+        self.hanging_paragraph(indent, &visible(&suggestions::complete(content)), color)
     }
 
-    /// Adds an escaped text whose lines all begin where its heading ends.
-    fn hanging_paragraph(mut self, heading: &str, text: &str, is_trouble: bool) -> Self {
+    /// Adds `heading` with `escaped` to its right. Continuation lines are indented by the heading's width.
+    fn hanging_paragraph(mut self, heading: &str, escaped: &str, color: Color) -> Self {
         let indent = " ".repeat(heading.width());
-        let mut start = heading;
-        for line in wrapped(text, self.screen.width.map(|width| width.saturating_sub(indent.len()))) {
-            self.push(&format!("{start}{line}"), is_trouble);
-            start = &indent;
+        let max_width = self.screen.width.map(|width| width.saturating_sub(indent.len()));
+
+        let mut prefix = heading;
+        for line in wrapped(escaped, max_width) {
+            self.push_line(&format!("{prefix}{line}"), color);
+            prefix = &indent;
         }
         self
     }
 
     fn fields_within<'n>(
         mut self,
-        width: Option<usize>,
+        line_width: Option<usize>,
         fields: impl IntoIterator<Item = (&'n str, impl AsRef<str>)>,
     ) -> Self {
         let fields: Vec<_> = fields.into_iter().filter(|(_, value)| !value.as_ref().is_empty()).collect();
-        let names = fields.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
-        let room = width.map(|width| width.saturating_sub(names + 2 * GAP.len()));
+        let name_width = fields.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
+        let value_width = line_width.map(|width| width.saturating_sub(name_width + 2 * GAP.len()));
+
         for (mut name, value) in fields {
-            for line in wrapped(&visible(value.as_ref()), room) {
-                self.push(&format!("{GAP}{:names$}{GAP}{line}", std::mem::take(&mut name)), false);
+            for line in wrapped(&visible(value.as_ref()), value_width) {
+                // Only the first line of a wrapped value shows the field's name.
+                let name = mem::take(&mut name);
+                self.push_line(&format!("{GAP}{name:name_width$}{GAP}{line}"), Color::Default);
             }
         }
         self
     }
 
-    /// Adds a line that is escaped already.
-    pub(super) fn push(&mut self, line: &str, is_trouble: bool) {
-        match is_trouble && self.screen.has_colour {
-            true => self.lines.extend(["\x1b[31m", line, "\x1b[0m\n"]),
-            false => self.lines.extend([line, "\n"]),
+    /// Appends a line whose control characters the caller has already escaped.
+    pub(super) fn push_line(&mut self, escaped: &str, color: Color) {
+        if color == Color::Red && self.screen.has_color {
+            self.lines.extend(["\x1b[31m", escaped, "\x1b[0m\n"]);
+        } else {
+            self.lines.extend([escaped, "\n"]);
         }
     }
 }
 
-/// Returns the lines of an escaped text beside its heading, so that they fit the terminal of a stream.
-pub(crate) fn wrap_beside_heading(stream: &impl Stream, heading: &str, text: &str) -> String {
-    Text::on(Screen::of(stream)).hanging_paragraph(heading, text, false).lines
+/// Lays out `escaped` to the right of `heading`, wrapped to the width of the terminal behind `stream`. The
+/// caller must have escaped all control characters.
+pub(crate) fn wrap_beside_heading(stream: &impl Stream, heading: &str, escaped: &str) -> String {
+    Text::on(Screen::detect(stream)).hanging_paragraph(heading, escaped, Color::Default).lines
 }
 
-/// Returns a label as a sentence has it: in quotes, and shortened if it's long.
+/// Formats a label for use in a message: escaped, shortened if necessary, and in double quotes.
 pub(crate) fn quoted_label(label: &str) -> String {
-    format!("\"{}\"", shortened(&abbreviated(label), LONGEST_LABEL))
+    format!("\"{}\"", shortened(&abbreviated(label), MAX_LABEL_WIDTH))
 }
 
-/// Escapes a text, and keeps only the ends of one that has more than 200 characters. Labels of keys can have thousands.
+/// Escapes control characters, and keeps only the first and the last 100 characters of a long string. A key's
+/// label can have thousands of characters.
 pub(crate) fn abbreviated(text: &str) -> String {
-    const END: usize = 100;
-    let start = text.char_indices().nth(END);
-    let end = text.char_indices().nth_back(END - 1);
-    match start.zip(end).filter(|(start, end)| start < end) {
-        Some(((start, _), (end, _))) => visible(&[&text[..start], OMISSION, &text[end..]].concat()),
-        None => visible(text),
+    const KEPT_AT_EACH_END: usize = 100;
+
+    if let Some((head_end, _)) = text.char_indices().nth(KEPT_AT_EACH_END)
+        && let Some((tail_start, _)) = text.char_indices().nth_back(KEPT_AT_EACH_END - 1)
+        && head_end < tail_start
+    {
+        return visible(&[&text[..head_end], ELLIPSIS, &text[tail_start..]].concat());
     }
+    visible(text)
 }
 
-/// Leaves out the middle of a text that is wider than `room` cells. Names often differ only at their ends.
-pub(super) fn shortened(text: &str, room: usize) -> String {
-    if text.width() <= room {
+/// Shortens a string to `max_width` cells by replacing its middle with an ellipsis. The end is kept because
+/// names often differ only in their suffix.
+pub(super) fn shortened(text: &str, max_width: usize) -> String {
+    if text.width() <= max_width {
         return text.to_owned();
     }
-    let room = room.saturating_sub(OMISSION.len());
-    let places = || text.char_indices().map(|(at, _)| at);
-    let end = places().rev().map(|at| &text[at..]).take_while(|end| end.width() <= room / 3).last();
-    let end = end.unwrap_or_default();
-    let start = places().map(|at| &text[..at]).take_while(|start| start.width() + end.width() <= room).last();
-    [start.unwrap_or_default(), OMISSION, end].concat()
+
+    // The tail gets up to a third of the available cells, and the head gets the rest.
+    let available = max_width.saturating_sub(ELLIPSIS.len());
+    let suffixes = text.char_indices().rev().map(|(offset, _)| &text[offset..]);
+    let tail = suffixes.take_while(|suffix| suffix.width() <= available / 3).last().unwrap_or_default();
+    let prefixes = text.char_indices().map(|(offset, _)| &text[..offset]);
+    let head = prefixes.take_while(|prefix| prefix.width() + tail.width() <= available).last();
+
+    [head.unwrap_or_default(), ELLIPSIS, tail].concat()
 }
 
-/// Divides a text between words into lines of `room` cells. There is at least one. A longer word stays whole, and so does a
-/// command between backticks.
-pub(super) fn wrapped(text: &str, room: Option<usize>) -> Vec<&str> {
-    let Some(room) = room else { return vec![text] };
-    let mut is_command = false;
+/// Wraps a string at spaces into lines of at most `max_width` cells, and returns at least one line.
+///
+/// A word or a command in backticks is never split, even if it exceeds the width.
+pub(super) fn wrapped(text: &str, max_width: Option<usize>) -> Vec<&str> {
+    let Some(max_width) = max_width else { return vec![text] };
+
+    let mut in_backticks = false;
     let words = text.split_inclusive(|character| {
-        is_command ^= character == '`';
-        character == ' ' && !is_command
+        in_backticks ^= character == '`';
+        character == ' ' && !in_backticks
     });
-    let (mut lines, mut start, mut end) = (Vec::new(), 0, 0);
+
+    let mut lines = Vec::new();
+    let mut line_start = 0;
+    let mut line_end = 0;
     for word in words {
-        if end > start && text[start..end + word.len()].trim_end().width() > room {
-            lines.push(text[start..end].trim_end());
-            start = end;
+        let width_with_word = text[line_start..line_end + word.len()].trim_end().width();
+        if line_end > line_start && width_with_word > max_width {
+            lines.push(text[line_start..line_end].trim_end());
+            line_start = line_end;
         }
-        end += word.len();
+        line_end += word.len();
     }
-    lines.push(text[start..].trim_end());
+
+    lines.push(text[line_start..].trim_end());
     lines
 }
 
@@ -230,7 +266,7 @@ mod tests {
     use super::*;
 
     fn terminal(width: usize) -> Text {
-        Text::on(Screen { width: Some(width), has_colour: false })
+        Text::on(Screen { width: Some(width), has_color: false })
     }
 
     #[test]
@@ -253,7 +289,7 @@ mod tests {
     #[test]
     fn a_text_goes_on_beside_its_heading() {
         assert_eq!(
-            terminal(13).hanging_paragraph("hint  ", "a b c d e f", false).lines,
+            terminal(13).hanging_paragraph("hint  ", "a b c d e f", Color::Default).lines,
             "hint  a b c d\n      e f\n"
         );
     }
@@ -269,9 +305,9 @@ mod tests {
     fn a_long_label_keeps_both_ends() {
         assert_eq!(shortened("payments-signing-key-2026", 15), "payments...2026");
         assert_eq!(shortened("鍵鍵鍵鍵鍵鍵鍵鍵", 10), "鍵鍵...鍵");
-        assert_eq!(quoted_label(&"x".repeat(10_000)).len(), LONGEST_LABEL + 2);
+        assert_eq!(quoted_label(&"x".repeat(10_000)).len(), MAX_LABEL_WIDTH + 2);
         assert_eq!(abbreviated(&"x".repeat(200)), "x".repeat(200));
-        // These take no cell.
+        // Combining accents take no terminal cell.
         assert_eq!(abbreviated(&"\u{301}".repeat(10_000)).chars().count(), 203);
     }
 }

@@ -50,7 +50,7 @@ fn explored(report: &Report, require_complete: bool) -> (Output, u8) {
     } else {
         0
     };
-    (Output::TextAndJson(json!(report), after_progress(report, LAYOUT)), code)
+    (Output::TextAndJson { data: json!(report), text: after_progress(report, LAYOUT) }, code)
 }
 
 /// Returns the text of a report without its notes, which the progress has shown.
@@ -103,5 +103,5 @@ fn replayed(Replay { finding, plan, run, verdict }: &Replay) -> (Output, u8) {
     }
     text += &report::finding_lines(&finding.name, verdict.result, &verdict.headline(), &plan.name, LAYOUT);
     text += if is_same { "\nThe finding happened again.\n" } else { "\nThe finding didn't happen again.\n" };
-    (Output::TextAndJson(data, text), if verdict.cause.is_some() { FOUND } else { 0 })
+    (Output::TextAndJson { text, data }, if verdict.cause.is_some() { FOUND } else { 0 })
 }

@@ -59,6 +59,13 @@ pub(crate) struct Access {
     pub(crate) login_role: Option<Role>,
 }
 
+impl Access {
+    /// Returns whether `--login-username` or `--login-role` was given.
+    pub(crate) const fn names_login(&self) -> bool {
+        self.login_username.is_some() || self.login_role.is_some()
+    }
+}
+
 /// The option for an approved quorum token.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct ApprovalOption {

@@ -1,50 +1,67 @@
-//! The value of `key-length-bytes`.
+//! Computes `key-length-bytes`, an attribute in cloudhsm-cli's output that has no counterpart in PKCS#11.
 
 use strongroom_model::{KeyType, ObjectClass, ObjectInfo, Profile, ProfileSettings, Quirk};
 
-use crate::attributes;
+/// A parameter set of ML-DSA, with the lengths of its keys in bytes (FIPS 204, table 2).
+#[derive(Clone, Copy)]
+pub(crate) struct MlDsaParameters {
+    pub(crate) name: &'static str,
+    public_key_len: u32,
+    private_key_len: u32,
+}
 
-/// The parameter sets of ML-DSA in the order of their numbers, with the lengths of public and private keys
-/// (FIPS 204, table 2).
-const ML_DSA: [(&str, u32, u32); 3] =
-    [("ML-DSA-44", 1312, 2560), ("ML-DSA-65", 1952, 4032), ("ML-DSA-87", 2592, 4896)];
+/// The parameter sets in the order of their `CKP_ML_DSA_*` numbers, which start at 1.
+const ML_DSA_PARAMETERS: [MlDsaParameters; 3] = [
+    MlDsaParameters { name: "ML-DSA-44", public_key_len: 1312, private_key_len: 2560 },
+    MlDsaParameters { name: "ML-DSA-65", public_key_len: 1952, private_key_len: 4032 },
+    MlDsaParameters { name: "ML-DSA-87", public_key_len: 2592, private_key_len: 4896 },
+];
 
-/// Returns the length of a key in bytes: of the modulus, the curve's field or the secret, or that of
-/// cloudhsm-cli. `curve` is the name of an EC key's curve.
+/// Returns the length of a key in bytes. `curve` is the name of an EC key's curve.
+///
+/// Normally, this is the length of the modulus, of the curve's field elements, or of the secret. If the
+/// cluster imitates cloudhsm-cli, it's the length that cloudhsm-cli reports.
 pub(crate) fn in_bytes(
     key: &ObjectInfo,
     curve: Option<&str>,
     profile_settings: ProfileSettings,
 ) -> Option<u32> {
-    let length = attributes::bits(key).map(|bits| bits.div_ceil(8));
-    if (key.class, key.key_type, profile_settings.profile)
-        == (ObjectClass::PublicKey, Some(KeyType::Rsa), Profile::CloudHsm)
-    {
-        // AWS CloudHSM stores the exponent in as many bytes as the modulus.
+    let length = super::bits(key).map(|bits| bits.div_ceil(8));
+
+    // AWS CloudHSM stores an RSA key's public exponent in as many bytes as the modulus.
+    let is_rsa_public_key = key.class == ObjectClass::PublicKey && key.key_type == Some(KeyType::Rsa);
+    if is_rsa_public_key && profile_settings.profile == Profile::CloudHsm {
         return length.map(|length| 2 * length);
     }
     if !profile_settings.has(Quirk::VendorCli) {
         return length;
     }
-    // A private key has the length of its PKCS #8 encoding, and a public EC key that of its uncompressed
-    // point.
+
+    // For RSA and EC, cloudhsm-cli reports the length of a private key's PKCS #8 encoding, and of a public
+    // key's uncompressed point.
     match (key.class, key.key_type?, curve) {
-        (ObjectClass::PublicKey, KeyType::MlDsa, _) => ml_dsa_parameters(key).map(|(_, public, _)| public),
-        (ObjectClass::PrivateKey, KeyType::MlDsa, _) => ml_dsa_parameters(key).map(|(_, _, private)| private),
+        (ObjectClass::PublicKey, KeyType::MlDsa, _) => Some(ml_dsa_parameters(key)?.public_key_len),
+        (ObjectClass::PrivateKey, KeyType::MlDsa, _) => Some(ml_dsa_parameters(key)?.private_key_len),
         (ObjectClass::PublicKey, KeyType::Ec, _) => length.map(|length| 2 * length + 1),
         (ObjectClass::PrivateKey, KeyType::Ec, Some("secp224r1")) => Some(122),
         (ObjectClass::PrivateKey, KeyType::Ec, Some("secp256k1")) => Some(135),
         (ObjectClass::PrivateKey, KeyType::Ec, Some("secp256r1")) => Some(138),
         (ObjectClass::PrivateKey, KeyType::Ec, Some("secp384r1")) => Some(185),
         (ObjectClass::PrivateKey, KeyType::Ec, Some("secp521r1")) => Some(241),
-        // The exact length varies by a few bytes with the private numbers, which the command can't see.
+        // This is an estimate: the exact length depends on the private key's numbers, which the command can't
+        // read.
         (ObjectClass::PrivateKey, KeyType::Rsa, _) => length.map(|modulus| modulus * 9 / 2 + 65),
         _ => length,
     }
 }
 
-/// Returns the name of an ML-DSA key's parameter set, and the lengths of its keys.
-pub(crate) fn ml_dsa_parameters(key: &ObjectInfo) -> Option<(&'static str, u32, u32)> {
-    let index = key.size.checked_sub(1).filter(|_| key.key_type == Some(KeyType::MlDsa))?;
-    ML_DSA.get(index as usize).copied()
+/// Returns the parameter set of an ML-DSA key, or `None` for any other key.
+pub(crate) fn ml_dsa_parameters(key: &ObjectInfo) -> Option<MlDsaParameters> {
+    if key.key_type != Some(KeyType::MlDsa) {
+        return None;
+    }
+
+    // The size of an ML-DSA key is the number of its parameter set.
+    let index = key.size.checked_sub(1)?;
+    ML_DSA_PARAMETERS.get(index as usize).copied()
 }

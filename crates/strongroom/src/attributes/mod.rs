@@ -1,15 +1,19 @@
-//! Attributes with the names and formats of cloudhsm-cli.
+//! Converts PKCS#11 attributes to and from the names and value formats of cloudhsm-cli, and parses key
+//! filters.
 
+pub(crate) mod key_id;
 pub(crate) mod key_length;
+
+use std::fmt::Write;
 
 use serde_json::{Value as Json, json};
 use strongroom_model::{AttributeType, Attributes, Blob, KeyType, ObjectClass, ObjectInfo, Value};
 
 use crate::error::{CliError, ErrorCode, Hint};
 
-/// The format of an attribute's value.
+/// How an attribute's value is written on the command line and in JSON.
 #[derive(Clone, Copy)]
-enum Form {
+enum ValueFormat {
     Bool,
     Text,
     Number,
@@ -19,36 +23,36 @@ enum Form {
     Curve,
 }
 
-/// The attributes that commands show and filter by.
-const KNOWN: &[(&str, AttributeType, Form)] = &[
-    ("key-type", AttributeType::KEY_TYPE, Form::KeyType),
-    ("label", AttributeType::LABEL, Form::Text),
-    ("id", AttributeType::ID, Form::Hex),
-    ("check-value", AttributeType::CHECK_VALUE, Form::Hex),
-    ("class", AttributeType::CLASS, Form::Class),
-    ("encrypt", AttributeType::ENCRYPT, Form::Bool),
-    ("decrypt", AttributeType::DECRYPT, Form::Bool),
-    ("token", AttributeType::TOKEN, Form::Bool),
-    ("always-sensitive", AttributeType::ALWAYS_SENSITIVE, Form::Bool),
-    ("derive", AttributeType::DERIVE, Form::Bool),
-    ("destroyable", AttributeType::DESTROYABLE, Form::Bool),
-    ("extractable", AttributeType::EXTRACTABLE, Form::Bool),
-    ("local", AttributeType::LOCAL, Form::Bool),
-    ("modifiable", AttributeType::MODIFIABLE, Form::Bool),
-    ("never-extractable", AttributeType::NEVER_EXTRACTABLE, Form::Bool),
-    ("private", AttributeType::PRIVATE, Form::Bool),
-    ("sensitive", AttributeType::SENSITIVE, Form::Bool),
-    ("sign", AttributeType::SIGN, Form::Bool),
-    ("trusted", AttributeType::TRUSTED, Form::Bool),
-    ("unwrap", AttributeType::UNWRAP, Form::Bool),
-    ("verify", AttributeType::VERIFY, Form::Bool),
-    ("wrap", AttributeType::WRAP, Form::Bool),
-    ("wrap-with-trusted", AttributeType::WRAP_WITH_TRUSTED, Form::Bool),
-    ("curve", AttributeType::EC_PARAMS, Form::Curve),
-    ("ec-point", AttributeType::EC_POINT, Form::Hex),
-    ("public-exponent", AttributeType::PUBLIC_EXPONENT, Form::Hex),
-    ("modulus", AttributeType::MODULUS, Form::Hex),
-    ("modulus-size-bits", AttributeType::MODULUS_BITS, Form::Number),
+/// The attributes that commands show and accept in filters, with their names in cloudhsm-cli.
+const KNOWN: &[(&str, AttributeType, ValueFormat)] = &[
+    ("key-type", AttributeType::KEY_TYPE, ValueFormat::KeyType),
+    ("label", AttributeType::LABEL, ValueFormat::Text),
+    ("id", AttributeType::ID, ValueFormat::Hex),
+    ("check-value", AttributeType::CHECK_VALUE, ValueFormat::Hex),
+    ("class", AttributeType::CLASS, ValueFormat::Class),
+    ("encrypt", AttributeType::ENCRYPT, ValueFormat::Bool),
+    ("decrypt", AttributeType::DECRYPT, ValueFormat::Bool),
+    ("token", AttributeType::TOKEN, ValueFormat::Bool),
+    ("always-sensitive", AttributeType::ALWAYS_SENSITIVE, ValueFormat::Bool),
+    ("derive", AttributeType::DERIVE, ValueFormat::Bool),
+    ("destroyable", AttributeType::DESTROYABLE, ValueFormat::Bool),
+    ("extractable", AttributeType::EXTRACTABLE, ValueFormat::Bool),
+    ("local", AttributeType::LOCAL, ValueFormat::Bool),
+    ("modifiable", AttributeType::MODIFIABLE, ValueFormat::Bool),
+    ("never-extractable", AttributeType::NEVER_EXTRACTABLE, ValueFormat::Bool),
+    ("private", AttributeType::PRIVATE, ValueFormat::Bool),
+    ("sensitive", AttributeType::SENSITIVE, ValueFormat::Bool),
+    ("sign", AttributeType::SIGN, ValueFormat::Bool),
+    ("trusted", AttributeType::TRUSTED, ValueFormat::Bool),
+    ("unwrap", AttributeType::UNWRAP, ValueFormat::Bool),
+    ("verify", AttributeType::VERIFY, ValueFormat::Bool),
+    ("wrap", AttributeType::WRAP, ValueFormat::Bool),
+    ("wrap-with-trusted", AttributeType::WRAP_WITH_TRUSTED, ValueFormat::Bool),
+    ("curve", AttributeType::EC_PARAMS, ValueFormat::Curve),
+    ("ec-point", AttributeType::EC_POINT, ValueFormat::Hex),
+    ("public-exponent", AttributeType::PUBLIC_EXPONENT, ValueFormat::Hex),
+    ("modulus", AttributeType::MODULUS, ValueFormat::Hex),
+    ("modulus-size-bits", AttributeType::MODULUS_BITS, ValueFormat::Number),
 ];
 
 const CLASSES: [(&str, ObjectClass); 3] = [
@@ -73,8 +77,8 @@ const KEY_TYPES: [(&str, KeyType); 13] = [
     ("slh-dsa", KeyType::SlhDsa),
 ];
 
-/// Curves with the DER encoding of their object identifiers (SEC 2, RFC 5639, RFC 8410). A second name of a curve follows the
-/// first.
+/// The names of curves, with the DER encoding of their object identifiers (SEC 2, RFC 5639, RFC 8410). If a
+/// curve has two names, the output uses the first.
 const CURVES: [(&str, &[u8]); 13] = [
     ("secp224r1", &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x21]),
     ("secp256r1", &[0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07]),
@@ -91,25 +95,51 @@ const CURVES: [(&str, &[u8]); 13] = [
     ("x448", &[0x06, 0x03, 0x2b, 0x65, 0x6f]),
 ];
 
-/// Returns the types of all attributes that [`shown`] formats.
+/// The explanation of the filter syntax in error messages.
+const FILTER_SYNTAX: &str = "a filter is attr.NAME=VALUE or key-reference=0x...";
+
+/// Returns the types of all attributes that commands show.
 pub(crate) fn known_types() -> Vec<AttributeType> {
     KNOWN.iter().map(|(_, attribute, _)| *attribute).collect()
 }
 
-/// Formats an attribute as a JSON member. Returns `None` for attributes that commands don't show.
+/// Returns cloudhsm-cli's name for an attribute, or `other` if commands don't show the attribute.
+pub(crate) fn name(attribute: AttributeType) -> &'static str {
+    find_by_type(attribute).map_or("other", |(name, _)| name)
+}
+
+/// Returns whether an attribute is one of the booleans that commands show.
+pub(crate) fn is_flag(attribute: AttributeType) -> bool {
+    matches!(find_by_type(attribute), Some((_, ValueFormat::Bool)))
+}
+
+/// Returns the possible values of the attribute `name`, or an empty list if its values aren't an enumeration.
+pub(crate) fn choices(name: &str) -> Vec<&'static str> {
+    match find_by_name(name).map(|(_, format)| format) {
+        Some(ValueFormat::Bool) => vec!["true", "false"],
+        Some(ValueFormat::Class) => CLASSES.map(|(name, _)| name).into(),
+        Some(ValueFormat::KeyType) => KEY_TYPES.map(|(name, _)| name).into(),
+        Some(ValueFormat::Curve) => CURVES.map(|(name, _)| name).into(),
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the name and the JSON value of an attribute, or `None` if commands don't show the attribute.
 pub(crate) fn to_json_member(attribute: AttributeType, value: &Value) -> Option<(&'static str, Json)> {
-    let (name, _, form) = KNOWN.iter().find(|(_, known, _)| *known == attribute)?;
-    let json = match (form, value) {
-        (Form::Class, Value::Ulong(class)) => {
+    let (name, format) = find_by_type(attribute)?;
+    let json = match (format, value) {
+        (ValueFormat::Class, Value::Ulong(class)) => {
             let class = ObjectClass::from_ck(*class)?;
             json!(CLASSES.iter().find(|(_, known)| *known == class)?.0)
         }
-        (Form::KeyType, Value::Ulong(key_type)) => json!(key_type_name(KeyType::from_ck(*key_type)?)),
-        (Form::Curve, Value::Bytes(oid)) => match CURVES.iter().find(|(_, known)| *known == oid.as_slice()) {
-            Some((name, _)) => json!(name),
-            None => json!(hex(oid)),
-        },
-        (Form::Text, Value::Bytes(text)) => json!(String::from_utf8_lossy(text)),
+        (ValueFormat::KeyType, Value::Ulong(key_type)) => json!(key_type_name(KeyType::from_ck(*key_type)?)),
+        (ValueFormat::Curve, Value::Bytes(oid)) => {
+            match CURVES.iter().find(|(_, known)| *known == oid.as_slice()) {
+                Some((name, _)) => json!(name),
+                None => json!(hex(oid)),
+            }
+        }
+        (ValueFormat::Text, Value::Bytes(text)) => json!(String::from_utf8_lossy(text)),
         (_, Value::Bytes(bytes)) => json!(hex(bytes)),
         (_, Value::Bool(value)) => json!(value),
         (_, Value::Ulong(number)) => json!(number),
@@ -118,56 +148,50 @@ pub(crate) fn to_json_member(attribute: AttributeType, value: &Value) -> Option<
     Some((name, json))
 }
 
-/// Returns true if the attribute is a boolean.
-pub(crate) fn is_flag(attribute: AttributeType) -> bool {
-    KNOWN.iter().any(|(_, known, form)| *known == attribute && matches!(form, Form::Bool))
+/// Returns cloudhsm-cli's name for a key type.
+pub(crate) fn key_type_name(key_type: KeyType) -> &'static str {
+    // `serves` lets a key type that is specific to one HMAC mechanism match `generic-secret`.
+    KEY_TYPES.iter().find(|(_, known)| key_type.serves(*known)).map_or("other", |(name, _)| name)
 }
 
-/// Returns the name of an attribute.
-pub(crate) fn name(attribute: AttributeType) -> &'static str {
-    KNOWN.iter().find(|(_, known, _)| *known == attribute).map_or("other", |(name, _, _)| name)
+/// Returns the name that commands print for an object class.
+pub(crate) fn class_name(class: ObjectClass) -> &'static str {
+    if class == ObjectClass::Certificate {
+        return "certificate";
+    }
+    CLASSES.iter().find(|(_, known)| *known == class).map_or("other", |(name, _)| name)
 }
 
-/// Returns the values that an attribute can have, if they have names.
-pub(crate) fn choices(name: &str) -> Vec<&'static str> {
-    match KNOWN.iter().find(|(known, _, _)| *known == name).map(|(_, _, form)| form) {
-        Some(Form::Bool) => vec!["true", "false"],
-        Some(Form::Class) => CLASSES.map(|(name, _)| name).into(),
-        Some(Form::KeyType) => KEY_TYPES.map(|(name, _)| name).into(),
-        Some(Form::Curve) => CURVES.map(|(name, _)| name).into(),
-        _ => Vec::new(),
+/// Returns the size of a key in bits, or `None` for the post-quantum types, which have a parameter set
+/// instead.
+pub(crate) fn bits(info: &ObjectInfo) -> Option<u32> {
+    match (info.class, info.key_type) {
+        (_, Some(KeyType::MlDsa | KeyType::MlKem | KeyType::SlhDsa)) => None,
+        (ObjectClass::SecretKey, _) => Some(info.size * 8),
+        _ => Some(info.size),
     }
 }
 
-/// Parses the name and the value of an attribute.
+/// Parses an attribute from its name and value on the command line.
 pub(crate) fn parse(name: &str, value: &str) -> Result<(AttributeType, Value), CliError> {
-    let Some((_, attribute, form)) = KNOWN.iter().find(|(known, _, _)| *known == name) else {
-        return Err(CliError::new(ErrorCode::Usage, format!("there is no attribute {name:?}. {}", names())));
+    let Some((attribute, format)) = find_by_name(name) else {
+        let message = format!("there is no attribute {name:?}. {}", list_known_names());
+        return Err(CliError::new(ErrorCode::Usage, message));
     };
-    Ok((*attribute, parse_value(*form, value).ok_or_else(|| wrong_value(name, value))?))
+
+    let value = parse_value(format, value).ok_or_else(|| invalid_value_error(name, value))?;
+    Ok((attribute, value))
 }
 
-fn wrong_value(name: &str, value: &str) -> CliError {
-    let error = CliError::new(ErrorCode::Usage, format!("{value:?} can't be the value of {name}"));
-    let name = name.trim_start_matches("attr.");
-
-    let sentence = if name == "id" {
-        format!("Write an ID in hexadecimal. This text is {}.", hex(value.as_bytes()))
-    } else if choices(name).is_empty() {
-        return error;
-    } else {
-        format!("Write one of: {}.", choices(name).join(", "))
-    };
-    error.with_hint(Hint::new(sentence))
-}
-
-/// Parses a list of `NAME=VALUE` into a template.
-pub(crate) fn template(texts: &[String]) -> Result<Attributes, CliError> {
+/// Parses `NAME=VALUE` arguments into a template. Each attribute may occur only once.
+pub(crate) fn template(arguments: &[String]) -> Result<Attributes, CliError> {
     let mut template = Attributes::new();
-    for text in texts {
-        let (name, value) = text.split_once('=').ok_or_else(|| {
-            CliError::new(ErrorCode::Usage, format!("the attribute {text:?} has no =; it's NAME=VALUE"))
-        })?;
+    for argument in arguments {
+        let Some((name, value)) = argument.split_once('=') else {
+            let message = format!("the attribute {argument:?} has no =; it's NAME=VALUE");
+            return Err(CliError::new(ErrorCode::Usage, message));
+        };
+
         let (attribute, value) = parse(name, value)?;
         if template.contains(attribute) {
             return Err(CliError::new(ErrorCode::Usage, format!("the attribute {name} is given twice")));
@@ -177,18 +201,15 @@ pub(crate) fn template(texts: &[String]) -> Result<Attributes, CliError> {
     Ok(template)
 }
 
-/// Returns the value of `CKA_EC_PARAMS` for the name of a curve.
+/// Returns the value of `CKA_EC_PARAMS` for a named curve.
 pub(crate) fn curve(name: &str) -> Result<Value, CliError> {
-    parse("curve", name).map(|(_, value)| value).map_err(|_| {
-        let names: Vec<&str> = CURVES.iter().map(|(name, _)| *name).collect();
-        CliError::new(
-            ErrorCode::Usage,
-            format!("there is no curve {name:?}; curves are {}", names.join(", ")),
-        )
+    parse_value(ValueFormat::Curve, name).ok_or_else(|| {
+        let message = format!("there is no curve {name:?}; curves are {}", choices("curve").join(", "));
+        CliError::new(ErrorCode::Usage, message)
     })
 }
 
-/// Returns the type of keys on a curve.
+/// Returns the PKCS#11 key type of keys on a named curve.
 pub(crate) fn curve_type(name: &str) -> KeyType {
     match name {
         "ed25519" | "ed448" => KeyType::EcEdwards,
@@ -197,43 +218,33 @@ pub(crate) fn curve_type(name: &str) -> KeyType {
     }
 }
 
-/// Parses hexadecimal digits, with or without 0x before them.
+/// Parses hexadecimal digits with an optional `0x` prefix.
 pub(crate) fn parse_hex(text: &str) -> Result<Blob, CliError> {
-    let bytes = strongroom_model::parse_hex(text.strip_prefix("0x").unwrap_or(text));
-    bytes.map(Blob::from).ok_or_else(|| {
+    decode_hex(text).map(Blob::from).ok_or_else(|| {
         CliError::new(ErrorCode::Usage, format!("{text:?} isn't hexadecimal; it looks like 0x01af"))
     })
 }
 
-fn names() -> String {
-    let names: Vec<&str> = KNOWN.iter().map(|(name, _, _)| *name).collect();
-    format!("Attributes: {}", names.join(", "))
+/// Formats bytes in hexadecimal with a `0x` prefix.
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    format!("0x{}", strongroom_model::hex(bytes))
 }
 
-/// Returns the name of a key type.
-pub(crate) fn key_type_name(key_type: KeyType) -> &'static str {
-    // Keys for one HMAC mechanism are shown as generic secrets.
-    KEY_TYPES.iter().find(|(_, known)| key_type.serves(*known)).map_or("other", |(name, _)| name)
-}
-
-/// Returns the name of an object class.
-pub(crate) fn class_name(class: ObjectClass) -> &'static str {
-    if class == ObjectClass::Certificate {
-        return "certificate";
+/// Percent-encodes a label or an ID for a URI or a file name. Only the unreserved characters of RFC 3986,
+/// section 2.3, are kept.
+pub(crate) fn percent_encoded(bytes: &[u8]) -> String {
+    let mut text = String::new();
+    for &byte in bytes {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            text.push(byte.into());
+        } else {
+            let _ = write!(text, "%{byte:02X}");
+        }
     }
-    CLASSES.iter().find(|(_, known)| *known == class).map_or("other", |(name, _)| name)
+    text
 }
 
-/// Returns the size of a key in bits, or `None` if its size is the number of a parameter set.
-pub(crate) fn bits(info: &ObjectInfo) -> Option<u32> {
-    match (info.class, info.key_type) {
-        (_, Some(KeyType::MlDsa | KeyType::MlKem | KeyType::SlhDsa)) => None,
-        (ObjectClass::SecretKey, _) => Some(info.size * 8),
-        _ => Some(info.size),
-    }
-}
-
-/// A filter for keys. A key must match the reference and all attributes.
+/// The key filter of a command. A key must match the reference, if there is one, and all attributes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Filter {
     pub(crate) reference: Option<u64>,
@@ -241,55 +252,93 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
-    pub(crate) fn parse(texts: &[String]) -> Result<Self, CliError> {
+    /// Parses arguments of the format `attr.NAME=VALUE` or `key-reference=0x...`.
+    pub(crate) fn parse(arguments: &[String]) -> Result<Self, CliError> {
         let mut filter = Self::default();
-        for text in texts {
-            let Some((name, value)) = text.split_once('=') else {
-                return Err(CliError::new(ErrorCode::Usage, format!("the filter {text:?} has no =; {HOW}")));
-            };
-            if name == "key-reference" {
-                let digits = value.trim_start_matches("0x");
-                let reference = u64::from_str_radix(digits, 16).map_err(|_| {
-                    CliError::new(
-                        ErrorCode::Usage,
-                        format!("{value:?} isn't a key reference; one looks like 0x000000000000002a"),
-                    )
-                })?;
-                filter.reference = Some(reference);
-                continue;
-            }
-            let known =
-                name.strip_prefix("attr.").and_then(|name| KNOWN.iter().find(|(known, _, _)| *known == name));
-            let Some((_, attribute, form)) = known else {
-                return Err(CliError::new(
-                    ErrorCode::Usage,
-                    format!("the filter {text:?} names no attribute; {HOW}. {}", names()),
-                ));
-            };
-            let value = parse_value(*form, value).ok_or_else(|| wrong_value(name, value))?;
-            filter.template.set(*attribute, value);
+        for argument in arguments {
+            filter.add_condition(argument)?;
         }
         Ok(filter)
     }
+
+    fn add_condition(&mut self, condition: &str) -> Result<(), CliError> {
+        let Some((name, value)) = condition.split_once('=') else {
+            let message = format!("the filter {condition:?} has no =; {FILTER_SYNTAX}");
+            return Err(CliError::new(ErrorCode::Usage, message));
+        };
+
+        if name == "key-reference" {
+            self.reference = Some(parse_key_reference(value)?);
+            return Ok(());
+        }
+
+        let Some((attribute, format)) = name.strip_prefix("attr.").and_then(find_by_name) else {
+            let message = format!(
+                "the filter {condition:?} names no attribute; {FILTER_SYNTAX}. {}",
+                list_known_names()
+            );
+            return Err(CliError::new(ErrorCode::Usage, message));
+        };
+        let value = parse_value(format, value).ok_or_else(|| invalid_value_error(name, value))?;
+        self.template.set(attribute, value);
+        Ok(())
+    }
 }
 
-const HOW: &str = "a filter is attr.NAME=VALUE or key-reference=0x...";
+fn find_by_name(name: &str) -> Option<(AttributeType, ValueFormat)> {
+    let (_, attribute, format) = KNOWN.iter().find(|(known_name, ..)| *known_name == name)?;
+    Some((*attribute, *format))
+}
 
-fn parse_value(form: Form, text: &str) -> Option<Value> {
-    Some(match form {
-        Form::Bool => Value::Bool(text.parse().ok()?),
-        Form::Text => Value::from(text.as_bytes()),
-        Form::Number => Value::Ulong(text.parse().ok()?),
-        Form::Hex => Value::from(strongroom_model::parse_hex(text.strip_prefix("0x").unwrap_or(text))?),
-        Form::Class => Value::Ulong(CLASSES.iter().find(|(name, _)| *name == text)?.1.to_ck()),
-        Form::KeyType => Value::Ulong(KEY_TYPES.iter().find(|(name, _)| *name == text)?.1.to_ck()),
-        Form::Curve => Value::from(CURVES.iter().find(|(name, _)| *name == text)?.1),
+fn find_by_type(attribute: AttributeType) -> Option<(&'static str, ValueFormat)> {
+    let (name, _, format) = KNOWN.iter().find(|(_, known_type, _)| *known_type == attribute)?;
+    Some((name, *format))
+}
+
+fn parse_key_reference(text: &str) -> Result<u64, CliError> {
+    u64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| {
+        let message = format!("{text:?} isn't a key reference; one looks like 0x000000000000002a");
+        CliError::new(ErrorCode::Usage, message)
     })
 }
 
-/// Formats bytes in hexadecimal, with 0x in front.
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    format!("0x{}", strongroom_model::hex(bytes))
+fn parse_value(format: ValueFormat, text: &str) -> Option<Value> {
+    Some(match format {
+        ValueFormat::Bool => Value::Bool(text.parse().ok()?),
+        ValueFormat::Text => Value::from(text.as_bytes()),
+        ValueFormat::Number => Value::Ulong(text.parse().ok()?),
+        ValueFormat::Hex => Value::from(decode_hex(text)?),
+        ValueFormat::Class => Value::Ulong(CLASSES.iter().find(|(name, _)| *name == text)?.1.to_ck()),
+        ValueFormat::KeyType => Value::Ulong(KEY_TYPES.iter().find(|(name, _)| *name == text)?.1.to_ck()),
+        ValueFormat::Curve => Value::from(CURVES.iter().find(|(name, _)| *name == text)?.1),
+    })
+}
+
+fn decode_hex(text: &str) -> Option<Vec<u8>> {
+    strongroom_model::parse_hex(text.strip_prefix("0x").unwrap_or(text))
+}
+
+/// Returns the error for a value that an attribute can't have. `name` may have a filter's `attr.` prefix.
+fn invalid_value_error(name: &str, value: &str) -> CliError {
+    let error = CliError::new(ErrorCode::Usage, format!("{value:?} can't be the value of {name}"));
+
+    let name = name.trim_start_matches("attr.");
+    if name == "id" {
+        let hint = format!("Write an ID in hexadecimal. This text is {}.", hex(value.as_bytes()));
+        return error.with_hint(Hint::new(hint));
+    }
+
+    let choices = choices(name);
+    if choices.is_empty() {
+        return error;
+    }
+    error.with_hint(Hint::new(format!("Write one of: {}.", choices.join(", "))))
+}
+
+/// Returns the sentence that lists all attribute names in an error message.
+fn list_known_names() -> String {
+    let names: Vec<&str> = KNOWN.iter().map(|(name, _, _)| *name).collect();
+    format!("Attributes: {}", names.join(", "))
 }
 
 #[cfg(test)]
@@ -330,15 +379,15 @@ mod tests {
 
     #[test]
     fn listed_values_are_valid_filters() {
-        for (name, attribute, form) in KNOWN {
-            let value = match form {
-                Form::Bool => Value::Bool(true),
-                Form::Text => Value::from(&b"some text"[..]),
-                Form::Number => Value::Ulong(2048),
-                Form::Hex => Value::from(&[1, 0, 1][..]),
-                Form::Class => Value::Ulong(ObjectClass::SecretKey.to_ck()),
-                Form::KeyType => Value::Ulong(KeyType::Aes.to_ck()),
-                Form::Curve => Value::from(CURVES[1].1),
+        for (name, attribute, format) in KNOWN {
+            let value = match format {
+                ValueFormat::Bool => Value::Bool(true),
+                ValueFormat::Text => Value::from(&b"some text"[..]),
+                ValueFormat::Number => Value::Ulong(2048),
+                ValueFormat::Hex => Value::from(&[1, 0, 1][..]),
+                ValueFormat::Class => Value::Ulong(ObjectClass::SecretKey.to_ck()),
+                ValueFormat::KeyType => Value::Ulong(KeyType::Aes.to_ck()),
+                ValueFormat::Curve => Value::from(CURVES[1].1),
             };
             let (shown_name, json) = to_json_member(*attribute, &value).unwrap();
             assert_eq!(shown_name, *name);

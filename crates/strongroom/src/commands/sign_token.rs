@@ -33,8 +33,8 @@ pub(super) fn approve(arguments: &Approve) -> Result<Output, CliError> {
 }
 
 fn saved_key(selector: &ClusterSelector, approver: &UserName) -> Result<SigningKey, CliError> {
-    let (home, config) = selector::find(selector)?;
-    let cluster = selector::select_cluster(config, selector.cluster.as_deref())?.name;
+    let (home, config) = selector::find_cluster(selector)?;
+    let cluster = config.name;
 
     let secrets = Secrets::load_if_readable(&home)?;
     let Some(key) = secrets.approval_key(&cluster, approver) else {

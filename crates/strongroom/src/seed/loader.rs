@@ -1,4 +1,5 @@
-//! Creates the objects that a token lacks of some entries, for `--seed` and for `key import file`.
+//! Creates the keys and certificates of seed entries that are missing from a token, for `--seed` and for
+//! `key import file`.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -12,36 +13,40 @@ use strongroom_seed::{Comparison, Entry, KeyMaterial, KeySource, KeySpec, Stored
 use strongroom_wire::{Extras, Request};
 
 use super::public_files;
-use crate::commands::key::{find_objects, id};
+use crate::attributes::key_id;
 use crate::error::{CliError, ErrorCode};
 use crate::output::quoted_label;
 use crate::session::Session;
 
-/// A login to one token, and what the token has of each entry.
+/// Loads seed entries into one token, and can undo the load if it fails.
 pub(crate) struct Loader<'a> {
     session: Session,
     profile: Profile,
-    /// Each entry with the words that begin a message about it.
+    /// The entries, each with the location that prefixes messages about it.
     entries: &'a [(String, Entry)],
+    /// For each entry, which of its objects the token already has.
     comparisons: Vec<Comparison>,
     /// The token objects that this loader has created.
     created: Vec<ObjectInfo>,
 }
 
 impl<'a> Loader<'a> {
-    /// Compares the entries with the token, and changes nothing. `hint` follows the message about an object
-    /// that is in the way.
+    /// Compares the entries with the token's objects, without changing anything.
+    ///
+    /// If an existing object conflicts with an entry, `conflict_advice` is appended to the error.
     pub(crate) fn new(
         session: Session,
         entries: &'a [(String, Entry)],
-        hint: &str,
+        conflict_advice: &str,
     ) -> Result<Self, CliError> {
         let profile = session.profile_settings()?.profile;
         let mut loader = Self { session, profile, entries, comparisons: Vec::new(), created: Vec::new() };
 
-        for (place, entry) in entries {
-            let comparison = entry.compare(&loader.objects_of(entry)?, profile).map_err(|problem| {
-                CliError::new(ErrorCode::Key, problem.to_string()).at_location(place).with_advice(hint)
+        for (location, entry) in entries {
+            let comparison = entry.compare(&loader.stored_objects(entry)?, profile).map_err(|conflict| {
+                CliError::new(ErrorCode::Key, conflict.to_string())
+                    .at_location(location)
+                    .with_advice(conflict_advice)
             })?;
             loader.comparisons.push(comparison);
         }
@@ -50,22 +55,27 @@ impl<'a> Loader<'a> {
 
     /// Creates the missing objects. After a failure, the caller should call [`Self::undo`].
     pub(crate) fn load(&mut self) -> Result<(), CliError> {
-        for ((place, entry), comparison) in self.entries.iter().zip(std::mem::take(&mut self.comparisons)) {
-            self.complete(entry, &comparison).map_err(|error| error.at_location(place))?;
+        for ((location, entry), comparison) in self.entries.iter().zip(std::mem::take(&mut self.comparisons))
+        {
+            self.create_missing(entry, &comparison).map_err(|error| error.at_location(location))?;
             self.comparisons.push(comparison);
         }
 
-        // The issuers come last, because a later entry can have one of them as its own certificate.
+        // Issuer certificates are stored last, because one entry's issuer can be a later entry's own
+        // certificate.
         let mut seen = HashSet::new();
-        for (place, entry) in self.entries {
-            for issuer in entry.issuers.iter().filter(|issuer| seen.insert(issuer.der())) {
-                self.add_issuer(issuer).map_err(|error| error.at_location(place))?;
+        for (location, entry) in self.entries {
+            for issuer in &entry.issuers {
+                if seen.insert(issuer.der()) {
+                    self.add_issuer(issuer).map_err(|error| error.at_location(location))?;
+                }
             }
         }
         Ok(())
     }
 
-    /// Destroys the objects that [`Self::load`] has created, and adds those that remain to its error.
+    /// Destroys the objects that [`Self::load`] created before it failed with `error`. Returns that error,
+    /// extended by the number of objects that couldn't be destroyed.
     pub(crate) fn undo(&mut self, error: CliError) -> CliError {
         let mut remaining = 0;
         while let Some(ObjectInfo { handle, .. }) = self.created.pop() {
@@ -77,13 +87,11 @@ impl<'a> Loader<'a> {
         if remaining == 0 {
             return error;
         }
-        error.with_advice(&format!(
-            "{remaining} of the new objects in cluster {} can't be destroyed",
-            self.session.cluster()
-        ))
+        let cluster = self.session.cluster();
+        error.with_advice(&format!("{remaining} of the new objects in cluster {cluster} can't be destroyed"))
     }
 
-    /// Writes the public keys and certificates that the token has of the entries.
+    /// Writes the public key and the certificate chain of each entry to files in `directory`.
     pub(crate) fn write_public_files(&self, directory: &Path) -> Result<(), CliError> {
         for (_, entry) in self.entries {
             let (public_key, certificate) = self.public_parts(entry)?;
@@ -95,15 +103,15 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    /// Returns a warning for each entry whose objects existed with other flags, after the entry's place.
+    /// Returns a location and a warning for each entry whose objects already existed with different flags.
     pub(crate) fn warnings(&self) -> Vec<(&str, String)> {
         let mut warnings = Vec::new();
-        for ((place, entry), comparison) in self.entries.iter().zip(&self.comparisons) {
+        for ((location, entry), comparison) in self.entries.iter().zip(&self.comparisons) {
             if !comparison.different_flags.is_empty() {
                 let flags = comparison.different_flags.join(", ");
                 let label = quoted_label(&entry.label);
-                warnings
-                    .push((place.as_str(), format!("{label} exists, and keeps other values for {flags}")));
+                let warning = format!("{label} exists, and keeps other values for {flags}");
+                warnings.push((location.as_str(), warning));
             }
         }
         warnings
@@ -118,10 +126,13 @@ impl<'a> Loader<'a> {
         &self.session
     }
 
-    fn complete(&mut self, entry: &Entry, comparison: &Comparison) -> Result<(), CliError> {
+    /// Creates those objects of one entry that the token doesn't have yet.
+    fn create_missing(&mut self, entry: &Entry, comparison: &Comparison) -> Result<(), CliError> {
+        // An interrupted load can leave a self-signed certificate whose generated key is lost.
         if let Some(StoredObject { info: ObjectInfo { handle, .. }, .. }) = comparison.orphan {
             self.session.call_for_object(handle, &Request::Destroy { handle })?;
         }
+
         let mut missing = entry.classes();
         missing.retain(|class| comparison.get(*class).is_none());
         if missing.is_empty() {
@@ -129,75 +140,80 @@ impl<'a> Loader<'a> {
         }
 
         let id = self.choose_id(entry, comparison)?;
-        let own_key;
+        let local_key;
         let key = match &entry.key {
             None => None,
             Some(KeySource::Imported(key)) => Some(key),
             Some(KeySource::Generated(spec)) => {
-                own_key = match comparison.get(PrivateKey).and_then(StoredObject::public_key_info) {
+                local_key = match comparison.get(PrivateKey).and_then(StoredObject::public_key_info) {
                     Some(info) => KeyMaterial::public(&info)?,
+                    // A self-signed certificate is signed in this process, so its key must be generated here
+                    // too.
                     None if missing.contains(&ObjectClass::Certificate) => KeyMaterial::generate(spec)?,
-                    None => return self.generate(entry, spec, &id),
+                    None => return self.generate_in_cluster(entry, spec, &id),
                 };
-                Some(&own_key)
+                Some(&local_key)
             }
         };
 
-        // `Entry::compare` relies on this order to finish an interrupted entry.
+        // `Entry::compare` relies on this order to recognize an entry whose creation was interrupted.
         for class in [ObjectClass::Certificate, SecretKey, PrivateKey, PublicKey] {
             if missing.contains(&class) {
                 let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
                 let content = entry.content(class, key, now)?;
-                self.create(joined(entry.template(class, &id, self.profile), content))?;
+                self.create(merged(entry.template(class, &id, self.profile), content))?;
             }
         }
         Ok(())
     }
 
-    /// Returns the ID that all objects of an entry share.
+    /// Returns the `CKA_ID` that all objects of an entry share.
     fn choose_id(&self, entry: &Entry, comparison: &Comparison) -> Result<Blob, CliError> {
-        let stored = comparison.present.first().and_then(|object| object.attributes.bytes(A::ID));
-        if let Some(id) = entry.id.as_deref().or(stored) {
+        let stored_id = comparison.present.first().and_then(|object| object.attributes.bytes(A::ID));
+        if let Some(id) = entry.id.as_deref().or(stored_id) {
             return Ok(id.into());
         }
-        let Some(id) = entry.public_key_info().map(|info| id::of_public_key(&info)) else {
-            return Ok(id::random());
+        let Some(id) = entry.public_key_info().map(|info| key_id::from_public_key(&info)) else {
+            return Ok(key_id::random());
         };
 
-        // Java refuses a whole token on which two private keys or two certificates have one ID.
-        let with_id = find_objects(&self.session, &Attributes::new().with(A::ID, id.clone()))?;
-        let is_taken = with_id.iter().any(|object| entry.classes().contains(&object.class));
-        Ok(if is_taken { id::random() } else { id })
+        // Java's PKCS#11 key store requires unique IDs among a token's private keys, and among its
+        // certificates. Otherwise the whole token is rejected.
+        let with_same_id = self.session.find_objects(&Attributes::new().with(A::ID, id.clone()))?;
+        let is_taken = with_same_id.iter().any(|object| entry.classes().contains(&object.class));
+        Ok(if is_taken { key_id::random() } else { id })
     }
 
-    /// Lets the cluster generate a key.
-    fn generate(&mut self, entry: &Entry, spec: &KeySpec, id: &[u8]) -> Result<(), CliError> {
+    /// Has a node generate the entry's secret key or key pair.
+    fn generate_in_cluster(&mut self, entry: &Entry, spec: &KeySpec, id: &[u8]) -> Result<(), CliError> {
         let mechanism = spec.mechanism();
         if entry.classes() == [SecretKey] {
-            let template = joined(entry.template(SecretKey, id, self.profile), spec.parameters());
-            self.created
-                .push(self.session.call(&Request::GenerateKey { mechanism, template })?.into_object()?);
+            let template = merged(entry.template(SecretKey, id, self.profile), spec.parameters());
+            let key = self.session.call(&Request::GenerateKey { mechanism, template })?.into_object()?;
+            self.created.push(key);
             return Ok(());
         }
 
-        // A node can need seconds for a pair, and goes on if this process is killed. A repeated command would
-        // then add a second pair. So the pair begins as session keys, if its flags allow that.
-        let mut public = joined(entry.template(PublicKey, id, self.profile), spec.parameters());
+        // Generating a pair can take seconds, and the node continues even if this process is killed. Running
+        // the command again would then add a second pair. To prevent that, the pair is generated as session
+        // keys and persisted afterwards, unless the keys are unmodifiable.
+        let mut public = merged(entry.template(PublicKey, id, self.profile), spec.parameters());
         let mut private = entry.template(PrivateKey, id, self.profile);
-        let is_fixed = private.bool(A::MODIFIABLE) == Some(false);
-        public.set(A::TOKEN, is_fixed);
-        private.set(A::TOKEN, is_fixed);
+        let is_unmodifiable = private.bool(A::MODIFIABLE) == Some(false);
+        public.set(A::TOKEN, is_unmodifiable);
+        private.set(A::TOKEN, is_unmodifiable);
 
         let request = Request::GeneratePair { mechanism, public, private };
         let (public, private) = self.session.call(&request)?.into_pair()?;
         for ObjectInfo { handle, .. } in [private, public] {
-            self.created
-                .push(self.session.call_for_object(handle, &Request::Persist { handle })?.into_object()?);
+            let key = self.session.call_for_object(handle, &Request::Persist { handle })?.into_object()?;
+            self.created.push(key);
         }
         Ok(())
     }
 
-    /// Stores a certificate of a chain under its subject, unless the user has it under any label.
+    /// Stores an issuer's certificate with its subject as the label, unless the user already has the
+    /// certificate under any label.
     fn add_issuer(&mut self, issuer: &Certificate) -> Result<(), CliError> {
         if !self.own_objects(&issuer.attributes())?.is_empty() {
             return Ok(());
@@ -205,25 +221,26 @@ impl<'a> Loader<'a> {
 
         let label: String = issuer.subject().chars().take(CLOUDHSM_LABEL).collect();
         let template = issuer.attributes().with(A::TOKEN, true).with(A::LABEL, label.as_bytes());
-        self.create(template.with(A::ID, id::of_certificate(issuer)))
+        self.create(template.with(A::ID, key_id::from_certificate(issuer)))
     }
 
     fn create(&mut self, template: Attributes) -> Result<(), CliError> {
-        // Under `cloudhsm`, only a library with this option may store certificates.
+        // With the `cloudhsm` profile, only a library that has certificate storage enabled may store
+        // certificates.
         let extras = Extras { library: Library::Pkcs11WithCertificates, ..Extras::default() };
-        self.created.push(
-            self.session.call_with_extras(None, &extras, &Request::Create { template })?.into_object()?,
-        );
+        let object =
+            self.session.call_with_extras(None, &extras, &Request::Create { template })?.into_object()?;
+        self.created.push(object);
         Ok(())
     }
 
-    /// Returns the public key and the certificate of an entry. Only the token knows generated ones.
+    /// Returns the public key and the certificate of an entry. Generated ones are read back from the token.
     fn public_parts(&self, entry: &Entry) -> Result<(Option<Vec<u8>>, Option<Certificate>), CliError> {
         if !entry.has_generated_public_part() {
             return Ok((entry.public_key_info(), entry.certificate.clone()));
         }
 
-        let stored = entry.compare(&self.objects_of(entry)?, self.profile).map_err(|problem| {
+        let stored = entry.compare(&self.stored_objects(entry)?, self.profile).map_err(|problem| {
             let label = quoted_label(&entry.label);
             CliError::new(ErrorCode::Key, format!("another client has changed {label} meanwhile: {problem}"))
         })?;
@@ -231,38 +248,41 @@ impl<'a> Loader<'a> {
         Ok((public_key, stored.get(ObjectClass::Certificate).and_then(StoredObject::certificate)))
     }
 
-    /// Reads the user's keys and certificates that have the label of an entry.
-    fn objects_of(&self, entry: &Entry) -> Result<Vec<StoredObject>, CliError> {
+    /// Reads the logged-in user's keys and certificates that have the label of an entry.
+    fn stored_objects(&self, entry: &Entry) -> Result<Vec<StoredObject>, CliError> {
         let mut template = Attributes::new().with(A::LABEL, entry.label.as_bytes());
-        // Many clients create keys without a label, so only the ID can tell which one the entry means.
+        // Many clients create keys without a label, so an entry with an empty label is identified by its ID.
         if entry.label.is_empty()
             && let Some(id) = &entry.id
         {
             template.set(A::ID, id.clone());
         }
 
-        // Under `cloudhsm`, the check value of a generic secret can be searched for, but not read.
-        let mut checked = Vec::new();
-        if let Some(check_value) = entry.check_value() {
-            checked = find_objects(&self.session, &template.clone().with(A::CHECK_VALUE, &check_value[..]))?;
-        }
+        // With the `cloudhsm` profile, the check value of a generic secret can be searched for, but not read.
+        let with_check_value = match entry.check_value() {
+            Some(check_value) => {
+                self.session.find_objects(&template.clone().with(A::CHECK_VALUE, &check_value[..]))?
+            }
+            None => Vec::new(),
+        };
 
         let mut objects = Vec::new();
         for info in self.own_objects(&template)? {
             let attributes =
                 self.session.attributes(info.handle, &StoredObject::wanted_attributes(info.class))?;
-            let has_check_value = checked.iter().any(|found| found.handle == info.handle);
+            let has_check_value = with_check_value.iter().any(|found| found.handle == info.handle);
             objects.push(StoredObject { info, attributes, has_check_value });
         }
         Ok(objects)
     }
 
-    /// Finds token objects. Other users can create objects with any label, so theirs don't count.
+    /// Finds the token keys and certificates that the logged-in user owns. Other users' objects are ignored,
+    /// because any user can create an object with any label.
     fn own_objects(&self, template: &Attributes) -> Result<Vec<ObjectInfo>, CliError> {
         let user = self.session.require_login()?.user;
 
         let mut own = Vec::new();
-        for object in find_objects(&self.session, &template.clone().with(A::TOKEN, true))? {
+        for object in self.session.find_objects(&template.clone().with(A::TOKEN, true))? {
             let is_relevant = object.class.is_key() || object.class == ObjectClass::Certificate;
             if is_relevant && self.session.ownership(object.handle)?.owner.as_ref() == Some(&user) {
                 own.push(object);
@@ -272,6 +292,6 @@ impl<'a> Loader<'a> {
     }
 }
 
-fn joined(template: Attributes, more: Attributes) -> Attributes {
-    template.into_iter().chain(more).collect()
+fn merged(template: Attributes, additions: Attributes) -> Attributes {
+    template.into_iter().chain(additions).collect()
 }

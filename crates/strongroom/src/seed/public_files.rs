@@ -1,4 +1,5 @@
-//! The files with the public keys and certificates of a seed, for the other side of a test.
+//! Exports the public keys and certificates of a seed as PEM files, so that a test can verify signatures or
+//! encrypt data without the HSM.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -10,14 +11,16 @@ use strongroom_daemon_home::files::PUBLIC;
 use strongroom_daemon_home::{Home, HomeError};
 use strongroom_model::{Hash, hex};
 
-use crate::commands::key::percent_encoded;
+use crate::attributes::percent_encoded;
 use crate::error::{CliError, ErrorCode};
 use crate::system::files;
 
-/// The longest name of a file without its extension, in bytes. File systems allow 255.
-const MAX_STEM: usize = 200;
+/// The maximum length of a file name without its extension, in bytes. File systems allow 255 for the whole
+/// name.
+const MAX_STEM_LEN: usize = 200;
 
-/// Writes `LABEL.pem` with a public key, and `LABEL.crt` with a chain that isn't empty.
+/// Writes a public key to `LABEL.pem`, and its certificate chain, if there is one, to `LABEL.crt`. Files that
+/// already have the right content aren't touched.
 pub(super) fn write(
     directory: &Path,
     label: &str,
@@ -33,7 +36,7 @@ pub(super) fn write(
     let chain: String = chain.iter().map(|certificate| certificate.to_pem()).collect();
 
     for (extension, content) in [("pem", public_key), ("crt", chain)] {
-        let path = directory.join(format!("{}.{extension}", stem(label)));
+        let path = directory.join(format!("{}.{extension}", file_stem(label)));
         if !content.is_empty() && files::read(&path)?.as_deref() != Some(content.as_bytes()) {
             files::replace(&path, PUBLIC, content.as_bytes())?;
         }
@@ -41,7 +44,8 @@ pub(super) fn write(
     Ok(())
 }
 
-/// Removes the files of a deleted cluster, so that nobody takes them for those of a new one with its name.
+/// Removes the files of a deleted cluster, so that they can't be mistaken for those of a new cluster with the
+/// same name.
 pub(crate) fn remove(home: &Home, cluster: &str) -> Result<(), CliError> {
     let directory = home.public_files(cluster);
     match fs::remove_dir_all(&directory) {
@@ -52,12 +56,14 @@ pub(crate) fn remove(home: &Home, cluster: &str) -> Result<(), CliError> {
     }
 }
 
-fn stem(label: &str) -> String {
+/// Returns the file name for a label, without an extension. A label that is too long is truncated, and a hash
+/// of the whole label keeps the name unique.
+fn file_stem(label: &str) -> String {
     let encoded = percent_encoded(label.as_bytes());
-    if encoded.len() <= MAX_STEM {
+    if encoded.len() <= MAX_STEM_LEN {
         return encoded;
     }
 
     let hash = hex(&digest(Hash::Sha256, &[label.as_bytes()])[..8]);
-    format!("{}-{hash}", &encoded[..MAX_STEM - hash.len() - 1])
+    format!("{}-{hash}", &encoded[..MAX_STEM_LEN - hash.len() - 1])
 }

@@ -1,4 +1,6 @@
-//! The commands that help after a cluster has refused a request. They work as printed.
+//! Builds hints for rejected requests, mostly the commands that obtain a missing quorum approval.
+//!
+//! The suggested commands must work exactly as they are printed.
 
 use std::collections::BTreeSet;
 use std::env;
@@ -14,43 +16,46 @@ use crate::config::secrets::{Secrets, is_approval_key_replaced};
 use crate::error::{CliError, Hint};
 use crate::output::suggestions;
 use crate::system::files::quoted;
-use crate::tokens::QuorumToken;
+use crate::tokens::{QuorumToken, no_signatures_error};
 
-/// The parts of the user's command that an advised command repeats.
+/// The parts of the running command that a suggested command has to repeat.
 #[derive(Debug, Default)]
 pub(super) struct Invocation {
     access: Access,
+    /// Whether the command is meant for officers.
     needs_officer: bool,
     is_interactive: bool,
+    /// The quorum tokens that the command passes to the cluster.
     tokens: Vec<QuorumToken>,
 }
 
-/// What a quorum token is for.
+/// The quorum that protects an operation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct QuorumRequirement {
     service: Service,
+    /// The protected key, for the services `key-usage` and `key-management`.
     key: Option<Handle>,
-    /// How many users must approve.
+    /// The number of users who must approve.
     approvals: u8,
 }
 
 impl Invocation {
-    pub(super) fn new(access: &Access, usual: Role, is_interactive: bool) -> Self {
+    pub(super) fn new(access: &Access, default_role: Role, is_interactive: bool) -> Self {
         Self {
             access: access.clone(),
-            needs_officer: usual == Role::Admin,
+            needs_officer: default_role == Role::Admin,
             is_interactive,
             tokens: Vec::new(),
         }
     }
 
-    /// Returns a command line for the same cluster.
+    /// Returns the command line that runs `words` against the same cluster as the running command.
     fn command(&self, words: &str) -> String {
         let line = suggestions::command(words);
         if self.is_interactive { line.trim_start_matches("strongroom ").to_owned() } else { line }
     }
 
-    /// Returns a command line for the same cluster and the same login.
+    /// Returns the command line that runs `words` with the same cluster and login as the running command.
     fn command_with_login(&self, words: &str) -> String {
         let mut line = self.command(words);
         if let Some(user) = &self.access.login_username {
@@ -64,150 +69,191 @@ impl Invocation {
 }
 
 impl Session {
-    /// Adds a remedy to a node's refusal, if there is one.
+    /// Converts a node's rejection of `request`, and adds a hint if one is known.
+    ///
+    /// Errors while building the hint are ignored, because the rejection itself is more useful to the user.
     pub(super) fn with_hint(&self, error: Error, request: &Request) -> CliError {
-        let lacks_approval = Service::ALL.iter().any(|service| error.message == service.refusal());
-        // The refusal is more useful than a failure to explain it.
-        let remedy = if lacks_approval {
-            let tokens = self.protecting(request).unwrap_or_default();
-            self.how_to_get_approval(&tokens).ok().filter(|remedy| !remedy.commands.is_empty())
+        let is_approval_missing = Service::ALL.iter().any(|service| error.message == service.refusal());
+        let hint = if is_approval_missing {
+            let requirements = self.required_tokens(request).unwrap_or_default();
+            self.request_approval_hint(&requirements).ok().filter(|hint| !hint.commands.is_empty())
         } else if error.message.starts_with(Service::TOO_FEW_APPROVALS) {
-            self.how_to_complete_approval()
+            self.complete_approval_hint()
         } else if error.message == Service::INVALID_PAIR {
-            self.how_to_correct_signatures()
+            self.invalid_signature_hint()
         } else if error.code == ReturnCode::USER_NOT_LOGGED_IN {
-            self.how_to_be_officer()
+            self.officer_login_hint()
         } else {
             None
         };
 
-        CliError::from(error).with_hint(remedy)
+        CliError::from(error).with_hint(hint)
     }
 
-    /// Returns what passes the tokens with a request, and keeps their files for the remedy of a refusal.
+    /// Returns the extras that pass quorum tokens with a request. The session keeps the tokens, so that a
+    /// hint can name their files if the request is rejected.
     pub(crate) fn approval_extras(&self, tokens: Vec<QuorumToken>) -> Result<Extras, CliError> {
         let approvals: Vec<_> = tokens.iter().map(|token| token.approval.clone()).collect();
-        self.0.invocation.borrow_mut().tokens = tokens;
+        self.state.invocation.borrow_mut().tokens = tokens;
 
         if approvals.iter().any(|approval| approval.signatures.is_empty()) {
-            let error = CliError::verbatim("No token signatures provided");
-            return Err(error.with_hint(self.how_to_complete_approval()));
+            return Err(no_signatures_error().with_hint(self.complete_approval_hint()));
         }
         Ok(Extras { approvals, ..Extras::default() })
     }
 
-    /// Fails as a node would if changes to users need an approval. That saves the user typing a password
-    /// twice.
+    /// Fails with the error that a node would return if changes to users need a quorum. Checking early spares
+    /// the user typing a new password twice for a request that would be rejected.
     pub(crate) fn check_users_need_no_approval(&self) -> Result<(), CliError> {
-        let users = self.quorum_requirement(Service::User, None)?;
-        if self.require_login()?.role != Role::Admin || users.approvals <= 1 {
+        let requirement = self.quorum_requirement(Service::User, None)?;
+        if self.require_login()?.role != Role::Admin || requirement.approvals <= 1 {
             return Ok(());
         }
 
-        let remedy = self.how_to_get_approval(&[("--approval", users)])?;
-        Err(CliError::verbatim(Service::User.refusal()).with_hint(remedy))
+        let hint = self.request_approval_hint(&[("--approval", requirement)])?;
+        Err(CliError::verbatim(Service::User.refusal()).with_hint(hint))
     }
 
-    /// Returns the commands with which enough users approve a request, besides those who have signed it.
+    /// Queries how many approvals a service needs. `key` is required for the services that protect a key.
+    pub(crate) fn quorum_requirement(
+        &self,
+        service: Service,
+        key: Option<Handle>,
+    ) -> Result<QuorumRequirement, CliError> {
+        let approvals = match key {
+            Some(key) if service == Service::KeyUsage => self.ownership(key)?.terms.use_quorum,
+            Some(key) => self.ownership(key)?.terms.manage_quorum,
+            None => self.try_call(&Request::QuorumSettings)?.into_quorum_settings()?.of(service).unwrap_or(1),
+        };
+        Ok(QuorumRequirement { service, key, approvals })
+    }
+
+    /// Returns the commands that add the missing approvals to the token in `token_file`. `signers` have
+    /// approved already.
     pub(crate) fn approval_commands(
         &self,
-        file: &Path,
-        protected: QuorumRequirement,
+        token_file: &Path,
+        requirement: QuorumRequirement,
         signers: &BTreeSet<&UserName>,
     ) -> Result<Vec<String>, CliError> {
-        let mut approvers = self.approvers(protected)?;
+        let mut approvers = self.possible_approvers(requirement)?;
         approvers.retain(|user| !signers.contains(&user.name));
-        approvers.truncate(usize::from(protected.approvals).saturating_sub(signers.len()));
+        approvers.truncate(usize::from(requirement.approvals).saturating_sub(signers.len()));
 
         let secrets = Secrets::load_if_readable(self.home())?;
-        let invocation = self.0.invocation.borrow();
+        let invocation = self.state.invocation.borrow();
 
         let mut commands = Vec::new();
-        for UserInfo { name, quorum: has_key, .. } in approvers {
+        for UserInfo { name, quorum: has_registered_key, .. } in approvers {
             let key_file = format!("{name}.pem");
-            let own_key = format!("--private-key {key_file}");
-            if !has_key {
+            let key_option = format!("--private-key {key_file}");
+            if !has_registered_key {
                 if !Path::new(&key_file).exists() {
                     commands.push(format!("openssl genrsa -out {key_file} {}", ApproverKey::BITS));
                 }
-                let login = format!("--login-username {name} --login-role {}", protected.service.approvers());
-                commands.push(invocation.command(&format!("quorum register {own_key} {login}")));
+                let login =
+                    format!("--login-username {name} --login-role {}", requirement.service.approvers());
+                commands.push(invocation.command(&format!("quorum register {key_option} {login}")));
             }
 
-            let approve = format!("quorum approve {} --approver {name}", quoted(file));
-            let saved = secrets.approval_key(self.cluster(), &name);
-            let is_saved = has_key
-                && saved
+            let can_use_saved_key = has_registered_key
+                && secrets
+                    .approval_key(self.cluster(), &name)
                     .is_some_and(|key| !is_approval_key_replaced(self.home(), self.cluster(), &name, key));
-            commands.push(invocation.command(&if is_saved {
-                approve
-            } else {
-                format!("{approve} {own_key}")
-            }));
+            let mut approve = format!("quorum approve {} --approver {name}", quoted(token_file));
+            if !can_use_saved_key {
+                approve += &format!(" {key_option}");
+            }
+            commands.push(invocation.command(&approve));
         }
         Ok(commands)
     }
 
-    fn how_to_get_approval(&self, tokens: &[(&str, QuorumRequirement)]) -> Result<Hint, CliError> {
+    /// Returns the hint for a request that was sent without the quorum tokens that it needs. `requirements`
+    /// is the result of [`Self::required_tokens`].
+    fn request_approval_hint(&self, requirements: &[(&str, QuorumRequirement)]) -> Result<Hint, CliError> {
         let mut commands = Vec::new();
         let mut options = Vec::new();
-        for (&(option, protected), file) in tokens.iter().zip(unused_files()) {
-            let mut request = format!("quorum request {} --service {}", quoted(&file), protected.service);
-            if let Some(key) = protected.key {
+        for (&(option, requirement), file) in requirements.iter().zip(unused_token_files()) {
+            let mut request = format!("quorum request {} --service {}", quoted(&file), requirement.service);
+            if let Some(key) = requirement.key {
                 request += &format!(" --filter key-reference={}", key.reference());
             }
-            commands.push(self.0.invocation.borrow().command_with_login(&request));
-            commands.extend(self.approval_commands(&file, protected, &BTreeSet::new())?);
+
+            commands.push(self.state.invocation.borrow().command_with_login(&request));
+            commands.extend(self.approval_commands(&file, requirement, &BTreeSet::new())?);
             options.push(format!("{option} {}", quoted(&file)));
         }
 
-        let sentence = format!(
+        let message = format!(
             "Request it as {}, have it approved, and repeat this command with `{}`:",
             self.require_login()?.user,
             options.join(" ")
         );
-        Ok(Hint { message: sentence, commands: without_repetitions(commands) })
+        Ok(Hint { message, commands: deduplicated(commands) })
     }
 
-    /// Returns the commands that add the approvals which the command's tokens lack.
-    fn how_to_complete_approval(&self) -> Option<Hint> {
+    /// Returns the hint for quorum tokens that have too few approvals.
+    fn complete_approval_hint(&self) -> Option<Hint> {
         let mut commands = Vec::new();
-        for token in &self.0.invocation.borrow().tokens {
+        for token in &self.state.invocation.borrow().tokens {
             let (service, key) = token.subject()?;
-            let protected = self.quorum_requirement(service, key).ok()?;
-            commands.extend(self.approval_commands(&token.path, protected, &token.signers()).ok()?);
+            let requirement = self.quorum_requirement(service, key).ok()?;
+            commands.extend(self.approval_commands(&token.path, requirement, &token.signers()).ok()?);
+        }
+        if commands.is_empty() {
+            return None;
         }
 
-        let sentence = "Add the missing approvals, and repeat this command:".to_owned();
-        (!commands.is_empty()).then(|| Hint { message: sentence, commands: without_repetitions(commands) })
+        let message = "Add the missing approvals, and repeat this command:".to_owned();
+        Some(Hint { message, commands: deduplicated(commands) })
     }
 
-    /// Explains a wrong signature. Where commands imitate cloudhsm-cli, that refusal has other causes, too.
-    fn how_to_correct_signatures(&self) -> Option<Hint> {
+    /// Returns the hint for a quorum token with an invalid signature.
+    fn invalid_signature_hint(&self) -> Option<Hint> {
+        // A cluster that imitates cloudhsm-cli returns the same error for other causes too.
         if self.imitates_cloudhsm_cli().ok()? {
             return None;
         }
 
-        let invocation = self.0.invocation.borrow();
-        let sentence = format!(
+        let invocation = self.state.invocation.borrow();
+        Some(Hint::new(format!(
             "A signer can't approve this, or has used another key than the one that is registered in this cluster. \
              Request it again. An approver who has lost the key registers a new one with `{}`.",
             invocation.command("quorum register --private-key FILE --login-username NAME")
-        );
-        Some(Hint { message: sentence, commands: Vec::new() })
+        )))
     }
 
-    /// Returns the tokens that a request needs, each with the option that passes it.
-    fn protecting(&self, request: &Request) -> Result<Vec<(&'static str, QuorumRequirement)>, CliError> {
-        let protected = match request {
+    /// Returns the hint for a crypto user who has run a command for officers. This is common inside
+    /// `strongroom run`, whose environment logs every command in as a crypto user.
+    fn officer_login_hint(&self) -> Option<Hint> {
+        if !self.state.invocation.borrow().needs_officer || self.logged_in_user()?.role != Role::CryptoUser {
+            return None;
+        }
+
+        let saved_officer = Secrets::load_if_readable(self.home()).ok()?.first(self.cluster(), Role::Admin);
+        let mut message = match saved_officer {
+            Some(_) => "Add `--login-role admin`".to_owned(),
+            None => "Add `--login-role admin --login-username NAME`".to_owned(),
+        };
+        if env::var_os("STRONGROOM_OFFICER_PIN").is_some() {
+            message += ", or set `STRONGROOM_ROLE=admin STRONGROOM_PIN=$STRONGROOM_OFFICER_PIN`";
+        }
+        Some(Hint::new(message + "."))
+    }
+
+    /// Returns the quorum tokens that a request needs, each with the command-line option that passes it.
+    fn required_tokens(&self, request: &Request) -> Result<Vec<(&'static str, QuorumRequirement)>, CliError> {
+        let requirement = match request {
             Request::Wrap { wrapping, key, .. } => {
-                let both = [
-                    ("--payload-approval", self.for_wrapping(*key)?),
-                    ("--wrapping-approval", self.for_wrapping(*wrapping)?),
+                let mut requirements = vec![
+                    ("--payload-approval", self.wrap_requirement(*key)?),
+                    ("--wrapping-approval", self.wrap_requirement(*wrapping)?),
                 ];
-                return Ok(both.into_iter().filter(|(_, protected)| protected.approvals > 1).collect());
+                requirements.retain(|(_, requirement)| requirement.approvals > 1);
+                return Ok(requirements);
             }
-            Request::Unwrap { unwrapping, .. } => self.for_wrapping(*unwrapping)?,
+            Request::Unwrap { unwrapping, .. } => self.wrap_requirement(*unwrapping)?,
             Request::Sign { operation, .. } => {
                 self.quorum_requirement(Service::KeyUsage, Some(operation.key))?
             }
@@ -226,74 +272,40 @@ impl Session {
             | Request::InsertMaskedUser { .. } => self.quorum_requirement(Service::User, None)?,
             _ => return Ok(Vec::new()),
         };
-        Ok(vec![("--approval", protected)])
+        Ok(vec![("--approval", requirement)])
     }
 
-    /// Returns how many approvals a service needs.
-    pub(crate) fn quorum_requirement(
-        &self,
-        service: Service,
-        key: Option<Handle>,
-    ) -> Result<QuorumRequirement, CliError> {
-        let approvals = match key {
-            Some(key) if service == Service::KeyUsage => self.ownership(key)?.terms.use_quorum,
-            Some(key) => self.ownership(key)?.terms.manage_quorum,
-            None => self.try_call(&Request::QuorumSettings)?.into_quorum_settings()?.of(service).unwrap_or(1),
-        };
-        Ok(QuorumRequirement { service, key, approvals })
-    }
-
-    fn for_wrapping(&self, key: Handle) -> Result<QuorumRequirement, CliError> {
+    /// Queries the quorum for wrapping a key, or for wrapping or unwrapping with it.
+    fn wrap_requirement(&self, key: Handle) -> Result<QuorumRequirement, CliError> {
         let (service, approvals) = self.ownership(key)?.terms.wrap_quorum();
         Ok(QuorumRequirement { service, key: Some(key), approvals })
     }
 
-    /// Returns the users who may approve. Those with an approval key come first.
-    fn approvers(&self, protected: QuorumRequirement) -> Result<Vec<UserInfo>, CliError> {
+    /// Returns the users who may approve, starting with those who have registered an approval key.
+    fn possible_approvers(&self, requirement: QuorumRequirement) -> Result<Vec<UserInfo>, CliError> {
         let mut users = self.try_call(&Request::ListUsers)?.into_users()?;
-        users.retain(|user| user.role == protected.service.approvers());
+        users.retain(|user| user.role == requirement.service.approvers());
 
-        if let Some(key) = protected.key {
-            let Ownership { owner, terms } = self.ownership(key)?;
-            users.retain(|user| owner.as_ref() == Some(&user.name) || terms.share_with.contains(&user.name));
+        if let Some(key) = requirement.key {
+            let Ownership { owner, terms: acl } = self.ownership(key)?;
+            users.retain(|user| owner.as_ref() == Some(&user.name) || acl.share_with.contains(&user.name));
         }
 
         users.sort_by_key(|user| !user.quorum);
         Ok(users)
     }
-
-    /// Returns the owner of a key, and the users with whom it's shared.
-    pub(crate) fn ownership(&self, handle: Handle) -> Result<Ownership, CliError> {
-        Ok(self.try_call_for_object(handle, &Request::Ownership { handle })?.into_ownership()?)
-    }
-
-    /// Helps a crypto user who has run a command for officers, as each command under `run` is.
-    fn how_to_be_officer(&self) -> Option<Hint> {
-        if !self.0.invocation.borrow().needs_officer || self.logged_in_user()?.role != Role::CryptoUser {
-            return None;
-        }
-
-        let mut sentence =
-            match Secrets::load_if_readable(self.home()).ok()?.first(self.cluster(), Role::Admin) {
-                Some(_) => "Add `--login-role admin`".to_owned(),
-                None => "Add `--login-role admin --login-username NAME`".to_owned(),
-            };
-        if env::var_os("STRONGROOM_OFFICER_PIN").is_some() {
-            sentence += ", or set `STRONGROOM_ROLE=admin STRONGROOM_PIN=$STRONGROOM_OFFICER_PIN`";
-        }
-        Some(Hint::new(sentence + "."))
-    }
 }
 
-/// Keeps the first of equal commands. A user who approves two tokens must create and register only one key.
-fn without_repetitions(mut commands: Vec<String>) -> Vec<String> {
+/// Removes repeated commands, so that a user who approves two tokens creates and registers only one key.
+fn deduplicated(mut commands: Vec<String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
     commands.retain(|command| seen.insert(command.clone()));
     commands
 }
 
-/// Returns names for requests that no file in the working directory has.
-fn unused_files() -> impl Iterator<Item = PathBuf> {
+/// Yields the names `request.json`, `request-2.json` and so on, skipping files that exist in the working
+/// directory.
+fn unused_token_files() -> impl Iterator<Item = PathBuf> {
     let numbered = (2_u32..).map(|number| PathBuf::from(format!("request-{number}.json")));
     [PathBuf::from("request.json")].into_iter().chain(numbered).filter(|file| !file.exists())
 }

@@ -1,4 +1,4 @@
-//! Finds the user to log in as.
+//! Determines which user a command logs in as, and where that user's password comes from.
 
 use std::env::VarError;
 use std::fs::File;
@@ -13,15 +13,25 @@ use crate::config::secrets::Secrets;
 use crate::error::{CliError, ErrorCode};
 use crate::{cloudhsm_cli, input};
 
-/// The environment variables for a login: `user:password` and the role. The second pair is that of cloudhsm-cli.
-const LOGIN: [[&str; 2]; 2] = [["STRONGROOM_PIN", "STRONGROOM_ROLE"], ["CLOUDHSM_PIN", "CLOUDHSM_ROLE"]];
-/// The same variables for the cluster that a key or user is copied to.
-const DESTINATION: [[&str; 2]; 2] = [
-    ["DESTINATION_STRONGROOM_PIN", "DESTINATION_STRONGROOM_ROLE"],
-    ["DESTINATION_CLOUDHSM_PIN", "DESTINATION_CLOUDHSM_ROLE"],
+/// The names of a pair of environment variables that select a login.
+struct LoginVariables {
+    /// The variable whose value is `user:password`.
+    pin: &'static str,
+    role: &'static str,
+}
+
+/// The variables for a login, in order of precedence: Strongroom's own, then those of cloudhsm-cli.
+const LOGIN_VARIABLES: [LoginVariables; 2] = [
+    LoginVariables { pin: "STRONGROOM_PIN", role: "STRONGROOM_ROLE" },
+    LoginVariables { pin: "CLOUDHSM_PIN", role: "CLOUDHSM_ROLE" },
+];
+/// The counterpart of [`LOGIN_VARIABLES`] for the cluster that a key or a user is replicated to.
+const DESTINATION_VARIABLES: [LoginVariables; 2] = [
+    LoginVariables { pin: "DESTINATION_STRONGROOM_PIN", role: "DESTINATION_STRONGROOM_ROLE" },
+    LoginVariables { pin: "DESTINATION_CLOUDHSM_PIN", role: "DESTINATION_CLOUDHSM_ROLE" },
 ];
 
-/// A user, with the password if it's known.
+/// The user to log in as, with the password if it's known.
 #[derive(Clone)]
 pub(super) struct Identity {
     pub(super) role: Role,
@@ -29,57 +39,61 @@ pub(super) struct Identity {
     pub(super) password: Password,
 }
 
+/// A password with its origin, which decides what happens if the cluster rejects the password.
 #[derive(Clone)]
 pub(super) enum Password {
-    /// From the command line or the environment.
+    /// The caller has supplied the password, for example in an environment variable.
     Given(Zeroizing<String>),
-    /// From `secrets.json`.
+    /// The password is from `secrets.json`, and is removed from there if it's wrong.
     Saved(Zeroizing<String>),
+    /// The command has to prompt for the password.
     Unknown,
 }
 
 impl Session {
-    /// Returns the user that the command line or the environment names, or whom `up` created for the role `usual`.
-    pub(super) fn identity(&self, access: &Access, usual: Role) -> Result<Identity, CliError> {
-        if access.login_username.is_none()
-            && access.login_role.is_none()
-            && let Some(identity) = from_environment(LOGIN, usual)?
+    /// Returns the user that the command line names, or else the one that the environment names, or else the
+    /// user with `default_role` that `strongroom up` has created.
+    pub(super) fn identity(&self, access: &Access, default_role: Role) -> Result<Identity, CliError> {
+        if !access.names_login()
+            && let Some(identity) = from_environment(&LOGIN_VARIABLES, default_role)?
         {
             return Ok(identity);
         }
-        let role = access.login_role.unwrap_or(usual);
+
+        let role = access.login_role.unwrap_or(default_role);
         let mut secrets = Secrets::load_if_readable(self.home())?;
         let user = match &access.login_username {
             Some(user) => user.clone(),
-            None => secrets.first(self.cluster(), role).ok_or_else(|| self.no_saved_user(role))?,
+            None => secrets.first(self.cluster(), role).ok_or_else(|| self.no_saved_user_error(role))?,
         };
-        let password = secrets.user_mut(self.cluster(), role, &user);
-        if password.is_none() && access.login_username.is_none() {
-            return Err(self.no_saved_password(&user));
-        }
 
-        let password = password
-            .map_or(Password::Unknown, |known| Password::Saved(Zeroizing::new(known.password.clone())));
+        let password = match secrets.user_mut(self.cluster(), role, &user) {
+            Some(saved) => Password::Saved(Zeroizing::new(saved.password.clone())),
+            None if access.login_username.is_some() => Password::Unknown,
+            None => return Err(self.no_saved_password_error(&user)),
+        };
         Ok(Identity { role, user, password })
     }
 
-    /// Returns the same user for a cloned cluster. The password that is saved for this cluster comes first. A password of the
-    /// other cluster counts as given, so that nothing saved is removed if it's wrong here.
-    pub(super) fn same_as(&self, other: Identity) -> Result<Identity, CliError> {
-        match other {
-            Identity { role, user, password: Password::Saved(elsewhere) } => {
-                let mut secrets = Secrets::load_if_readable(self.home())?;
-                let password = match secrets.user_mut(self.cluster(), role, &user) {
-                    Some(known) => Password::Saved(Zeroizing::new(known.password.clone())),
-                    None => Password::Given(elsewhere),
-                };
-                Ok(Identity { role, user, password })
-            }
-            other => Ok(other),
-        }
+    /// Adapts an identity that may come from a clone of this cluster, preferring the password that is saved
+    /// for this cluster.
+    ///
+    /// A password that is saved only for the clone counts as [`Password::Given`], so that nothing is removed
+    /// from `secrets.json` if this cluster rejects it.
+    pub(super) fn with_own_saved_password(&self, identity: Identity) -> Result<Identity, CliError> {
+        let Identity { role, user, password: Password::Saved(clone_password) } = identity else {
+            return Ok(identity);
+        };
+
+        let mut secrets = Secrets::load_if_readable(self.home())?;
+        let password = match secrets.user_mut(self.cluster(), role, &user) {
+            Some(saved) => Password::Saved(Zeroizing::new(saved.password.clone())),
+            None => Password::Given(clone_password),
+        };
+        Ok(Identity { role, user, password })
     }
 
-    fn no_saved_password(&self, user: &UserName) -> CliError {
+    fn no_saved_password_error(&self, user: &UserName) -> CliError {
         let cluster = self.cluster();
         let message = format!(
             "the first crypto user of cluster {cluster} is {user}, whose new password isn't in {}. Add \
@@ -90,7 +104,7 @@ impl Session {
         CliError::new(ErrorCode::Login, message)
     }
 
-    fn no_saved_user(&self, role: Role) -> CliError {
+    fn no_saved_user_error(&self, role: Role) -> CliError {
         if cloudhsm_cli::is_invoked() {
             let message = format!(
                 "this command needs a login: set CLOUDHSM_ROLE={role} and CLOUDHSM_PIN=USER:PASSWORD"
@@ -99,43 +113,45 @@ impl Session {
         }
 
         let file = self.home().secrets();
-        let why = match File::open(&file) {
+        let reason = match File::open(&file) {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 "can be read only by its owner".to_owned()
             }
             _ => format!("has no {role} of cluster {}", self.cluster()),
         };
-        CliError::new(
-            ErrorCode::Login,
-            format!(
-                "there is no user to log in as: {} {why}. Log in with --login-username and --login-role, \
-                 or set STRONGROOM_PIN and STRONGROOM_ROLE",
-                file.display(),
-            ),
-        )
+        let message = format!(
+            "there is no user to log in as: {} {reason}. Log in with --login-username and --login-role, or set \
+             STRONGROOM_PIN and STRONGROOM_ROLE",
+            file.display(),
+        );
+        CliError::new(ErrorCode::Login, message)
     }
 }
 
-/// Returns the user that the environment names for the destination of a copy.
-pub(super) fn at_destination(usual: Role) -> Result<Option<Identity>, CliError> {
-    from_environment(DESTINATION, usual)
+/// Returns the user that the environment names for the destination of a replication.
+pub(super) fn for_destination(default_role: Role) -> Result<Option<Identity>, CliError> {
+    from_environment(&DESTINATION_VARIABLES, default_role)
 }
 
-/// Reads the first pair of variables that is set.
-fn from_environment(variables: [[&str; 2]; 2], usual: Role) -> Result<Option<Identity>, CliError> {
-    // `strongroom run` sets our own pair, which must not override a script's.
-    let variables = if cloudhsm_cli::is_invoked() { &variables[1..] } else { &variables };
-    for [pin_variable, role_variable] in variables {
-        let Some(pin) = variable(pin_variable)?.map(Zeroizing::new) else { continue };
-        let role = match variable(role_variable)? {
+/// Returns the user from the first pair of variables whose PIN is set.
+fn from_environment(
+    candidates: &[LoginVariables; 2],
+    default_role: Role,
+) -> Result<Option<Identity>, CliError> {
+    // `strongroom run` sets Strongroom's own variables, which must not override those that a script sets for
+    // cloudhsm-cli.
+    let candidates = if cloudhsm_cli::is_invoked() { &candidates[1..] } else { candidates };
+
+    for variables in candidates {
+        let Some(pin) = read_variable(variables.pin)?.map(Zeroizing::new) else { continue };
+        let role = match read_variable(variables.role)? {
             Some(role) => input::without_bom(&role).trim().parse()?,
-            None => usual,
+            None => default_role,
         };
+
         let Some((user, password)) = input::without_bom(&pin).split_once(':') else {
-            return Err(CliError::new(
-                ErrorCode::Password,
-                format!("{pin_variable} has no colon: write user:password"),
-            ));
+            let message = format!("{} has no colon: write user:password", variables.pin);
+            return Err(CliError::new(ErrorCode::Password, message));
         };
         let password = Password::Given(Zeroizing::new(password.to_string()));
         return Ok(Some(Identity { role, user: user.parse()?, password }));
@@ -143,8 +159,9 @@ fn from_environment(variables: [[&str; 2]; 2], usual: Role) -> Result<Option<Ide
     Ok(None)
 }
 
-/// Reads a variable. One that can't be read must not count as unset, which would select another user.
-fn variable(name: &str) -> Result<Option<String>, CliError> {
+/// Reads an environment variable, treating an empty value as unset. A value that isn't UTF-8 is an error,
+/// because ignoring it would log in as a different user.
+fn read_variable(name: &str) -> Result<Option<String>, CliError> {
     match env::var(name) {
         Ok(value) if !value.is_empty() => Ok(Some(value)),
         Ok(_) | Err(VarError::NotPresent) => Ok(None),

@@ -1,429 +1,126 @@
-//! Connections to clusters, for commands that manage users and keys.
+//! A connection to a cluster, for the commands that manage users and keys.
+//!
+//! Commands get a [`Session`] from the [`SessionManager`]. This file has the requests of a session,
+//! `login.rs` logs in and out, and `hints.rs` suggests commands after a request has been rejected.
 
 mod hints;
 mod identity;
+mod login;
+mod manager;
 pub(crate) mod node_views;
 pub(crate) mod selector;
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::sync::Arc;
-use std::sync::mpsc::channel;
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use strongroom_client::{Client, ClusterConfig, Patience, Route, SendOptions};
-use strongroom_daemon_control::NodeState;
 use strongroom_daemon_home::Home;
 use strongroom_model::{
-    AttributeType, Attributes, Error, Handle, NodeId, ProfileSettings, Quirk, ReturnCode, Role, UserName,
+    AttributeType, Attributes, Error, Handle, NodeId, ObjectInfo, ProfileSettings, Quirk, ReturnCode, limits,
 };
-use strongroom_wire::{AttributeResult, Extras, Login, Request, Response, SignedChallenge};
+use strongroom_wire::{AttributeResult, Extras, Found, Ownership, Request, Response};
 
 use self::hints::Invocation;
-use self::identity::{Identity, Password};
-use self::selector::{find, load, select_cluster};
-use crate::args::{Access, ApprovalOption, ClusterSelector, ReplicationClusters};
-use crate::config::client_toml;
-use crate::config::secrets::Secrets;
-use crate::error::{CliError, ErrorCode};
-use crate::input::password::{self, blob};
-use crate::tokens::read_tokens;
-use crate::{cloudhsm_cli, daemon};
+pub(crate) use self::login::LoggedInUser;
+pub(crate) use self::manager::SessionManager;
+use self::selector::{load_config, select_cluster};
+use crate::error::CliError;
 
-/// The number of the only PKCS#11 session of this process.
-const SESSION: u64 = 1;
-const OPTIONS: SendOptions<'static> = SendOptions {
+/// The ID of the only PKCS#11 session that a command opens in a cluster.
+const SESSION_ID: u64 = 1;
+const DEFAULT_SEND_OPTIONS: SendOptions<'static> = SendOptions {
     route: Route::Any,
-    session: SESSION,
+    session: SESSION_ID,
     extras: None,
     patience: Patience::Reconnect,
     long_data: &[],
     destination: None,
 };
-/// The time limit for the answer of each node.
-const ANSWER_LIMIT: Duration = Duration::from_secs(8);
-
-/// Creates a session for each command. In interactive mode, all commands share one for each cluster.
-pub(crate) struct SessionManager {
-    cluster_sessions: Option<RefCell<Vec<Rc<ClusterSession>>>>,
-}
+/// How long [`Session::call_nodes`] waits for the nodes to respond.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// A connection to a cluster, with or without a login.
-pub(crate) struct Session(Rc<ClusterSession>);
+pub(crate) struct Session {
+    state: Rc<SessionState>,
+}
 
-/// Logs out when the last [`Session`] is dropped.
-struct ClusterSession {
+/// The state of a [`Session`], which the commands of interactive mode share. Dropping it logs out.
+struct SessionState {
     client: Arc<Client>,
     home: Home,
     cluster: String,
     logged_in: RefCell<Option<LoggedInUser>>,
-    /// How the user's command has selected the cluster and the login, for the commands of remedies.
+    /// The options of the running command, which the commands in hints have to repeat.
     invocation: RefCell<Invocation>,
-    /// Whether the login ends without a logout, which would be a commit. Its ticket is only in this process.
+    /// Whether to drop the login without logging out, because a logout is a commit to the cluster. This is
+    /// safe because the login's ticket exists only in this process.
     skips_logout: Cell<bool>,
 }
 
-/// A logged-in user.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LoggedInUser {
-    pub(crate) role: Role,
-    pub(crate) user: UserName,
-}
-
-impl SessionManager {
-    /// Returns a manager for a single command, which logs in and out.
-    pub(crate) const fn single_command() -> Self {
-        Self { cluster_sessions: None }
-    }
-
-    /// Returns a manager for interactive mode, where logins last.
-    pub(crate) const fn interactive() -> Self {
-        Self { cluster_sessions: Some(RefCell::new(Vec::new())) }
-    }
-
-    /// Returns true in interactive mode.
-    pub(crate) const fn is_interactive(&self) -> bool {
-        self.cluster_sessions.is_some()
-    }
-
-    /// Connects to a cluster. In interactive mode, the session can have a login.
-    pub(crate) fn connect(&self, selector: &ClusterSelector) -> Result<Session, CliError> {
-        let (home, config) = find(selector)?;
-        let config = select_cluster(config, selector.cluster.as_deref())?;
-        let Some(cluster_sessions) = &self.cluster_sessions else {
-            return Session::new_checked(home, config);
-        };
-        let mut cluster_sessions = cluster_sessions.borrow_mut();
-        let taken = cluster_sessions.iter().find(|cluster_session| {
-            cluster_session.cluster == config.name && cluster_session.home.path() == home.path()
-        });
-        if let Some(cluster_session) = taken {
-            return Ok(Session(Rc::clone(cluster_session)));
-        }
-        let session = Session::new_checked(home, config)?;
-        cluster_sessions.push(Rc::clone(&session.0));
-        Ok(session)
-    }
-
-    /// Connects to a cluster and logs in as the user that the command line names, who is logged in already, whom the environment
-    /// names, or whom `up` created for the role `usual`, in this order.
-    pub(crate) fn login(&self, access: &Access, usual: Role) -> Result<Session, CliError> {
-        let session = self.logged_in_session(access, usual)?;
-        session.0.invocation.replace(Invocation::new(access, usual, self.is_interactive()));
-        Ok(session)
-    }
-
-    /// Logs in as [`Self::login`] does, and returns the approval too. A bad file fails before the login.
-    pub(crate) fn login_with_approval(
-        &self,
-        access: &Access,
-        usual: Role,
-        option: &ApprovalOption,
-    ) -> Result<(Session, Extras), CliError> {
-        let tokens = read_tokens([&option.approval])?;
-        let session = self.login(access, usual)?;
-        let extras = session.approval_extras(tokens)?;
-        Ok((session, extras))
-    }
-
-    fn logged_in_session(&self, access: &Access, usual: Role) -> Result<Session, CliError> {
-        let is_asked = access.login_username.is_some() || access.login_role.is_some();
-        if self.is_interactive() && !is_asked {
-            let session = self.connect(&access.selector)?;
-            return match session.logged_in_user() {
-                Some(_) => Ok(session),
-                None => Err(CliError::new(
-                    ErrorCode::Login,
-                    format!(
-                        "not logged in to cluster {}: run `login --username NAME --role ROLE`",
-                        session.cluster()
-                    ),
-                )),
-            };
-        }
-        let (home, config) = find(&access.selector)?;
-        let session =
-            Session::new_checked(home, select_cluster(config, access.selector.cluster.as_deref())?)?;
-        let identity = session.identity(access, usual)?;
-        session.log_in_as(identity)?;
-        Ok(session)
-    }
-
-    /// Returns the source and the destination if the options name two clusters.
-    pub(crate) fn replication_pair(
-        &self,
-        access: &Access,
-        clusters: &ReplicationClusters,
-    ) -> Result<Option<[Access; 2]>, CliError> {
-        let named = |wanted: &Option<String>| -> Result<Access, CliError> {
-            let mut selector = access.selector.clone();
-            selector.cluster = wanted.clone().or(selector.cluster);
-            let (_, config) = find(&selector)?;
-            selector.cluster = Some(select_cluster(config, selector.cluster.as_deref())?.name);
-            Ok(Access { selector, ..access.clone() })
-        };
-        let (source, destination) =
-            (named(&clusters.source_cluster_id)?, named(&clusters.destination_cluster_id)?);
-        Ok((source.selector.cluster != destination.selector.cluster).then_some([source, destination]))
-    }
-
-    /// Logs in to both clusters of a replication as the same user, unless `DESTINATION_STRONGROOM_PIN` or
-    /// `DESTINATION_CLOUDHSM_PIN` names another for the destination.
-    pub(crate) fn login_to_both(
-        &self,
-        [source, destination]: &[Access; 2],
-        usual: Role,
-    ) -> Result<[Session; 2], CliError> {
-        if self.is_interactive() {
-            return Ok([self.login(source, usual)?, self.login(destination, usual)?]);
-        }
-        let from = self.connect(&source.selector)?;
-        let to = self.connect(&destination.selector)?;
-
-        // Clones have the same users, but a restored copy has no saved passwords.
-        let is_copy =
-            Secrets::load_if_readable(from.home()).is_ok_and(|secrets| secrets.of(from.cluster()).is_none());
-        let identity = if is_copy { to.identity(destination, usual)? } else { from.identity(source, usual)? };
-
-        from.log_in_as(from.same_as(identity.clone())?)?;
-        to.log_in_as(to.same_as(identity::at_destination(usual)?.unwrap_or(identity))?)?;
-        from.0.invocation.replace(Invocation::new(source, usual, false));
-        to.0.invocation.replace(Invocation::new(destination, usual, false));
-        Ok([from, to])
-    }
-}
-
 impl Session {
-    /// Connects to a cluster without updating the configuration first: that would wait forever if the caller has locked the home
-    /// directory.
-    pub(crate) fn from_saved_config(home: &Home, cluster: &str) -> Result<Self, CliError> {
-        let config = select_cluster(load(&home.client_config())?, Some(cluster))?;
-        Ok(Self::new(home.clone(), config))
-    }
-
-    /// Logs in to a cluster of the daemon as its first crypto user, with the saved password. This ignores the
-    /// environment, and changes neither the configuration nor the cluster.
-    pub(crate) fn log_in_as_first_user(home: &Home, cluster: &str) -> Result<Self, CliError> {
-        let mut secrets = Secrets::load(home)?;
-        let user = secrets.first(cluster, Role::CryptoUser).unwrap_or_else(UserName::first_user);
-        let Some(saved) = secrets.user_mut(cluster, Role::CryptoUser, &user) else {
-            let message = format!(
-                "the keys belong to {user}, whose password for cluster {cluster} isn't saved: add `--crypto-user {user}:-`"
-            );
-            return Err(CliError::new(ErrorCode::Login, message));
-        };
-
-        let session =
-            Self::new(home.clone(), select_cluster(client_toml::preview(home, cluster)?, Some(cluster))?);
-        session.log_in(Role::CryptoUser, user, &saved.password, None)?;
-        session.0.skips_logout.set(true);
-        Ok(session)
-    }
-
-    /// Connects to a cluster that needn't be in the home directory's configuration.
+    /// Creates a session for a cluster, which doesn't have to be in the home directory's `client.toml`.
     pub(crate) fn new(home: Home, config: ClusterConfig) -> Self {
         let cluster = config.name.clone();
-        Self(Rc::new(ClusterSession {
+        let state = SessionState {
             client: Arc::new(Client::new(config).reporting_failed_requests()),
             home,
             cluster,
             logged_in: RefCell::new(None),
             invocation: RefCell::default(),
             skips_logout: Cell::new(false),
-        }))
+        };
+        Self { state: Rc::new(state) }
     }
 
-    /// Does the same as [`Self::new`]. Like AWS's tool, cloudhsm-cli fails here if no node is reachable.
-    fn new_checked(home: Home, config: ClusterConfig) -> Result<Self, CliError> {
-        let session = Self::new(home, config);
-        if cloudhsm_cli::is_invoked()
-            && let Err(error) = session.0.client.probe()
-        {
-            return Err(CliError::verbatim(format!(
-                "Failed to initialize hsm1 context: {}. `configure-cli -a ADDRESS` sets another address",
-                error.message
-            )));
-        }
-        Ok(session)
+    /// Creates a session from `client.toml` without updating the file first. An update locks the home
+    /// directory, and would deadlock a caller that already holds the lock.
+    pub(crate) fn from_saved_config(home: &Home, cluster: &str) -> Result<Self, CliError> {
+        let config = select_cluster(load_config(&home.client_config())?, Some(cluster))?;
+        Ok(Self::new(home.clone(), config))
     }
 
-    /// Returns the home directory of the cluster.
+    /// Returns the home directory that the cluster belongs to.
     pub(crate) fn home(&self) -> &Home {
-        &self.0.home
+        &self.state.home
     }
 
     /// Returns the name of the cluster.
     pub(crate) fn cluster(&self) -> &str {
-        &self.0.cluster
+        &self.state.cluster
     }
 
-    /// Returns the logged-in user, or `None` if nodes have ended the login.
-    pub(crate) fn logged_in_user(&self) -> Option<LoggedInUser> {
-        self.0.client.identity()?;
-        self.0.logged_in.borrow().clone()
+    fn client(&self) -> &Client {
+        &self.state.client
     }
 
-    /// Returns words such as "as bob in cluster default", for commands that delete or sign.
-    pub(crate) fn describe_login(&self) -> String {
-        match &*self.0.logged_in.borrow() {
-            Some(LoggedInUser { user, .. }) => format!("as {user} in cluster {}", self.cluster()),
-            None => format!("in cluster {}", self.cluster()),
-        }
-    }
-
-    /// Returns the logged-in user, or fails if there is none.
-    pub(crate) fn require_login(&self) -> Result<LoggedInUser, CliError> {
-        self.logged_in_user().ok_or_else(|| {
-            CliError::new(ErrorCode::Login, "no user is logged in: run `login --username NAME --role ROLE`")
-        })
-    }
-
-    /// Logs in. `signed` has the signed challenges of a second factor.
-    pub(crate) fn log_in(
-        &self,
-        role: Role,
-        user: UserName,
-        password: &str,
-        signed: Option<Vec<SignedChallenge>>,
-    ) -> Result<(), Error> {
-        let login = Login { role, user: Some(user.clone()), password: blob(password) };
-        match signed {
-            None => self.0.client.login(SESSION, login)?,
-            Some(signed) => self.0.client.login_with_key(SESSION, login, signed)?,
-        }
-        *self.0.logged_in.borrow_mut() = Some(LoggedInUser { role, user });
-        Ok(())
-    }
-
-    fn log_in_as(&self, identity: Identity) -> Result<(), CliError> {
-        let Identity { role, user, password } = identity;
-        let password = match password {
-            Password::Given(password) => password,
-            Password::Saved(password) => {
-                let outcome = self.log_in(role, user.clone(), &password, None);
-                return outcome.map_err(|error| self.saved_login_error(error, role, &user));
-            }
-            Password::Unknown => {
-                password::ask(&format!("the password of {user} in the cluster {}", self.cluster()))?
-            }
-        };
-        Ok(self.log_in(role, user, &password, None)?)
-    }
-
-    /// Explains why a login with a saved password failed, and forgets the password if it's wrong.
-    pub(crate) fn saved_login_error(&self, error: Error, role: Role, user: &UserName) -> CliError {
-        if !self.is_wrong(&error, role, user) {
-            error.into()
-        } else if self.has_lagging_node() {
-            self.rejected_by_outdated_node(role, user)
-        } else {
-            self.saved_password_is_wrong(role, user)
-        }
-    }
-
-    /// Returns true if a login failed because of the password. Users with a second factor can't log in with a password alone.
-    fn is_wrong(&self, error: &Error, role: Role, user: &UserName) -> bool {
-        let has_second_factor = || match self.call(&Request::ListUsers) {
-            Ok(Response::Users(users)) => {
-                users.iter().any(|known| (known.role, &known.name) == (role, user) && known.mfa)
-            }
-            _ => true,
-        };
-        error.code == ReturnCode::PIN_INCORRECT && !has_second_factor()
-    }
-
-    /// Returns true if a node may have an old password: it's disconnected, or it missed changes of users, which it doesn't get
-    /// later with the profile `cloudhsm`.
-    fn has_lagging_node(&self) -> bool {
-        let Ok(Some(status)) = daemon::status(self.home()) else { return false };
-        let own = status.clusters.iter().filter(|cluster| cluster.name == self.cluster());
-        own.flat_map(|cluster| &cluster.nodes)
-            .any(|node| node.stale_records > 0 || node.state == NodeState::Disconnected)
-    }
-
-    /// Returns the failure for a password that may still be right on other nodes.
-    fn rejected_by_outdated_node(&self, role: Role, user: &UserName) -> CliError {
-        CliError::new(
-            ErrorCode::Password,
-            format!(
-                "a node of cluster {} that missed changes of users rejected the password of {user}: run \
-                 the command again, or update the node with `strongroom user replicate --username {user} \
-                 --role {role}`",
-                self.cluster()
-            ),
-        )
-    }
-
-    /// Forgets a saved password that was changed. Using it again and again would lock the user.
-    fn saved_password_is_wrong(&self, role: Role, user: &UserName) -> CliError {
-        let removed =
-            Secrets::update(self.home(), |secrets| secrets.forget_password(self.cluster(), role, user))
-                .is_ok();
-        let file = self.home().secrets();
-        let then = match removed {
-            true => format!("; it was removed from {}", file.display()),
-            false => format!(": remove it from {}", file.display()),
-        };
-        CliError::new(
-            ErrorCode::Password,
-            format!(
-                "the saved password of {user} is wrong in cluster {}{then}. Log in with --login-username and \
-                 --login-role, or set STRONGROOM_PIN and STRONGROOM_ROLE",
-                self.cluster()
-            ),
-        )
-    }
-
-    /// Returns the failure of a command that needed the answer of a node.
-    pub(crate) fn unreachable_error(&self) -> CliError {
-        let message =
-            format!("no node of cluster {} can be reached: run `strongroom status`", self.cluster());
-        Error::new(ReturnCode::TOKEN_NOT_PRESENT, message).into()
-    }
-
-    /// Logs out.
-    pub(crate) fn log_out(&self) -> Result<(), CliError> {
-        self.0.logged_in.borrow_mut().take();
-        // Closing the session deletes its session keys; logging out doesn't.
-        self.0.client.close_session(SESSION);
-        Ok(self.0.client.logout()?)
-    }
-
-    /// Sends a request to any node.
+    /// Sends a request to any node. If the node rejects the request, the error includes a hint where one is
+    /// known.
     pub(crate) fn call(&self, request: &Request) -> Result<Response, CliError> {
         self.try_call(request).map_err(|error| self.with_hint(error, request))
     }
 
-    /// Does the same as [`Self::call`] for callers that need the return code.
+    /// Sends a request to any node, and returns the node's own error so that the caller can inspect it.
     pub(crate) fn try_call(&self, request: &Request) -> Result<Response, Error> {
-        self.0.client.send(request, OPTIONS).map(|answer| answer.response)
+        Ok(self.client().send(request, DEFAULT_SEND_OPTIONS)?.response)
     }
 
-    /// Sends a request about an object to a node that has it.
+    /// Sends a request to a node that has the object `handle`.
     pub(crate) fn call_for_object(&self, handle: Handle, request: &Request) -> Result<Response, CliError> {
         Ok(self.try_call_for_object(handle, request)?)
     }
 
-    /// Does the same as [`Self::call_about`] for callers that need the return code.
+    /// Sends a request like [`Self::call_for_object`], and returns the node's own error so that the caller
+    /// can inspect it.
     pub(crate) fn try_call_for_object(&self, handle: Handle, request: &Request) -> Result<Response, Error> {
-        let options = SendOptions { route: Route::Of(handle), ..OPTIONS };
-        self.0.client.send(request, options).map(|answer| answer.response)
+        let options = SendOptions { route: Route::Of(handle), ..DEFAULT_SEND_OPTIONS };
+        Ok(self.client().send(request, options)?.response)
     }
 
-    /// Reads attributes of an object. The result lacks the sensitive ones and the invalid ones.
-    pub(crate) fn attributes(&self, handle: Handle, types: &[AttributeType]) -> Result<Attributes, CliError> {
-        let request = Request::GetAttributes { handle, types: types.to_vec() };
-        let answers = self.call_for_object(handle, &request)?.into_attributes()?;
-
-        let values = types.iter().zip(answers).filter_map(|(attribute, answer)| match answer {
-            AttributeResult::Value(value) => Some((*attribute, value)),
-            AttributeResult::Sensitive | AttributeResult::Invalid => None,
-        });
-        Ok(values.collect())
-    }
-
-    /// Sends a request with approvals or the terms of a new key, to a node that has the object if there is one.
+    /// Sends a request together with quorum approvals or the ACL of a new key. If `handle` is given, the
+    /// request goes to a node that has that object.
     pub(crate) fn call_with_extras(
         &self,
         handle: Option<Handle>,
@@ -431,89 +128,155 @@ impl Session {
         request: &Request,
     ) -> Result<Response, CliError> {
         let route = handle.map_or(Route::Any, Route::Of);
-        let answer = self.0.client.send(request, SendOptions { route, extras: Some(extras), ..OPTIONS });
-        Ok(answer.map_err(|error| self.with_hint(error, request))?.response)
+        let options = SendOptions { route, extras: Some(extras), ..DEFAULT_SEND_OPTIONS };
+        let reply = self.client().send(request, options).map_err(|error| self.with_hint(error, request))?;
+        Ok(reply.response)
     }
 
-    /// Sends a request whose only result is success.
+    /// Sends a request whose response carries no data.
     pub(crate) fn execute(&self, extras: &Extras, request: &Request) -> Result<(), CliError> {
         Ok(self.call_with_extras(None, extras, request)?.into_done()?)
     }
 
-    /// Sends a request to several nodes at once, and returns their answers in the same order. The error for a node that can't be
-    /// reached is `CKR_DEVICE_ERROR` or `CKR_TOKEN_NOT_PRESENT`.
+    /// Sends a request to several nodes in parallel, and returns their results in the order of `nodes`.
+    ///
+    /// The error for an unreachable node is `CKR_DEVICE_ERROR` or `CKR_TOKEN_NOT_PRESENT`.
     pub(crate) fn call_nodes(&self, nodes: &[NodeId], request: &Request) -> Vec<Result<Response, Error>> {
-        let (sender, answers) = channel();
-        for (at, node) in nodes.iter().copied().enumerate() {
-            let (client, sender, request) = (Arc::clone(&self.0.client), sender.clone(), request.clone());
-            // The thread isn't joined, because a node may never answer.
+        let (sender, receiver) = mpsc::channel();
+        for (index, node) in nodes.iter().copied().enumerate() {
+            let client = Arc::clone(&self.state.client);
+            let sender = sender.clone();
+            let request = request.clone();
+
+            // The thread isn't joined, because the node may never respond.
             thread::spawn(move || {
-                let options =
-                    SendOptions { route: Route::Node(node), patience: Patience::TryOnce, ..OPTIONS };
-                let answer = client.send(&request, options).map(|answer| answer.response);
-                let _ = sender.send((at, answer));
+                let options = SendOptions {
+                    route: Route::Node(node),
+                    patience: Patience::TryOnce,
+                    ..DEFAULT_SEND_OPTIONS
+                };
+                let result = client.send(&request, options).map(|reply| reply.response);
+                let _ = sender.send((index, result));
             });
         }
         drop(sender);
-        let late = |node: &NodeId| {
-            let message = format!("node {} doesn't answer within {} seconds", node.0, ANSWER_LIMIT.as_secs());
-            Err(Error::new(ReturnCode::DEVICE_ERROR, message))
-        };
-        let mut collected: Vec<Result<Response, Error>> = nodes.iter().map(late).collect();
-        let deadline = Instant::now() + ANSWER_LIMIT;
-        while let Ok((at, answer)) = answers.recv_timeout(deadline.saturating_duration_since(Instant::now()))
+
+        // A node's result stays a timeout unless its response arrives before the deadline.
+        let mut results: Vec<_> = nodes.iter().map(|node| Err(timeout_error(*node))).collect();
+        let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        while let Ok((index, result)) =
+            receiver.recv_timeout(deadline.saturating_duration_since(Instant::now()))
         {
-            collected[at] = answer;
+            results[index] = result;
         }
-        collected
+        results
     }
 
-    /// Sends a request to one node.
+    /// Sends a request to one particular node.
     pub(crate) fn call_node(&self, node: NodeId, request: &Request) -> Result<Response, Error> {
         self.call_nodes(&[node], request).remove(0)
     }
 
-    /// Returns the label and the serial number of the token.
+    /// Returns the error for a command that has reached none of the cluster's nodes.
+    pub(crate) fn unreachable_error(&self) -> CliError {
+        let message =
+            format!("no node of cluster {} can be reached: run `strongroom status`", self.cluster());
+        Error::new(ReturnCode::TOKEN_NOT_PRESENT, message).into()
+    }
+
+    /// Reads attributes of an object. Attributes that are sensitive, or invalid for the object, are omitted.
+    pub(crate) fn attributes(&self, handle: Handle, types: &[AttributeType]) -> Result<Attributes, CliError> {
+        let request = Request::GetAttributes { handle, types: types.to_vec() };
+        let results = self.call_for_object(handle, &request)?.into_attributes()?;
+
+        let values = types.iter().zip(results).filter_map(|(attribute, result)| match result {
+            AttributeResult::Value(value) => Some((*attribute, value)),
+            AttributeResult::Sensitive | AttributeResult::Invalid => None,
+        });
+        Ok(values.collect())
+    }
+
+    /// Returns the owner of a key, the users that it's shared with, and its quorum values.
+    pub(crate) fn ownership(&self, handle: Handle) -> Result<Ownership, CliError> {
+        Ok(self.try_call_for_object(handle, &Request::Ownership { handle })?.into_ownership()?)
+    }
+
+    /// Returns the objects of any class that match a template. Session objects on other nodes than the
+    /// responding one aren't included.
+    pub(crate) fn find_objects(&self, template: &Attributes) -> Result<Vec<ObjectInfo>, CliError> {
+        read_all_pages(template, |template, after, limit| {
+            Ok(self.call(&Request::Find { template, after, limit })?.into_found()?)
+        })
+    }
+
+    /// Returns the label and the serial number of the cluster's token.
     pub(crate) fn label_and_serial(&self) -> Result<(String, String), CliError> {
-        let info = self.0.client.probe()?;
+        let info = self.client().probe()?;
         Ok((info.label.clone(), info.serial.clone()))
     }
 
-    /// Returns all nodes of the cluster, even those that can't be reached.
+    /// Returns all nodes of the cluster, including unreachable ones.
     pub(crate) fn nodes(&self) -> Result<Vec<NodeId>, CliError> {
-        Ok(self.0.client.probe()?.members.iter().map(|member| member.node).collect())
+        Ok(self.client().probe()?.members.iter().map(|member| member.node).collect())
     }
 
-    /// Returns the profile of the cluster.
+    /// Returns the nodes that hold session objects of this process.
+    pub(crate) fn session_object_nodes(&self) -> Vec<NodeId> {
+        self.client().used_nodes()
+    }
+
+    /// Returns the cluster's profile with its options. A node is queried only if the client doesn't know them
+    /// yet.
     pub(crate) fn profile_settings(&self) -> Result<ProfileSettings, CliError> {
-        match self.0.client.cluster() {
-            Some(known) => Ok(known.profile_settings()),
-            None => Ok(self.0.client.probe()?.profile_settings()),
+        match self.client().cluster() {
+            Some(cached) => Ok(cached.profile_settings()),
+            None => Ok(self.client().probe()?.profile_settings()),
         }
     }
 
-    /// Returns whether commands refuse and show what cloudhsm-cli does, where they would otherwise do more.
+    /// Returns whether commands must accept and print only what cloudhsm-cli does, without their own
+    /// extensions.
     pub(crate) fn imitates_cloudhsm_cli(&self) -> Result<bool, CliError> {
         Ok(self.profile_settings()?.has(Quirk::VendorCli))
     }
 
-    /// Returns whether a quirk applies that adds to [`Quirk::VendorCli`].
+    /// Returns whether `quirk` is on, for a quirk that takes effect only together with [`Quirk::VendorCli`].
     pub(crate) fn has_cli_quirk(&self, quirk: Quirk) -> Result<bool, CliError> {
         Ok(self.imitates_cloudhsm_cli()? && self.profile_settings()?.has(quirk))
     }
-
-    /// Returns the nodes that have session objects of this process.
-    pub(crate) fn session_object_nodes(&self) -> Vec<NodeId> {
-        self.0.client.used_nodes()
-    }
 }
 
-impl Drop for ClusterSession {
+impl Drop for SessionState {
     fn drop(&mut self) {
-        self.client.close_session(SESSION);
+        self.client.close_session(SESSION_ID);
         if !self.skips_logout.get() {
-            // Without a login this fails, which doesn't matter.
+            // Logging out fails if no user is logged in, which is harmless.
             let _ = self.client.logout();
         }
     }
+}
+
+/// Collects all pages of a search. `read_page` receives the template, the last handle of the previous page,
+/// and the page size.
+pub(crate) fn read_all_pages(
+    template: &Attributes,
+    read_page: impl Fn(Attributes, Option<Handle>, u32) -> Result<Found, CliError>,
+) -> Result<Vec<ObjectInfo>, CliError> {
+    let limit = u32::try_from(limits::MAX_FOUND).unwrap_or(u32::MAX);
+
+    let mut objects = Vec::new();
+    let mut after = None;
+    loop {
+        let found = read_page(template.clone(), after, limit)?;
+        after = found.objects.last().map(|object| object.handle);
+        objects.extend(found.objects);
+        if !found.more || after.is_none() {
+            return Ok(objects);
+        }
+    }
+}
+
+fn timeout_error(node: NodeId) -> Error {
+    let message = format!("node {} doesn't answer within {} seconds", node.0, RESPONSE_TIMEOUT.as_secs());
+    Error::new(ReturnCode::DEVICE_ERROR, message)
 }

@@ -1,5 +1,8 @@
-//! Compares what the nodes of a cluster have, and shows differences as cloudhsm-cli does (AWS CloudHSM User Guide, "Client SDK 5
-//! user contains inconsistent values": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/troubleshoot-sdk5-inconsistent-value.html>).
+//! Compares the users and keys on all nodes of a cluster, and describes them in cloudhsm-cli's JSON.
+//!
+//! A value on which the nodes disagree is shown as `inconsistent`. See the AWS CloudHSM User Guide, "Client
+//! SDK 5 user contains inconsistent values":
+//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/troubleshoot-sdk5-inconsistent-value.html>
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,229 +15,262 @@ use strongroom_model::{
 };
 use strongroom_wire::{AttributeResult, Ownership, Request, Response, UnexpectedResponse, UserInfo};
 
-use crate::attributes;
-use crate::attributes::key_length;
+use super::Session;
+use crate::attributes::{self, key_length};
 use crate::error::CliError;
-use crate::session::Session;
 
-/// The word of cloudhsm-cli for a value that differs between nodes.
+/// What cloudhsm-cli prints in place of a value that differs between nodes.
 pub(crate) const INCONSISTENT: &str = "inconsistent";
 
-/// The answer of each node, or `None` if the node can't be reached.
+/// The response of each node to one request, or `None` for a node that is unreachable.
 pub(crate) type NodeViews<T> = BTreeMap<NodeId, Option<T>>;
 
-/// Sends a request to all nodes of the cluster. At least one must answer.
+/// Sends a request to all nodes of the cluster, and decodes each response. Fails if no node responds.
 pub(crate) fn query_all_nodes<T>(
     session: &Session,
     request: &Request,
-    read: impl Fn(Response) -> Result<T, UnexpectedResponse>,
+    decode: impl Fn(Response) -> Result<T, UnexpectedResponse>,
 ) -> Result<NodeViews<T>, CliError> {
-    let (mut views, mut unreachable) = (NodeViews::new(), None);
     let nodes = session.nodes()?;
-    for (node, answer) in nodes.iter().zip(session.call_nodes(&nodes, request)) {
-        let view = match answer {
-            Ok(response) => Some(read(response)?),
+
+    let mut views = NodeViews::new();
+    let mut connection_error = None;
+    for (node, result) in nodes.iter().zip(session.call_nodes(&nodes, request)) {
+        let view = match result {
+            Ok(response) => Some(decode(response)?),
             Err(error) if is_unreachable(&error) => {
-                unreachable = Some(error);
+                connection_error = Some(error);
                 None
             }
             Err(error) => return Err(error.into()),
         };
         views.insert(*node, view);
     }
-    match unreachable {
-        // An empty list would say that there is nothing.
-        Some(error) if views.values().all(Option::is_none) => Err(error.into()),
-        _ => Ok(views),
+
+    // Without any response, the command would print an empty list, as if the cluster had no entries.
+    if let Some(error) = connection_error
+        && views.values().all(Option::is_none)
+    {
+        return Err(error.into());
     }
+    Ok(views)
 }
 
-/// Returns true if the error means that a node can't be reached.
+/// Returns whether an error from [`Session::call_nodes`] means that the node is unreachable.
 pub(crate) fn is_unreachable(error: &Error) -> bool {
     matches!(error.code, ReturnCode::DEVICE_ERROR | ReturnCode::TOKEN_NOT_PRESENT)
 }
 
-/// Describes the users of a cluster as `user list` does, ordered by name.
-pub(crate) fn describe_users(views: &NodeViews<Vec<UserInfo>>) -> Vec<Json> {
-    let names: BTreeSet<&UserName> = views.values().flatten().flatten().map(|user| &user.name).collect();
-    names.into_iter().map(|name| user(name, views)).collect()
+/// Returns the value of a `*-coverage` member, which states whether all nodes have an entry.
+pub(crate) const fn coverage(is_on_all_nodes: bool) -> &'static str {
+    if is_on_all_nodes { "full" } else { INCONSISTENT }
 }
 
-fn user(name: &UserName, views: &NodeViews<Vec<UserInfo>>) -> Json {
-    let seen: Vec<Option<&UserInfo>> =
-        views.values().map(|view| view.as_ref()?.iter().find(|user| user.name == *name)).collect();
-    let known: Vec<&UserInfo> = seen.iter().copied().flatten().collect();
-    let by_signatures = |flag: fn(&UserInfo) -> bool| match agreed(known.iter().map(|user| flag(user))) {
-        Some(false) => json!([]),
-        Some(true) => json!([{"strategy": "token-sign", "status": "enabled"}]),
-        None => json!([{"strategy": "token-sign", "status": INCONSISTENT}]),
-    };
-    let told = |value: Option<String>| value.unwrap_or_else(|| INCONSISTENT.into());
+/// Describes the users of a cluster for `user list`, ordered by name.
+pub(crate) fn describe_users(views: &NodeViews<Vec<UserInfo>>) -> Vec<Json> {
+    let names: BTreeSet<&UserName> = views.values().flatten().flatten().map(|user| &user.name).collect();
+    names.into_iter().map(|name| describe_user(name, views)).collect()
+}
+
+fn describe_user(name: &UserName, views: &NodeViews<Vec<UserInfo>>) -> Json {
+    let copies: Vec<&UserInfo> =
+        views.values().flatten().filter_map(|users| users.iter().find(|user| user.name == *name)).collect();
+
     json!({
         "username": name.as_str(),
-        "role": told(agreed(known.iter().map(|user| user.role.to_string()))),
-        "locked": told(agreed(known.iter().map(|user| user.locked.to_string()))),
-        "mfa": by_signatures(|user| user.mfa),
-        "quorum": by_signatures(|user| user.quorum),
-        "cluster-coverage": coverage(seen.iter().all(Option::is_some)),
+        "role": common_json(copies.iter().map(|user| user.role.to_string())),
+        "locked": common_json(copies.iter().map(|user| user.locked.to_string())),
+        "mfa": describe_token_sign(copies.iter().map(|user| user.mfa)),
+        "quorum": describe_token_sign(copies.iter().map(|user| user.quorum)),
+        "cluster-coverage": coverage(copies.len() == views.len()),
     })
 }
 
-/// Returns `full` or [`INCONSISTENT`].
-pub(crate) const fn coverage(full: bool) -> &'static str {
-    if full { "full" } else { INCONSISTENT }
+/// Describes whether a user has a key for a second factor or for quorum approvals, given each node's flag.
+fn describe_token_sign(flags: impl Iterator<Item = bool>) -> Json {
+    match common_value(flags) {
+        Some(false) => json!([]),
+        Some(true) => json!([{"strategy": "token-sign", "status": "enabled"}]),
+        None => json!([{"strategy": "token-sign", "status": INCONSISTENT}]),
+    }
 }
 
-/// Returns the value if all are equal.
-fn agreed<T: PartialEq>(values: impl IntoIterator<Item = T>) -> Option<T> {
-    let mut values = values.into_iter();
-    let first = values.next()?;
-    values.all(|value| value == first).then_some(first)
-}
-
-/// What one node knows about a key.
-struct KeyView {
-    ownership: Ownership,
-    attributes: Vec<AttributeResult>,
-}
-
-/// Describes a key as the verbose `key list` does.
+/// Describes a key for `key list --verbose`.
 pub(crate) fn describe_key(session: &Session, key: &ObjectInfo) -> Result<Json, CliError> {
     let mut types = attributes::known_types();
-    types.extend((key.class != ObjectClass::SecretKey).then_some(AttributeType::PUBLIC_HALF));
-    let views = key_views(session, key.handle, &types)?;
-    let known: Vec<&KeyView> = views.iter().flatten().collect();
-    let everywhere = known.len() == views.len();
-    let mut shown = Map::new();
-    for (at, attribute) in types.iter().enumerate() {
-        let answers = known.iter().map(|view| view.attributes.get(at));
-        match agreed(answers) {
-            Some(Some(AttributeResult::Value(value))) if *attribute == AttributeType::PUBLIC_HALF => {
-                for (name, value) in public_half(key, value) {
-                    shown.entry(name).or_insert(value);
-                }
-            }
-            Some(Some(AttributeResult::Value(value))) => {
-                if let Some((name, value)) = attributes::to_json_member(*attribute, value) {
-                    shown.insert(name.into(), value);
-                }
-            }
-            // Like cloudhsm-cli, shows a flag that the key's class doesn't have as false. An EC key
-            // can have usages that PKCS#11 can't read.
-            Some(Some(AttributeResult::Invalid)) if attributes::is_flag(*attribute) => {
-                shown.insert(attributes::name(*attribute).into(), key.usage.allows(*attribute).into());
-            }
-            Some(_) => {}
-            None => {
-                shown.insert(attributes::name(*attribute).into(), INCONSISTENT.into());
-            }
-        }
+    if key.class != ObjectClass::SecretKey {
+        types.push(AttributeType::PUBLIC_HALF);
     }
-    if session.imitates_cloudhsm_cli()? {
-        if key.class == ObjectClass::PublicKey {
-            shown.insert("extractable".into(), true.into());
-        }
-        shown.extend(
-            key_length::ml_dsa_parameters(key).map(|(name, ..)| ("mldsa-algorithm".to_owned(), name.into())),
-        );
-    }
-    let curve = shown.get("curve").and_then(Json::as_str);
-    if let Some(length) = key_length::in_bytes(key, curve, session.profile_settings()?) {
-        shown.insert("key-length-bytes".into(), length.into());
-    }
-    let users = |of: fn(&Ownership) -> &[UserName]| -> Vec<Json> {
-        let names: BTreeSet<&UserName> = known.iter().flat_map(|view| of(&view.ownership)).collect();
-        let described = names.into_iter().map(|name| {
-            let all = everywhere && known.iter().all(|view| of(&view.ownership).contains(name));
-            json!({"username": name.as_str(), "key-coverage": coverage(all)})
-        });
-        described.collect()
-    };
-    let value = |of: fn(&Ownership) -> u8| match agreed(known.iter().map(|view| of(&view.ownership))) {
-        Some(value) => json!(value),
-        None => json!(INCONSISTENT),
-    };
-    let covered = match key.handle.location() {
-        ObjectLocation::Cluster => coverage(everywhere),
+    let copies = KeyCopies::query(session, key.handle, &types)?;
+
+    let mut members = copies.describe_attributes(key, &types);
+    add_computed_attributes(session, key, &mut members)?;
+
+    let cluster_coverage = match key.handle.location() {
+        ObjectLocation::Cluster => coverage(copies.is_on_all_nodes),
         ObjectLocation::Node(_) => "session",
     };
     Ok(json!({
         "key-reference": key.handle.reference(),
         "key-info": {
-            "key-owners": users(|ownership| ownership.owner.as_slice()),
-            "shared-users": users(|ownership| &ownership.terms.share_with),
+            "key-owners": copies.describe_users(|ownership| ownership.owner.as_slice()),
+            "shared-users": copies.describe_users(|ownership| &ownership.terms.share_with),
             "key-quorum-values": {
-                "manage-key-quorum-value": value(|ownership| ownership.terms.manage_quorum),
-                "use-key-quorum-value": value(|ownership| ownership.terms.use_quorum),
+                "manage-key-quorum-value": common_json(copies.ownerships().map(|copy| copy.terms.manage_quorum)),
+                "use-key-quorum-value": common_json(copies.ownerships().map(|copy| copy.terms.use_quorum)),
             },
-            "cluster-coverage": covered,
+            "cluster-coverage": cluster_coverage,
         },
-        "attributes": shown,
+        "attributes": members,
     }))
 }
 
-/// Returns what cloudhsm-cli shows of the public key in a private key. PKCS#11 has it in the public key only, but scripts find the
-/// pair and the key's size by it.
-fn public_half(key: &ObjectInfo, info: &Value) -> Vec<(String, Json)> {
-    let Value::Bytes(info) = info else { return Vec::new() };
-    let Ok((key_type, mut material)) = from_public_key_info(info) else { return Vec::new() };
-    if let Some(bits) = attributes::bits(key).filter(|_| key_type == KeyType::Rsa) {
+/// Returns whether every node of the cluster has the key, with the same ownership and attributes.
+pub(crate) fn is_on_all_nodes(session: &Session, handle: Handle) -> Result<bool, CliError> {
+    let copies = KeyCopies::query(session, handle, &attributes::known_types())?;
+    Ok(copies.is_on_all_nodes && common_value(&copies.found).is_some())
+}
+
+/// The copies of one key on the nodes that should have the key.
+struct KeyCopies {
+    found: Vec<KeyCopy>,
+    /// False if a node doesn't have the key, or is unreachable.
+    is_on_all_nodes: bool,
+}
+
+/// A key as one node has it.
+#[derive(PartialEq)]
+struct KeyCopy {
+    ownership: Ownership,
+    attributes: Vec<AttributeResult>,
+}
+
+impl KeyCopies {
+    /// Reads a token key from all nodes, or a session key from its own node.
+    fn query(session: &Session, handle: Handle, types: &[AttributeType]) -> Result<Self, CliError> {
+        let nodes = match handle.location() {
+            ObjectLocation::Cluster => session.nodes()?,
+            ObjectLocation::Node(node) => vec![node],
+        };
+        let ownerships = session.call_nodes(&nodes, &Request::Ownership { handle });
+        let attributes =
+            session.call_nodes(&nodes, &Request::GetAttributes { handle, types: types.to_vec() });
+
+        let mut found = Vec::new();
+        for responses in ownerships.into_iter().zip(attributes) {
+            match responses {
+                (Ok(ownership), Ok(attributes)) => found.push(KeyCopy {
+                    ownership: ownership.into_ownership()?,
+                    attributes: attributes.into_attributes()?,
+                }),
+                (Err(error), _) | (_, Err(error)) if is_unreachable(&error) || error.is_missing_object() => {}
+                (Err(error), _) | (_, Err(error)) => return Err(error.into()),
+            }
+        }
+        Ok(Self { is_on_all_nodes: found.len() == nodes.len(), found })
+    }
+
+    fn ownerships(&self) -> impl Iterator<Item = &Ownership> {
+        self.found.iter().map(|copy| &copy.ownership)
+    }
+
+    /// Describes the key's attributes. `types` must be the list that was passed to [`Self::query`].
+    fn describe_attributes(&self, key: &ObjectInfo, types: &[AttributeType]) -> Map<String, Json> {
+        let mut members = Map::new();
+        for (index, &attribute) in types.iter().enumerate() {
+            let Some(result) = common_value(self.found.iter().map(|copy| copy.attributes.get(index))) else {
+                members.insert(attributes::name(attribute).into(), INCONSISTENT.into());
+                continue;
+            };
+
+            match result {
+                Some(AttributeResult::Value(value)) if attribute == AttributeType::PUBLIC_HALF => {
+                    for (name, value) in describe_public_half(key, value) {
+                        members.entry(name).or_insert(value);
+                    }
+                }
+                Some(AttributeResult::Value(value)) => {
+                    if let Some((name, value)) = attributes::to_json_member(attribute, value) {
+                        members.insert(name.into(), value);
+                    }
+                }
+                // cloudhsm-cli also shows the flags that PKCS#11 doesn't define for the key's class. They are
+                // usually false, but an EC key can have usages that can't be read through PKCS#11.
+                Some(AttributeResult::Invalid) if attributes::is_flag(attribute) => {
+                    members.insert(attributes::name(attribute).into(), key.usage.allows(attribute).into());
+                }
+                _ => {}
+            }
+        }
+        members
+    }
+
+    /// Describes the users that `select` returns on any node, each with whether all nodes list that user.
+    fn describe_users(&self, select: fn(&Ownership) -> &[UserName]) -> Vec<Json> {
+        let names: BTreeSet<&UserName> = self.ownerships().flat_map(select).collect();
+        let users = names.into_iter().map(|name| {
+            let is_listed_everywhere =
+                self.is_on_all_nodes && self.ownerships().all(|ownership| select(ownership).contains(name));
+            json!({"username": name.as_str(), "key-coverage": coverage(is_listed_everywhere)})
+        });
+        users.collect()
+    }
+}
+
+/// Adds the attributes that the command derives itself instead of reading them from the nodes.
+fn add_computed_attributes(
+    session: &Session,
+    key: &ObjectInfo,
+    members: &mut Map<String, Json>,
+) -> Result<(), CliError> {
+    if session.imitates_cloudhsm_cli()? {
+        if key.class == ObjectClass::PublicKey {
+            members.insert("extractable".into(), true.into());
+        }
+        if let Some(parameters) = key_length::ml_dsa_parameters(key) {
+            members.insert("mldsa-algorithm".into(), parameters.name.into());
+        }
+    }
+
+    let curve = members.get("curve").and_then(Json::as_str);
+    if let Some(length) = key_length::in_bytes(key, curve, session.profile_settings()?) {
+        members.insert("key-length-bytes".into(), length.into());
+    }
+    Ok(())
+}
+
+/// Returns the attributes of the public key that cloudhsm-cli also shows for a private key. PKCS#11 defines
+/// them only for the public key, but scripts use them to match a pair and to find the key's size.
+fn describe_public_half(key: &ObjectInfo, public_key_info: &Value) -> Vec<(&'static str, Json)> {
+    let Value::Bytes(public_key_info) = public_key_info else { return Vec::new() };
+    let Ok((key_type, mut material)) = from_public_key_info(public_key_info) else { return Vec::new() };
+
+    if key_type == KeyType::Rsa
+        && let Some(bits) = attributes::bits(key)
+    {
         material.set(AttributeType::MODULUS_BITS, u64::from(bits));
     }
-    // Under `cloudhsm`, the nodes don't tell the check value of an ML-DSA key.
+    // With the `cloudhsm` profile, the nodes don't return the check value of an ML-DSA key.
     if key_type == KeyType::MlDsa {
-        material.set(AttributeType::CHECK_VALUE, &check_value_of_public_key(info)[..]);
+        material.set(AttributeType::CHECK_VALUE, &check_value_of_public_key(public_key_info)[..]);
     }
-    let wanted = [AttributeType::EC_POINT, AttributeType::MODULUS_BITS, AttributeType::CHECK_VALUE];
-    let described =
-        wanted.into_iter().filter_map(|wanted| attributes::to_json_member(wanted, material.get(wanted)?));
-    described.map(|(name, value)| (name.to_string(), value)).collect()
-}
 
-/// Returns true if every node of the cluster has the key with the same attributes.
-pub(crate) fn is_on_all_nodes(session: &Session, handle: Handle) -> Result<bool, CliError> {
-    let views = key_views(session, handle, &attributes::known_types())?;
-    let known: Option<Vec<KeyView>> = views.into_iter().collect();
-    Ok(known
-        .is_some_and(|known| agreed(known.iter().map(|view| (&view.ownership, &view.attributes))).is_some()))
-}
-
-/// Gets a key from every node that can have it. Returns `None` for a node that lacks it or can't be reached.
-fn key_views(
-    session: &Session,
-    handle: Handle,
-    types: &[AttributeType],
-) -> Result<Vec<Option<KeyView>>, CliError> {
-    let nodes = match handle.location() {
-        ObjectLocation::Cluster => session.nodes()?,
-        ObjectLocation::Node(node) => vec![node],
-    };
-    let ownerships = session.call_nodes(&nodes, &Request::Ownership { handle });
-    let attributes = session.call_nodes(&nodes, &Request::GetAttributes { handle, types: types.to_vec() });
-    ownerships
+    [AttributeType::EC_POINT, AttributeType::MODULUS_BITS, AttributeType::CHECK_VALUE]
         .into_iter()
-        .zip(attributes)
-        .map(|(ownership, attributes)| key_view(ownership, attributes))
+        .filter_map(|attribute| attributes::to_json_member(attribute, material.get(attribute)?))
         .collect()
 }
 
-fn key_view(
-    ownership: Result<Response, Error>,
-    attributes: Result<Response, Error>,
-) -> Result<Option<KeyView>, CliError> {
-    match (ownership, attributes) {
-        (Ok(ownership), Ok(attributes)) => Ok(Some(KeyView {
-            ownership: ownership.into_ownership()?,
-            attributes: attributes.into_attributes()?,
-        })),
-        (Err(error), _) | (_, Err(error)) if lacks(&error) => Ok(None),
-        (Err(error), _) | (_, Err(error)) => Err(error.into()),
-    }
+/// Returns the value that all nodes agree on, or `None` if the values differ or there are none.
+fn common_value<T: PartialEq>(values: impl IntoIterator<Item = T>) -> Option<T> {
+    let mut values = values.into_iter();
+    let first = values.next()?;
+    values.all(|value| value == first).then_some(first)
 }
 
-/// Returns true if a node lacks the key or can't be reached.
-fn lacks(error: &Error) -> bool {
-    is_unreachable(error) || error.is_missing_object()
+/// Returns the value that all nodes agree on as JSON, or [`INCONSISTENT`].
+fn common_json<T: PartialEq + Into<Json>>(values: impl IntoIterator<Item = T>) -> Json {
+    common_value(values).map_or_else(|| INCONSISTENT.into(), Into::into)
 }
 
 #[cfg(test)]

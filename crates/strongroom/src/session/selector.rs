@@ -1,4 +1,4 @@
-//! Finds the home directory and the configuration of a cluster.
+//! Resolves `--home` and `--cluster` to a home directory and the client configuration of a cluster.
 
 use std::path::Path;
 
@@ -12,29 +12,40 @@ use crate::config::{client_toml, lookup};
 use crate::error::{CliError, ErrorCode};
 use crate::system::privileges;
 
-/// Returns the home directory and the client configuration. The directory of another configuration can also have a
-/// `secrets.json`.
-pub(crate) fn find(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
+/// Returns the home directory and the configuration of the selected cluster.
+pub(crate) fn find_cluster(selector: &ClusterSelector) -> Result<(Home, ClusterConfig), CliError> {
+    let (home, config) = find_config(selector)?;
+    Ok((home, select_cluster(config, selector.cluster.as_deref())?))
+}
+
+/// Returns the home directory and the whole client configuration.
+///
+/// If `STRONGROOM_CONFIG` names the file, its directory serves as the home directory, because it can have a
+/// `secrets.json` too.
+fn find_config(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
     if cloudhsm_cli::is_invoked() {
-        return of_cloudhsm_cli(selector);
+        return find_cloudhsm_cli_config(selector);
     }
 
-    // The configuration is the caller's, and can name files that only root reads.
+    // The configuration belongs to the caller, and can refer to files that only root can read.
     privileges::leave();
     let Choice { path, step } = lookup::for_keys(&selector.home)?;
-    let folder = Home::of_file(&path);
+    let directory = Home::of_file(&path);
 
     match step {
         Step::Argument | Step::HomeVariable | Step::HomeOfConfig | Step::DefaultHome => {
-            let home = privileges::enter(folder.path())?;
-            let config = client_toml::load(&home, selector.cluster.as_deref())?;
-            let config = config.map_or_else(|| load(&home.client_config()), Ok)?;
+            let home = privileges::enter(directory.path())?;
+            let config = match client_toml::load(&home, selector.cluster.as_deref())? {
+                Some(config) => config,
+                None => load_config(&home.client_config())?,
+            };
             Ok((home, config))
         }
         Step::ConfigVariable => {
-            let config = load(&path)?;
-            let has_secrets = folder.secrets().symlink_metadata().is_ok();
-            Ok((if has_secrets { privileges::enter(folder.path())? } else { folder }, config))
+            let config = load_config(&path)?;
+            let has_secrets = directory.secrets().symlink_metadata().is_ok();
+            let home = if has_secrets { privileges::enter(directory.path())? } else { directory };
+            Ok((home, config))
         }
         _ => {
             let config = Config::load(Caller::Module)?;
@@ -43,8 +54,9 @@ pub(crate) fn find(selector: &ClusterSelector) -> Result<(Home, Config), CliErro
     }
 }
 
-/// The folder of AWS's files stands for the home directory. It has no daemon and no saved passwords.
-fn of_cloudhsm_cli(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
+/// Reads the configuration of cloudhsm-cli. The directory of AWS's configuration files serves as the home
+/// directory, although it has no daemon and no saved passwords.
+fn find_cloudhsm_cli_config(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
     let config = cloudhsm_cli::config()?;
     if config.clusters.len() > 1 && selector.cluster.is_none() {
         return Err(CliError::verbatim(
@@ -54,43 +66,40 @@ fn of_cloudhsm_cli(selector: &ClusterSelector) -> Result<(Home, Config), CliErro
     Ok((Home::new(Path::new(CLOUDHSM_CLI_FILE).with_file_name("")), config))
 }
 
-pub(super) fn load(file: &Path) -> Result<Config, CliError> {
+/// Reads a client configuration. If the file is missing, the error suggests `strongroom up`.
+pub(super) fn load_config(file: &Path) -> Result<Config, CliError> {
     if matches!(file.try_exists(), Ok(false)) {
         let home = Home::of_file(file);
         let is_lost = InventoryFile::new(&home).may_list(ListedFile::ClientConfig);
-        let remedy = if is_lost { "write it again" } else { "create a cluster" };
+        let action = if is_lost { "write it again" } else { "create a cluster" };
         let up = CommandTarget::of_home(home.path()).command("up");
-        return Err(CliError::new(
-            ErrorCode::Config,
-            format!("there is no {}: {remedy} with `{up}`", file.display()),
-        ));
+        let message = format!("there is no {}: {action} with `{up}`", file.display());
+        return Err(CliError::new(ErrorCode::Config, message));
     }
-    Config::from_file(file).map_err(CliError::from)
+
+    Ok(Config::from_file(file)?)
 }
 
-pub(crate) fn select_cluster(config: Config, wanted: Option<&str>) -> Result<ClusterConfig, CliError> {
-    let names: Vec<String> = config.clusters.iter().map(|cluster| cluster.name.clone()).collect();
-    let mut clusters = config.clusters.into_iter();
-    let picked = match wanted {
-        Some(name) => clusters.find(|cluster| cluster.name == name),
-        None => clusters.next(),
+/// Returns the cluster `name` of a configuration, or the first cluster if no name is given.
+pub(crate) fn select_cluster(config: Config, name: Option<&str>) -> Result<ClusterConfig, CliError> {
+    let mut clusters = config.clusters;
+    let Some(index) = clusters.iter().position(|cluster| name.is_none_or(|name| cluster.name == name)) else {
+        let available: Vec<&str> = clusters.iter().map(|cluster| cluster.name.as_str()).collect();
+        let message = format!(
+            "the configuration has no cluster {}; it has {}",
+            name.unwrap_or("at all"),
+            available.join(", ")
+        );
+        return Err(CliError::new(ErrorCode::NoCluster, message));
     };
-    if picked.as_ref().is_some_and(|cluster| cluster.name.starts_with(ClientFile::UNUSED)) {
+
+    let cluster = clusters.swap_remove(index);
+    if cluster.name.starts_with(ClientFile::UNUSED) {
         let message =
             "the cluster in slot 0 was deleted, or only another machine has it: name one with --cluster";
         return Err(CliError::new(ErrorCode::NoCluster, message));
     }
-
-    picked.ok_or_else(|| {
-        CliError::new(
-            ErrorCode::NoCluster,
-            format!(
-                "the configuration has no cluster {}; it has {}",
-                wanted.unwrap_or("at all"),
-                names.join(", ")
-            ),
-        )
-    })
+    Ok(cluster)
 }
 
 #[cfg(test)]

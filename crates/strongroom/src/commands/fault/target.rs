@@ -19,7 +19,7 @@ use crate::config::lookup;
 use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
 use crate::output::warn;
-use crate::session::selector::{find, select_cluster};
+use crate::session::selector::find_cluster;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const PORT_VARIABLE: &str = "STRONGROOM_FAULT_PORT";
@@ -51,9 +51,9 @@ pub(super) fn send<T: FromResponse>(
     request: &FaultRequest,
     code: ErrorCode,
 ) -> Result<Response<T>, CliError> {
-    let configured = || {
+    let configured = || -> Result<_, CliError> {
         let selector = ClusterSelector { home: selection.home.clone(), cluster: selection.cluster.clone() };
-        select_cluster(find(&selector)?.1, selection.cluster.as_deref())
+        Ok(find_cluster(&selector)?.1)
     };
     let local = cluster_of(selection)
         .map(|(home, cluster)| (call(&home, request.clone().for_cluster(cluster.clone())), cluster));

@@ -13,7 +13,6 @@ use strongroom_model::{FIRST_OFFICER, FIRST_USER};
 
 use self::journal::Journal;
 use self::source::Source;
-pub(crate) use self::source::cluster_name;
 use crate::args::{ImportCommand, ImportSoftHsm};
 use crate::config::secrets;
 use crate::daemon;

@@ -3,7 +3,6 @@
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
-use strongroom_cluster::MAX_NAME;
 use strongroom_softhsm::{Object, Token, TokenError, Tokens, read};
 use strongroom_softhsm_files::{BuildDefaults, Config, TokenDirectory};
 use zeroize::Zeroizing;
@@ -12,6 +11,7 @@ use crate::args::{ImportSoftHsm, PinArg};
 use crate::commands::softhsm::unseen;
 use crate::error::{CliError, ErrorCode};
 use crate::input::password;
+use crate::seed::cluster_name_from_label;
 use crate::system::files;
 
 /// The option of `softhsm2.conf` that names the directory of the tokens.
@@ -94,7 +94,7 @@ fn open(token: &Token, arguments: &ImportSoftHsm, piped: &[Zeroizing<String>]) -
         cluster: arguments
             .cluster
             .clone()
-            .or_else(|| cluster_name(token.label()))
+            .or_else(|| cluster_name_from_label(token.label()))
             .unwrap_or_else(|| "softhsm".into()),
         label: token.label().to_owned(),
         checksum: token.checksum(),
@@ -151,22 +151,6 @@ fn folder(arguments: &ImportSoftHsm) -> Result<PathBuf, CliError> {
     })
 }
 
-/// Returns a name for the cluster of a token. It has only characters that file names can have, so there
-/// may be none.
-pub(crate) fn cluster_name(label: &str) -> Option<String> {
-    let plain = |character: char| match character {
-        '_' | '-' => character,
-        _ if character.is_ascii_alphanumeric() => character,
-        _ => '-',
-    };
-    let name: String = label.chars().map(plain).collect();
-    let name = name.trim_matches(['-', '_']);
-    if name.is_empty() {
-        return None;
-    }
-    Some(name.chars().take(MAX_NAME).collect())
-}
-
 fn refused(error: TokenError) -> CliError {
     let code = match &error {
         TokenError::Damaged { .. } => ErrorCode::FileContent,
@@ -189,7 +173,7 @@ mod tests {
             ("\u{f6}", "softhsm"),
             ("", "softhsm"),
         ] {
-            assert_eq!(cluster_name(label).as_deref().unwrap_or("softhsm"), name);
+            assert_eq!(cluster_name_from_label(label).as_deref().unwrap_or("softhsm"), name);
         }
     }
 }

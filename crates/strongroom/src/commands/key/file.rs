@@ -13,7 +13,7 @@ use strongroom_reference_pem::{Encoded, encode, with_public_key};
 
 use super::{find, find_half};
 use crate::args::{Encoding, OneKey};
-use crate::attributes::{Filter, class_name};
+use crate::attributes::{Filter, class_name, percent_encoded};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, paragraph};
 use crate::session::{Session, SessionManager};
@@ -150,20 +150,6 @@ fn uri(session: &Session, key: &ObjectInfo) -> Result<String, CliError> {
         }
     }
     Ok(uri + ";type=private")
-}
-
-/// Percent-encodes all bytes but the unreserved characters of RFC 3986, section 2.3.
-pub(crate) fn percent_encoded(bytes: &[u8]) -> String {
-    let mut text = String::new();
-    for byte in bytes {
-        match byte {
-            byte if byte.is_ascii_alphanumeric() || b"-._~".contains(byte) => text.push((*byte).into()),
-            byte => {
-                let _ = write!(text, "%{byte:02X}");
-            }
-        }
-    }
-    text
 }
 
 /// Encodes a DER sequence of a VisibleString, the version, and a UTF8String, the URI.

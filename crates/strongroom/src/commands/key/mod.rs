@@ -4,7 +4,7 @@ mod attribute;
 mod describe;
 mod file;
 mod generate;
-pub(crate) mod id;
+mod id;
 mod import;
 mod import_file;
 mod list;
@@ -21,8 +21,7 @@ use strongroom_model::{ObjectClass, ObjectInfo, Role};
 use strongroom_wire::Request;
 
 pub(crate) use self::describe::named;
-pub(crate) use self::file::percent_encoded;
-pub(crate) use self::search::{find, find_half, find_objects, find_one};
+pub(crate) use self::search::{find, find_half, find_one};
 use crate::args::{Import, KeyCommand, OneKey, Share};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};

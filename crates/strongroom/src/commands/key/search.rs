@@ -1,13 +1,13 @@
 //! Finds the keys that match a filter.
 
-use strongroom_model::{AttributeType, Attributes, Handle, ObjectClass, ObjectInfo, ReturnCode, limits};
+use strongroom_model::{AttributeType, Attributes, Handle, ObjectClass, ObjectInfo, ReturnCode};
 use strongroom_wire::{Found, Request};
 
 use super::file::bytes;
 use super::namesakes::{describe_keys, warn_of_hidden};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
-use crate::session::Session;
+use crate::session::{Session, read_all_pages};
 
 /// Returns all keys that match, ordered by reference. Other processes don't see session keys.
 ///
@@ -120,30 +120,6 @@ fn read_pages(
     let mut keys = read_all_pages(&filter.template, read_page)?;
     keys.retain(|object| object.class.is_key());
     Ok(keys)
-}
-
-/// Returns the objects of any class that one node finds.
-pub(crate) fn find_objects(session: &Session, template: &Attributes) -> Result<Vec<ObjectInfo>, CliError> {
-    read_all_pages(template, |template, after, limit| {
-        Ok(session.call(&Request::Find { template, after, limit })?.into_found()?)
-    })
-}
-
-fn read_all_pages(
-    template: &Attributes,
-    read_page: impl Fn(Attributes, Option<Handle>, u32) -> Result<Found, CliError>,
-) -> Result<Vec<ObjectInfo>, CliError> {
-    let limit = u32::try_from(limits::MAX_FOUND).unwrap_or(u32::MAX);
-    let mut objects = Vec::new();
-    let mut after = None;
-    loop {
-        let found = read_page(template.clone(), after, limit)?;
-        after = found.objects.last().map(|object| object.handle);
-        objects.extend(found.objects);
-        if !found.more || after.is_none() {
-            return Ok(objects);
-        }
-    }
 }
 
 fn only_one(session: &Session, mut keys: Vec<ObjectInfo>, consequence: &str) -> Result<ObjectInfo, CliError> {

@@ -1,4 +1,5 @@
-//! Reads lines of standard input, in any encoding that editors save.
+//! Reads input from the user: lines of standard input in UTF-8 or UTF-16, [`password`]s, and the replies to
+//! other [`prompt`]s.
 
 pub(crate) mod password;
 pub(crate) mod prompt;
@@ -11,19 +12,22 @@ use zeroize::Zeroizing;
 
 use crate::error::{CliError, ErrorCode};
 
-/// The first capacity for a line, which can have a password. Few lines are longer, so few leave a copy in memory.
+/// The initial capacity of a line buffer, in bytes. A line can contain a password, and growing the buffer
+/// would leave a copy in freed memory, so the capacity is enough for nearly all lines.
 const LINE_CAPACITY: usize = 1024;
-/// The longest line, in bytes. One of interactive mode can have data in Base64.
-const MAX_LINE: usize = 16 << 20;
+/// The maximum length of a line, in bytes. It's large because a line of interactive mode can contain data in
+/// base64.
+const MAX_LINE_LEN: usize = 16 << 20;
 
 thread_local! {
-    /// The encoding of standard input, which its first line shows.
+    /// The encoding of standard input, once it has been detected from the first line.
     static ENCODING: Cell<Option<Encoding>> = const { Cell::new(None) };
 }
 
-/// Returns the next line without its end, or `None` after the last one.
+/// Returns the next line of standard input without its line ending, or `None` at the end of the input.
 ///
-/// The first line keeps the byte-order mark of UTF-8, because it can be a password that version 0.1.0 set with this mark.
+/// A UTF-8 byte-order mark is kept, because the line can be a password that version 0.1.0 stored with the
+/// mark.
 pub(crate) fn next_line() -> Result<Option<Zeroizing<String>>, CliError> {
     let mut encoding = ENCODING.get();
     let line = read_line(&mut io::stdin().lock(), &mut encoding);
@@ -36,38 +40,56 @@ pub(crate) fn without_bom(line: &str) -> &str {
     line.strip_prefix('\u{feff}').unwrap_or(line)
 }
 
-fn read_line(from: &mut impl BufRead, known: &mut Option<Encoding>) -> io::Result<Option<Zeroizing<String>>> {
+/// Reads and decodes one line. `detected_encoding` is set by the first line, and applies to all later ones.
+fn read_line(
+    reader: &mut impl BufRead,
+    detected_encoding: &mut Option<Encoding>,
+) -> io::Result<Option<Zeroizing<String>>> {
+    let bytes = read_line_bytes(reader, detected_encoding)?;
+    if bytes.is_empty() {
+        return Ok(None);
+    }
+
+    let encoding = detected_encoding.unwrap_or(Encoding::Utf8);
+    let bom_len = if encoding == Encoding::Utf8 { 0 } else { Encoding::of(&bytes).1 };
+    let mut line = encoding
+        .decode(&bytes[bom_len..])
+        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, format!("it {error}")))?;
+
+    let length = line.trim_end_matches(['\n', '\r']).len();
+    line.truncate(length);
+    Ok(Some(line))
+}
+
+/// Reads the bytes of one line, including its line ending. In UTF-16, the byte 0x0a can also be half of
+/// another character, so a line can take several reads.
+fn read_line_bytes(
+    reader: &mut impl BufRead,
+    detected_encoding: &mut Option<Encoding>,
+) -> io::Result<Zeroizing<Vec<u8>>> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(LINE_CAPACITY));
-    while from.by_ref().take((MAX_LINE + 1 - bytes.len()) as u64).read_until(b'\n', &mut bytes)? > 0 {
-        if bytes.len() >= MAX_LINE {
-            let message = format!("a line has more than {} MiB", MAX_LINE >> 20);
+    while reader.by_ref().take((MAX_LINE_LEN + 1 - bytes.len()) as u64).read_until(b'\n', &mut bytes)? > 0 {
+        if bytes.len() >= MAX_LINE_LEN {
+            let message = format!("a line has more than {} MiB", MAX_LINE_LEN >> 20);
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
-        let encoding = *known.get_or_insert_with(|| Encoding::of(&bytes).0);
+
+        let encoding = *detected_encoding.get_or_insert_with(|| Encoding::of(&bytes).0);
         if encoding == Encoding::Utf16Le && bytes.len() % 2 == 1 {
-            // The second half of the line end, or of another character.
-            from.by_ref().take(1).read_to_end(&mut bytes)?;
+            // The read has stopped in the middle of a UTF-16 code unit, whose second byte is still missing.
+            reader.by_ref().take(1).read_to_end(&mut bytes)?;
         }
-        let is_whole = match encoding {
+
+        let is_complete = match encoding {
             Encoding::Utf8 => true,
             Encoding::Utf16Le => bytes.ends_with(b"\n\0"),
             Encoding::Utf16Be => bytes.len().is_multiple_of(2) && bytes.ends_with(b"\0\n"),
         };
-        if is_whole {
+        if is_complete {
             break;
         }
     }
-    if bytes.is_empty() {
-        return Ok(None);
-    }
-    let encoding = known.unwrap_or(Encoding::Utf8);
-    let mark = if encoding == Encoding::Utf8 { 0 } else { Encoding::of(&bytes).1 };
-    let mut line = encoding
-        .decode(&bytes[mark..])
-        .map_err(|why| io::Error::new(io::ErrorKind::InvalidData, format!("it {why}")))?;
-    let length = line.trim_end_matches(['\n', '\r']).len();
-    line.truncate(length);
-    Ok(Some(line))
+    Ok(bytes)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
-//! Generates, reads and asks for passwords.
+//! Generates passwords, and reads them from the command line, standard input or the terminal.
 
 use std::cell::RefCell;
+use std::fmt;
 use std::io::{self, IsTerminal, Read, Write};
 use std::sync::{Arc, OnceLock};
 
@@ -9,47 +10,78 @@ use strongroom_model::{Blob, UserName};
 use strongroom_os::terminal::SecretInput;
 use zeroize::Zeroizing;
 
+use super::LINE_CAPACITY;
 use crate::error::{CliError, ErrorCode};
 use crate::{cloudhsm_cli, input};
 
-/// The longest PIN, `user:password`, that all common clients read, in bytes.
+/// The maximum length of a PIN (`user:password`) that all common PKCS#11 clients accept, in bytes.
 pub(crate) const PORTABLE_PIN_LEN: usize = 31;
-/// The number of characters in a generated password: 119 bits.
+/// The default length of a generated password, which has 119 bits of entropy.
 const GENERATED_LENGTH: usize = 20;
-/// The fewest characters, if the user's name leaves no room for more: 71 bits.
+/// The minimum length of a generated password that is shortened for a long user name, which has 71 bits of
+/// entropy.
 const MIN_GENERATED_LENGTH: usize = 12;
-/// The capacity for a line with a password. The buffer never grows, so that no copy stays in memory.
-const LINE_CAPACITY: usize = 1024;
 const ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
-/// A password on the command line, or `-` for standard input.
+thread_local! {
+    /// The line with a password that interactive mode has read ahead for the current command.
+    static PENDING_LINE: RefCell<Option<Zeroizing<String>>> = const { RefCell::new(None) };
+}
+
+/// The value of a password option: the password itself, or `-` to read it from standard input.
 #[derive(Clone)]
 pub(crate) struct PasswordArg {
-    given: Zeroizing<String>,
-    /// The line from standard input. Clones share it, so that all tokens of a seed need only one.
-    line: Arc<OnceLock<Zeroizing<String>>>,
+    argument: Zeroizing<String>,
+    /// The password from standard input, once it has been read. Clones share it, so that one line of input
+    /// serves all tokens of a seed.
+    stdin_line: Arc<OnceLock<Zeroizing<String>>>,
 }
 
 impl From<&str> for PasswordArg {
     fn from(text: &str) -> Self {
-        Self { given: Zeroizing::new(text.to_string()), line: Arc::default() }
+        Self { argument: Zeroizing::new(text.to_string()), stdin_line: Arc::default() }
     }
 }
 
-impl std::fmt::Debug for PasswordArg {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl fmt::Debug for PasswordArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a password")
     }
 }
 
-thread_local! {
-    /// The password line that interactive mode has read for the current command.
-    static NEXT_PASSWORD: RefCell<Option<Zeroizing<String>>> = const { RefCell::new(None) };
+impl PasswordArg {
+    /// Returns whether the password comes from standard input, where other users of the machine can't see it.
+    pub(crate) fn is_from_stdin(&self) -> bool {
+        self.argument.as_str() == "-"
+    }
+
+    /// Returns a password that is about to be set, without a byte-order mark or line endings.
+    pub(crate) fn read_new(&self) -> Result<Zeroizing<String>, CliError> {
+        Ok(trimmed(&self.read()?))
+    }
+
+    /// Returns the password for a login. A byte-order mark and line endings are kept, because only a node
+    /// knows whether the stored password includes them.
+    pub(crate) fn read(&self) -> Result<Zeroizing<String>, CliError> {
+        if !self.is_from_stdin() {
+            return Ok(self.argument.clone());
+        }
+        if let Some(line) = self.stdin_line.get() {
+            return Ok(line.clone());
+        }
+
+        let line = match PENDING_LINE.take() {
+            Some(line) => line,
+            None if io::stdin().is_terminal() => ask("the password")?,
+            None => next_line()?,
+        };
+        Ok(self.stdin_line.get_or_init(|| line).clone())
+    }
 }
 
-/// Sets the password line for the next command.
+/// Sets or clears the line that the next password option with the value `-` uses instead of standard input.
 pub(crate) fn set_pending_line(line: Option<Zeroizing<String>>) {
-    NEXT_PASSWORD.set(line);
+    PENDING_LINE.set(line);
 }
 
 /// Reads a password from the next line of standard input.
@@ -58,44 +90,14 @@ pub(crate) fn next_line() -> Result<Zeroizing<String>, CliError> {
         .ok_or_else(|| CliError::new(ErrorCode::Input, "standard input has no password: it has ended"))
 }
 
-impl PasswordArg {
-    /// Reports whether the password comes from standard input, where others don't see it.
-    pub(crate) fn is_from_stdin(&self) -> bool {
-        self.given.as_str() == "-"
-    }
-
-    /// Returns a password that is being set, without what a file added to it ([`password::typed`]).
-    pub(crate) fn read_new(&self) -> Result<Zeroizing<String>, CliError> {
-        Ok(typed(&self.read()?))
-    }
-
-    /// Returns the password for a login, for `-` from standard input. A byte-order mark and line ends stay, because only a node knows
-    /// whether the user's password has them.
-    pub(crate) fn read(&self) -> Result<Zeroizing<String>, CliError> {
-        if !self.is_from_stdin() {
-            return Ok(self.given.clone());
-        }
-        if let Some(line) = self.line.get() {
-            return Ok(line.clone());
-        }
-
-        let line = match NEXT_PASSWORD.take() {
-            Some(line) => line,
-            None if io::stdin().is_terminal() => ask("the password")?,
-            None => next_line()?,
-        };
-        Ok(self.line.get_or_init(|| line).clone())
-    }
-}
-
-/// Generates a password of letters and digits. The user's PIN fits [`PORTABLE_PIN_LEN`], unless that would
-/// make the password weak.
+/// Generates a password of letters and digits. The PIN `user:password` fits into [`PORTABLE_PIN_LEN`] bytes,
+/// unless the user name is so long that the password would be weak.
 pub(crate) fn generate(user: &UserName) -> Zeroizing<String> {
     let length = generated_length(user);
 
     let mut password = Zeroizing::new(String::with_capacity(length));
     while password.len() < length {
-        // Only bytes below the largest multiple of 62 are used, so that all characters are equally likely.
+        // Bytes from 248 (4 × 62) upward are discarded, so that all 62 characters are equally likely.
         for byte in random::blob(length).iter().filter(|byte| **byte < 248).take(length - password.len()) {
             password.push(ALPHABET[usize::from(*byte % 62)].into());
         }
@@ -109,89 +111,99 @@ pub(crate) fn looks_generated(user: &UserName, password: &str) -> bool {
 }
 
 fn generated_length(user: &UserName) -> usize {
-    let room = PORTABLE_PIN_LEN.saturating_sub(user.as_str().len() + 1);
-    if (MIN_GENERATED_LENGTH..GENERATED_LENGTH).contains(&room) { room } else { GENERATED_LENGTH }
+    let available = PORTABLE_PIN_LEN.saturating_sub(user.as_str().len() + 1);
+    if (MIN_GENERATED_LENGTH..GENERATED_LENGTH).contains(&available) { available } else { GENERATED_LENGTH }
 }
 
-/// Asks for a password at the terminal, without echo.
-pub(crate) fn ask(what: &str) -> Result<Zeroizing<String>, CliError> {
-    prompt("Enter", what)
+/// Prompts for a password at the terminal, without echo. `description` completes the prompt "Enter …".
+pub(crate) fn ask(description: &str) -> Result<Zeroizing<String>, CliError> {
+    prompt("Enter", description)
 }
 
-fn prompt(verb: &str, what: &str) -> Result<Zeroizing<String>, CliError> {
-    let no_terminal =
-        |_| CliError::new(ErrorCode::Input, format!("{what}: there is no terminal to prompt on"));
-    let mut terminal = SecretInput::open().map_err(no_terminal)?;
-    let asked = write!(terminal, "{verb} {what}: ").and_then(|()| read_typed(&mut terminal));
-    // The terminal needs its echo back even after an error.
+fn prompt(verb: &str, description: &str) -> Result<Zeroizing<String>, CliError> {
+    let mut terminal = SecretInput::open().map_err(|_| no_terminal_error(description))?;
+    let typed = write!(terminal, "{verb} {description}: ").and_then(|()| read_typed(&mut terminal));
+
+    // Echo must be turned on again even if reading has failed.
     let restored = terminal.restore();
     let _ = writeln!(terminal);
-    restored.map_err(no_terminal)?;
-    asked.map_err(|error| CliError::new(ErrorCode::Input, format!("{what} can't be read: {error}")))
+    restored.map_err(|_| no_terminal_error(description))?;
+
+    typed.map_err(|error| CliError::new(ErrorCode::Input, format!("{description} can't be read: {error}")))
 }
 
-/// Returns a new password: the given one, or one that the user types twice.
-pub(crate) fn read_new(what: &str, given: Option<&PasswordArg>) -> Result<Zeroizing<String>, CliError> {
-    if let Some(given) = given {
-        return given.read_new();
+fn no_terminal_error(description: &str) -> CliError {
+    CliError::new(ErrorCode::Input, format!("{description}: there is no terminal to prompt on"))
+}
+
+/// Returns a password that is about to be set. Without a password option, the user has to type it twice.
+pub(crate) fn read_new(
+    description: &str,
+    option: Option<&PasswordArg>,
+) -> Result<Zeroizing<String>, CliError> {
+    if let Some(option) = option {
+        return option.read_new();
     }
 
     let is_cloudhsm_cli = cloudhsm_cli::is_invoked();
-    let password = ask(if is_cloudhsm_cli { "password" } else { what })?;
-    let again = if is_cloudhsm_cli { prompt("Confirm", "password")? } else { ask("the same again")? };
-    if password == again {
-        Ok(password)
-    } else {
-        Err(CliError::new(ErrorCode::Password, "the two passwords differ; nothing was changed"))
+    let password = ask(if is_cloudhsm_cli { "password" } else { description })?;
+    let confirmation = if is_cloudhsm_cli { prompt("Confirm", "password")? } else { ask("the same again")? };
+
+    if password != confirmation {
+        return Err(CliError::new(ErrorCode::Password, "the two passwords differ; nothing was changed"));
     }
+    Ok(password)
 }
 
-/// Returns a password without what a file added to it ([`password::typed`]).
-pub(crate) fn typed(given: &str) -> Zeroizing<String> {
-    let typed = password::typed(given.as_bytes());
-    // Only whole characters are removed.
-    Zeroizing::new(String::from_utf8_lossy(typed).into_owned())
+/// Removes the byte-order mark and the line endings that a file can add to a password. See
+/// [`password::typed`].
+pub(crate) fn trimmed(raw: &str) -> Zeroizing<String> {
+    // Only whole characters are removed, so the conversion back to a string is lossless.
+    let bytes = password::typed(raw.as_bytes());
+    Zeroizing::new(String::from_utf8_lossy(bytes).into_owned())
 }
 
-/// Converts a password for a request.
+/// Copies a password into the self-wiping buffer that requests use.
 pub(crate) fn blob(password: &str) -> Blob {
     Blob::from(password.as_bytes())
 }
 
-/// Reads a typed line and handles the usual editing keys.
-fn read_typed(from: &mut impl Read) -> io::Result<Zeroizing<String>> {
-    const END: u8 = 4;
-    const CANCEL: u8 = 3;
-    const ERASE: [u8; 2] = [8, 0x7f];
-    const ERASE_LINE: u8 = 0x15;
+/// Reads a line from a terminal in raw mode, and handles the standard editing keys.
+fn read_typed(terminal: &mut impl Read) -> io::Result<Zeroizing<String>> {
+    const CTRL_C: u8 = 3;
+    const CTRL_D: u8 = 4;
+    const BACKSPACE: u8 = 8;
+    const CTRL_U: u8 = 0x15;
+    const DELETE: u8 = 0x7f;
 
     let mut line = Zeroizing::new(String::with_capacity(LINE_CAPACITY));
-    let mut character = Zeroizing::new(Vec::with_capacity(4));
+    let mut partial_character = Zeroizing::new(Vec::with_capacity(4));
     loop {
         let mut byte = [0];
-        match from.read(&mut byte) {
+        match terminal.read(&mut byte) {
             Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             read => read?,
         };
+
         match byte[0] {
             b'\n' | b'\r' => return Ok(line),
-            CANCEL => return Err(io::Error::other("it was canceled")),
-            END if line.is_empty() => return Err(io::ErrorKind::UnexpectedEof.into()),
-            END => return Ok(line),
-            byte if ERASE.contains(&byte) => {
+            CTRL_C => return Err(io::Error::other("it was canceled")),
+            CTRL_D if line.is_empty() => return Err(io::ErrorKind::UnexpectedEof.into()),
+            CTRL_D => return Ok(line),
+            BACKSPACE | DELETE => {
                 line.pop();
             }
-            ERASE_LINE => line.clear(),
+            CTRL_U => line.clear(),
             byte => {
-                character.push(byte);
-                match std::str::from_utf8(&character) {
-                    Ok(whole) => line.push_str(whole),
-                    // The character has more bytes.
+                partial_character.push(byte);
+                match std::str::from_utf8(&partial_character) {
+                    Ok(character) => line.push_str(character),
+                    // The UTF-8 sequence is valid so far, but incomplete.
                     Err(error) if error.error_len().is_none() => continue,
                     Err(_) => return Err(io::ErrorKind::InvalidData.into()),
                 }
-                character.clear();
+                partial_character.clear();
             }
         }
     }

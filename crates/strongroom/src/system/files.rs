@@ -1,4 +1,7 @@
-//! Reads and writes whole files: those in the home directory as its owner, and others as the caller.
+//! Reads and writes whole files, with size limits and with error messages for the user.
+//!
+//! When root runs a command, files inside the home directory are accessed as the directory's owner, and other
+//! files as root. See [`super::privileges`].
 
 use std::path::Path;
 use std::{fs, io};
@@ -9,100 +12,107 @@ pub(crate) use strongroom_os::terminal::quoted_path as quoted;
 use strongroom_seed::KeyFile;
 use zeroize::Zeroizing;
 
+use super::privileges::as_caller;
 use crate::error::{CliError, ErrorCode};
-use crate::system::privileges::as_caller;
 
 /// The maximum size of a file with tokens, keys or signatures, in MiB.
 const MAX_SMALL_MIB: u64 = 1;
 /// The maximum size of a file with settings, passwords or a report, in MiB.
 const MAX_SETTINGS_MIB: u64 = 256;
-/// The maximum size of data to sign or verify, in MiB. It's all in memory.
+/// The maximum size of data to sign or verify, in MiB. The whole file is held in memory.
 const MAX_DATA_MIB: u64 = 8192;
 /// The maximum size of a program with its debug symbols, in MiB.
 const MAX_PROGRAM_MIB: u64 = 2048;
 
-/// Replaces a file atomically and durably. Readers see the old or the new content, even after a crash. The umask has no effect
-/// on `mode`.
+/// Replaces a file atomically and durably: readers see the old or the new content, even after a crash. The
+/// umask has no effect on `mode`.
 pub(crate) fn replace(path: &Path, mode: u32, content: &[u8]) -> Result<(), CliError> {
-    as_caller(path, || write_beside(path, mode, content)).map_err(|error| {
-        CliError::new(ErrorCode::File, format!("{} can't be written: {error}", path.display()))
-    })
+    as_caller(path, || replace_via_temporary_file(path, mode, content))
+        .map_err(|error| write_error(path, &error))
 }
 
-/// Creates a directory that a user has named, and those above it.
+/// Creates a directory that the user has named, including missing parents.
 pub(crate) fn create_directories(path: &Path) -> Result<(), CliError> {
     as_caller(path, || fs::create_dir_all(path)).map_err(|error| {
         CliError::new(ErrorCode::File, format!("the directory {} can't be created: {error}", path.display()))
     })
 }
 
-/// Creates a folder and those above it so that all users can enter them, whatever the umask is. Existing ones
-/// stay as they are.
-pub(crate) fn create_public_directories(folder: &Path) -> io::Result<()> {
-    let absent: Vec<&Path> = folder.ancestors().take_while(|folder| !folder.exists()).collect();
-    fs::create_dir_all(folder)?;
-    absent.into_iter().try_for_each(|folder| set_mode(folder, 0o755))
+/// Creates a directory and its missing parents with mode 0755, whatever the umask is. Existing directories
+/// keep their modes.
+pub(crate) fn create_public_directories(path: &Path) -> io::Result<()> {
+    let missing: Vec<&Path> = path.ancestors().take_while(|directory| !directory.exists()).collect();
+    fs::create_dir_all(path)?;
+
+    for directory in missing {
+        set_mode(directory, 0o755)?;
+    }
+    Ok(())
 }
 
-/// Waits for the exclusive lock of a directory, and holds it until the result is dropped.
+/// Waits for an exclusive lock on a directory. The lock is held until the returned file is dropped.
 pub(crate) fn lock_directory(path: &Path) -> io::Result<fs::File> {
     let directory = strongroom_os::files::open_folder(path)?;
     strongroom_os::files::lock(&directory)?;
     Ok(directory)
 }
 
-/// Returns the content of a file with settings, or `None` if it doesn't exist.
+/// Returns the content of a settings file, or `None` if it doesn't exist.
 pub(crate) fn read(path: &Path) -> Result<Option<Vec<u8>>, CliError> {
     read_with_limit(path, MAX_SETTINGS_MIB)
 }
 
-/// Does the same as [`read`], with another limit.
+/// Returns the content of a file, or `None` if it doesn't exist. Fails if the file is larger than
+/// `limit_mib`.
 pub(crate) fn read_with_limit(path: &Path, limit_mib: u64) -> Result<Option<Vec<u8>>, CliError> {
     match as_caller(path, || read_at_most(path, limit_mib)) {
         Ok(content) => Ok(Some(content)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => {
-            Err(CliError::new(ErrorCode::File, format!("{} can't be read: {error}", path.display())))
-        }
+        Err(error) => Err(read_error(path, &error)),
     }
 }
 
-/// Returns what was read from a file. If that failed, renames the file, so that a restored one can take its place.
-pub(crate) fn or_quarantine<T: Default>(path: &Path, read: Result<T, CliError>) -> Result<T, CliError> {
-    read.or_else(|error| {
-        fs::rename(path, path.with_extension("damaged")).map(|()| T::default()).map_err(|_| error)
-    })
+/// Passes on the result of reading a file, unless it's an error. In that case, the file gets the extension
+/// `.damaged` so that a restored file can take its place, and the default value is returned.
+pub(crate) fn or_quarantine<T: Default>(
+    path: &Path,
+    read_result: Result<T, CliError>,
+) -> Result<T, CliError> {
+    if read_result.is_err() && fs::rename(path, path.with_extension("damaged")).is_ok() {
+        return Ok(T::default());
+    }
+    read_result
 }
 
-/// Reads a file that a user has named, of at most so many MiB.
+/// Reads a file that the user has named. Fails if the file doesn't exist, or is larger than `limit_mib`.
 pub(crate) fn read_required(path: &Path, limit_mib: u64) -> Result<Blob, CliError> {
     read_with_limit(path, limit_mib)?
         .map(Blob::from)
         .ok_or_else(|| CliError::new(ErrorCode::File, format!("there is no file {}", path.display())))
 }
 
-/// Reads a file with data that a user has named.
+/// Reads a potentially large file that the user has named, such as data to sign.
 pub(crate) fn read_data(path: &Path) -> Result<Blob, CliError> {
     read_required(path, MAX_DATA_MIB)
 }
 
-/// Reads a program or a library, which has no secret to wipe.
+/// Reads an executable or a library. The content isn't secret, so the buffer isn't wiped.
 pub(crate) fn read_program(path: &Path) -> Result<Vec<u8>, CliError> {
-    read_at_most(path, MAX_PROGRAM_MIB)
-        .map_err(|error| CliError::new(ErrorCode::File, format!("{} can't be read: {error}", path.display())))
+    read_at_most(path, MAX_PROGRAM_MIB).map_err(|error| read_error(path, &error))
 }
 
-/// Reads a file with tokens, keys or signatures that a user has named.
+/// Reads a small file that the user has named, such as a token, a key or a signature.
 pub(crate) fn read_small(path: &Path) -> Result<Blob, CliError> {
     read_required(path, MAX_SMALL_MIB)
 }
 
-/// Reads a file with keys or certificates that a user has named.
+/// Reads and parses a file with keys or certificates that the user has named.
 pub(crate) fn read_key_file(path: &Path) -> Result<KeyFile, CliError> {
     Ok(KeyFile::parse(path, &read_small(path)?)?)
 }
 
-/// Reads a small file with the output of another command. An empty one tells that the command failed.
+/// Reads a small file that holds the output of another command. An empty file is an error, because it means
+/// that the other command failed.
 pub(crate) fn read_output(path: &Path) -> Result<Blob, CliError> {
     let content = read_small(path)?;
     if content.is_empty() {
@@ -112,13 +122,22 @@ pub(crate) fn read_output(path: &Path) -> Result<Blob, CliError> {
     Ok(content)
 }
 
-/// Reads a text file that a user has named, in any encoding that editors save.
+/// Reads a text file that the user has named. The file can be in UTF-8 or UTF-16.
 pub(crate) fn read_text(path: &Path) -> Result<Zeroizing<String>, CliError> {
     strongroom_text::decode(&read_small(path)?)
-        .map_err(|why| CliError::new(ErrorCode::FileContent, format!("{} {why}", path.display())))
+        .map_err(|error| CliError::new(ErrorCode::FileContent, format!("{} {error}", path.display())))
 }
 
-fn write_beside(path: &Path, mode: u32, content: &[u8]) -> io::Result<()> {
+/// Returns the error for a file that couldn't be written.
+pub(crate) fn write_error(path: &Path, error: &io::Error) -> CliError {
+    CliError::new(ErrorCode::File, format!("{} can't be written: {error}", path.display()))
+}
+
+fn read_error(path: &Path, error: &io::Error) -> CliError {
+    CliError::new(ErrorCode::File, format!("{} can't be read: {error}", path.display()))
+}
+
+fn replace_via_temporary_file(path: &Path, mode: u32, content: &[u8]) -> io::Result<()> {
     let mut name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?.to_os_string();
     name.push(format!(".{}.new", std::process::id()));
     strongroom_os::files::replace(path, &path.with_file_name(name), content, mode)

@@ -1,9 +1,10 @@
-//! Makes root act as the owner of a home directory.
+//! Drops root's privileges to those of the home directory's owner.
 //!
 //! The packages run the daemon as a user who is trusted with the keys, but not with the machine. That user
-//! can put links into the home directory, and a command into its configuration. So commands get a home
-//! directory only from [`enter`], and from then on have no more rights than its owner. They name each
-//! exception with [`as_caller`].
+//! can put symbolic links into the home directory, and a command into its configuration, and root must not
+//! follow either. Therefore commands obtain a home directory only from [`enter`], after which they have no
+//! more privileges than its owner. Access to a file outside the home directory is an explicit exception, made
+//! with [`as_caller`].
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
@@ -13,54 +14,72 @@ use strongroom_os::{files, process};
 
 use crate::error::{CliError, ErrorCode};
 
-/// The real path of the home directory as whose owner root acts.
-static ENTERED: Mutex<Option<PathBuf>> = Mutex::new(None);
+/// The canonical path of the home directory for which root has dropped its privileges, if there is one.
+static ENTERED_HOME: Mutex<Option<PathBuf>> = Mutex::new(None);
 
-/// Returns a home directory. If it's another user's, root acts as that user from now on.
+/// Returns the home directory at `path`. If root runs the command and another user owns the directory, the
+/// command continues as that user.
 pub(crate) fn enter(path: impl AsRef<Path>) -> Result<Home, CliError> {
     let home = Home::new(path);
     leave();
-    let real = files::canonical(home.path()).unwrap_or_else(|_| home.path().to_owned());
-    let has_changed = process::act_as_owner_of(home.path()).map_err(|error| {
+
+    let canonical_path = files::canonical(home.path()).unwrap_or_else(|_| home.path().to_owned());
+    let has_changed_user = process::act_as_owner_of(home.path()).map_err(|error| {
         let message = format!("root can't act as the owner of {}: {error}", home.path().display());
         CliError::new(ErrorCode::Home, message)
     })?;
-    if has_changed {
-        *ENTERED.lock().unwrap_or_else(PoisonError::into_inner) = Some(real);
+    if has_changed_user {
+        *ENTERED_HOME.lock().unwrap_or_else(PoisonError::into_inner) = Some(canonical_path);
     }
-    // The kubelet can change the modes under a running daemon, too. After a failure, as on a read-only
-    // volume, the commands that need private files say what is wrong.
+
+    // Kubernetes can apply a pod's `fsGroup` to the file modes even while the daemon is running, so every
+    // command undoes that. If this fails, as on a read-only volume, the commands that need private files
+    // report the problem.
     let _ = home.undo_fs_group();
     home.skip_flushes_if_temporary();
     Ok(home)
 }
 
-/// Makes this thread root again where the system can, after a command of interactive mode.
+/// Undoes [`enter`]: makes this thread root again, on systems that allow it. Interactive mode needs this
+/// between commands, which can use different home directories.
 pub(crate) fn leave() {
-    // Otherwise the process stays the owner, which is safe.
-    let _ = entered().map(|_| process::become_root());
+    if entered_home().is_some() {
+        // If this fails, the process keeps the owner's lower privileges, which is safe.
+        let _ = process::become_root();
+    }
 }
 
-/// Uses a file that the user has named with that user's rights, unless its path leads through the home
-/// directory, where the owner decides what it means.
+/// Runs `work`, which accesses a file that the user has named, with the privileges that the command started
+/// with.
+///
+/// If `path` leads through the home directory, `work` runs as the directory's owner instead, because the
+/// owner controls where such a path resolves to.
 pub(crate) fn as_caller<T: Send>(path: &Path, work: impl FnOnce() -> T + Send) -> T {
-    let Some(home) = entered() else { return work() };
-    let is_in_home = |path: &Path| files::canonical(path).is_ok_and(|real| real.starts_with(&home));
-    let is_outside = || std::path::absolute(path).is_ok_and(|path| !path.ancestors().any(is_in_home));
-    match process::as_root(is_outside) {
+    let Some(home) = entered_home() else { return work() };
+
+    match process::as_root(|| is_outside_home(path, &home)) {
         Ok(true) => process::as_root(work).unwrap_or_else(|work| work()),
         _ => work(),
     }
 }
 
-/// Looks for a configuration with the rights of the user who has started the command.
+/// Runs `work` with the privileges that the command started with, whichever files it accesses. This is for
+/// the search for a configuration file, whose path isn't known in advance.
 pub(crate) fn with_callers_rights<T: Send>(work: impl FnOnce() -> T + Send) -> T {
-    if entered().is_none() {
+    if entered_home().is_none() {
         return work();
     }
     process::as_root(work).unwrap_or_else(|work| work())
 }
 
-fn entered() -> Option<PathBuf> {
-    ENTERED.lock().unwrap_or_else(PoisonError::into_inner).clone()
+/// Returns whether neither `path` nor any of its ancestors resolves to a place inside `home`.
+fn is_outside_home(path: &Path, home: &Path) -> bool {
+    let Ok(path) = std::path::absolute(path) else { return false };
+    !path
+        .ancestors()
+        .any(|ancestor| files::canonical(ancestor).is_ok_and(|resolved| resolved.starts_with(home)))
+}
+
+fn entered_home() -> Option<PathBuf> {
+    ENTERED_HOME.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }

@@ -64,8 +64,8 @@ fn piped_pins(arguments: &ImportSoftHsm, tokens: &[Token]) -> Result<Vec<Zeroizi
     }
     let options =
         [&arguments.pin, &arguments.so_pin].into_iter().filter(|pin| matches!(pin, Some(PinArg::Stdin)));
-    let lines =
-        (0..options.count() * tokens.len()).map(|_| password::next_line().map(|line| password::typed(&line)));
+    let lines = (0..options.count() * tokens.len())
+        .map(|_| password::next_line().map(|line| password::trimmed(&line)));
     let pins: Result<Vec<_>, CliError> = lines.collect();
     pins.map_err(|error| error.with_advice(&format!("Give a line for each PIN of {}", names(tokens))))
 }

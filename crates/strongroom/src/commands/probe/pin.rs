@@ -74,7 +74,7 @@ impl PinSource {
         let refuse = |message: String| Err(CliError::new(ErrorCode::Password, message));
         let pin = match self {
             Self::Nowhere | Self::PinPad => return Ok(Zeroizing::default()),
-            Self::Variable(_, pin) => password::typed(&pin),
+            Self::Variable(_, pin) => password::trimmed(&pin),
             Self::Prompt(_) => password::ask(&format!("the User PIN (or set {OF_DEVICE})"))?,
         };
         if pin.is_empty() {

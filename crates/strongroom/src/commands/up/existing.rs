@@ -116,9 +116,9 @@ fn check_user(
     let saved = secrets.user_mut(cluster, role, &name).map(|saved| Zeroizing::new(saved.password.clone()));
     // `up` with the same options saved the password as it's typed.
     if let Some((password, _)) = &mut given
-        && saved == Some(password::typed(password))
+        && saved == Some(password::trimmed(password))
     {
-        *password = password::typed(password);
+        *password = password::trimmed(password);
     }
 
     let password = given.as_ref().map(|(password, _)| password.as_str());

@@ -1,4 +1,7 @@
-//! The packages' service of systemd. It runs the daemon of the packaged home directory, so that upgrades and removals find it.
+//! Controls the systemd service that the packages install.
+//!
+//! The daemon of the packaged home directory always runs in this service, so that upgrading or removing the
+//! package can find and stop it.
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -12,137 +15,165 @@ use strongroom_os::files::{self, IfExists, PRIVATE};
 use strongroom_os::{is_portable, process};
 
 use crate::error::{CliError, ErrorCode};
+use crate::system::files::write_error;
 
-const NAME: &str = "strongroom.service";
-const HOME: &str = "/var/lib/strongroom";
-const UNIT: &str = "/usr/lib/systemd/system/strongroom.service";
-/// This folder exists if systemd runs (sd_booted(3)).
-const SYSTEMD: &str = "/run/systemd/system";
-/// The unit's `EnvironmentFile`. A reboot deletes it, as it ends a daemon that `up` has started without the service.
-const SETTINGS: &str = "/run/strongroom.env";
-/// The variable in that file that has further options for `strongroom serve`.
+const UNIT_NAME: &str = "strongroom.service";
+const UNIT_FILE: &str = "/usr/lib/systemd/system/strongroom.service";
+const PACKAGED_HOME: &str = "/var/lib/strongroom";
+/// A directory that exists only if the system was booted with systemd (sd_booted(3)).
+const SYSTEMD_RUNTIME_DIR: &str = "/run/systemd/system";
+/// The unit's `EnvironmentFile`, which passes a command's settings to the daemon. It's in `/run` so that the
+/// settings last until the next reboot, like those of a daemon that `up` starts without the service.
+const ENVIRONMENT_FILE: &str = "/run/strongroom.env";
+/// The variable in [`ENVIRONMENT_FILE`] that has additional options for `strongroom serve`.
 pub(crate) const OPTIONS_VARIABLE: &str = "STRONGROOM_SERVE_OPTIONS";
 
-/// The service, with what systemd said about it.
+/// The systemd service, with a snapshot of its properties.
 pub(crate) struct Service {
-    /// Lines of `NAME=VALUE`.
+    /// The output of `systemctl show`: one `NAME=VALUE` on each line.
     properties: String,
 }
 
 impl Service {
-    /// Returns whether systemd runs, and a package has installed a service for this home directory.
+    /// Returns whether systemd is running, and a package has installed a service for this home directory.
     pub(crate) fn is_installed_for(home: &Home) -> bool {
-        let is_packaged = match (home.path().canonicalize(), fs::canonicalize(HOME)) {
+        let is_packaged_home = match (home.path().canonicalize(), fs::canonicalize(PACKAGED_HOME)) {
             (Ok(given), Ok(packaged)) => given == packaged,
-            _ => home.path() == Path::new(HOME),
+            _ => home.path() == Path::new(PACKAGED_HOME),
         };
-        !is_portable() && is_packaged && Path::new(SYSTEMD).is_dir() && Path::new(UNIT).is_file()
+        !is_portable()
+            && is_packaged_home
+            && Path::new(SYSTEMD_RUNTIME_DIR).is_dir()
+            && Path::new(UNIT_FILE).is_file()
     }
 
-    /// Returns the service of a home directory, or `None` if it has none. Fails unless root runs this command.
+    /// Returns the service of a home directory, or `None` if it has none. If a service is installed, this
+    /// fails unless root runs the command.
     pub(crate) fn for_home(home: &Home) -> Result<Option<Self>, CliError> {
         if !Self::is_installed_for(home) {
             return Ok(None);
         }
-        let service = Self::ask()?;
-        // The administrator may have given the service another home directory.
-        let has_home = service.property("ExecStart").split(' ').any(|word| {
-            let word = word.strip_prefix("--home=").unwrap_or(word);
-            Path::new(word) == Path::new(HOME)
-        });
-        Ok((has_home || service.is_masked()).then_some(service))
+
+        // The administrator may have configured the service for a different home directory.
+        let service = Self::query()?;
+        if !service.uses_packaged_home() && !service.is_masked() {
+            return Ok(None);
+        }
+        Ok(Some(service))
     }
 
-    /// Starts the service with options of `strongroom serve`, and with this command's variables for a daemon.
-    /// Returns the daemon's process id, or `None` if it has ended already.
+    /// Starts the service with additional options for `strongroom serve`, and with those of this command's
+    /// environment variables that the daemon reads. Returns the daemon's PID, or `None` if it has already
+    /// exited.
     pub(crate) fn start(&self, options: &[String]) -> Result<Option<u32>, CliError> {
         if self.is_masked() {
             let message = format!(
-                "the service strongroom runs the daemon of {HOME}, but it's masked: run `systemctl unmask strongroom`, \
-                 or choose another --home"
+                "the service strongroom runs the daemon of {PACKAGED_HOME}, but it's masked: run `systemctl unmask \
+                 strongroom`, or choose another --home"
             );
             return Err(CliError::new(ErrorCode::Daemon, message));
         }
-        if !self.property("ExecStart").contains(OPTIONS_VARIABLE)
-            || !self.property("EnvironmentFile").contains(SETTINGS)
-        {
-            // Standard error may be closed.
+        if !self.reads_environment_file() {
             let _ = writeln!(
                 io::stderr(),
                 "the unit of the service strongroom was changed, so the daemon may lack this command's options and \
-                 variables: compare `systemctl cat strongroom` with {UNIT}"
+                 variables: compare `systemctl cat strongroom` with {UNIT_FILE}"
             );
         }
-        let settings = settings(options, env::vars_os().filter_map(as_text));
-        as_root(|| {
-            files::create(Path::new(SETTINGS), PRIVATE, IfExists::Truncate)?.write_all(settings.as_bytes())
-        })?
-        .map_err(|error| CliError::new(ErrorCode::File, format!("{SETTINGS} can't be written: {error}")))?;
-        // `start` would wait for the end of the pause that follows a crash.
-        systemctl(&["restart"]).inspect_err(|_| self.give_up())?;
-        Ok(Self::ask()?.property("MainPID").parse().ok().filter(|pid| *pid != 0))
+
+        write_environment_file(options)?;
+
+        // `restart` takes effect at once, whereas `start` would wait for systemd's delay after a crash.
+        if let Err(error) = systemctl(&["restart"]) {
+            self.cancel_start();
+            return Err(error);
+        }
+        Ok(Self::query()?.property("MainPID").parse().ok().filter(|pid| *pid != 0))
     }
 
-    /// Stops the service, also if it waits to start a crashed daemon again, and deletes what `start` has given it.
+    /// Stops the service, even while it's waiting to restart a crashed daemon, and removes the settings that
+    /// [`Self::start`] has written.
     pub(crate) fn stop(&self) -> Result<(), CliError> {
-        forget_settings()?;
+        remove_environment_file()?;
         if self.property("ActiveState") != "inactive" {
             systemctl(&["stop"])?;
-            // This fails if the service is not loaded any more.
+            // `reset-failed` fails if systemd has already unloaded the unit, which is harmless.
             let _ = systemctl(&["reset-failed"]);
         }
         Ok(())
     }
 
-    /// Undoes a `start` that has failed. A service that was trying to start before goes on, because its reason may pass.
-    pub(crate) fn give_up(&self) {
-        // The caller reports the first failure.
-        let _ = forget_settings();
+    /// Undoes a failed [`Self::start`]. A service that systemd was already trying to start is left running,
+    /// because the cause of its failure may be temporary.
+    pub(crate) fn cancel_start(&self) {
+        // Errors are ignored, because the caller reports why the start has failed.
+        let _ = remove_environment_file();
         if self.property("ActiveState") != "activating" {
-            let _ = Self::ask().and_then(|service| service.stop());
+            let _ = Self::query().and_then(|service| service.stop());
         }
     }
 
-    /// Returns what the service and systemd have logged about it since a time.
+    /// Returns the journal's entries for the service since the given time.
     pub(crate) fn journal(since: SystemTime) -> String {
         let since = format!("--since=@{}", since.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs());
-        // Without this, the last lines may still be on their way. Old versions lack the option.
-        let _ = run("journalctl", &["--sync"]);
-        run("journalctl", &["--unit", NAME, "--output=cat", "--quiet", &since]).unwrap_or_default()
+        // Without `--sync`, the newest entries may not be readable yet. Old versions of journalctl don't have
+        // the option, so a failure is ignored.
+        let _ = run_as_root("journalctl", &["--sync"]);
+        run_as_root("journalctl", &["--unit", UNIT_NAME, "--output=cat", "--quiet", &since])
+            .unwrap_or_default()
     }
 
-    fn ask() -> Result<Self, CliError> {
-        let wanted = "--property=LoadState,ActiveState,MainPID,ExecStart,EnvironmentFiles";
-        systemctl(&["show", wanted]).map(|properties| Self { properties })
+    fn query() -> Result<Self, CliError> {
+        let properties =
+            systemctl(&["show", "--property=LoadState,ActiveState,MainPID,ExecStart,EnvironmentFiles"])?;
+        Ok(Self { properties })
     }
 
-    /// Returns the lines whose names begin so: systemd 219 prints `EnvironmentFile`, later versions `EnvironmentFiles`.
-    fn property(&self, name: &str) -> String {
-        let lines = self.properties.lines().filter(|line| line.starts_with(name));
+    /// Returns the values of all properties whose names start with `prefix`, separated by spaces. A prefix is
+    /// matched because systemd 219 prints `EnvironmentFile`, and later versions print `EnvironmentFiles`.
+    fn property(&self, prefix: &str) -> String {
+        let lines = self.properties.lines().filter(|line| line.starts_with(prefix));
         lines.filter_map(|line| Some(line.split_once('=')?.1)).collect::<Vec<_>>().join(" ")
     }
 
     fn is_masked(&self) -> bool {
         self.property("LoadState") == "masked"
     }
+
+    fn uses_packaged_home(&self) -> bool {
+        self.property("ExecStart").split(' ').any(|argument| {
+            let path = argument.strip_prefix("--home=").unwrap_or(argument);
+            Path::new(path) == Path::new(PACKAGED_HOME)
+        })
+    }
+
+    /// Returns whether the unit still passes the settings in [`ENVIRONMENT_FILE`] to the daemon.
+    fn reads_environment_file(&self) -> bool {
+        self.property("ExecStart").contains(OPTIONS_VARIABLE)
+            && self.property("EnvironmentFile").contains(ENVIRONMENT_FILE)
+    }
 }
 
-fn as_text((name, value): (OsString, OsString)) -> Option<(String, String)> {
-    Some((name.into_string().ok()?, value.into_string().ok()?))
+fn write_environment_file(options: &[String]) -> Result<(), CliError> {
+    let content = environment_file_content(options, env::vars_os().filter_map(into_utf8));
+
+    let path = Path::new(ENVIRONMENT_FILE);
+    let written =
+        as_root(|| files::create(path, PRIVATE, IfExists::Truncate)?.write_all(content.as_bytes()))?;
+    written.map_err(|error| write_error(path, &error))
 }
 
-/// Returns whether a daemon reads this variable. The others can have secrets that it needn't know.
-fn is_for_daemon(name: &str) -> bool {
-    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-    let is_proxy = ["http_proxy", "https_proxy", "all_proxy", "no_proxy"].contains(&&*name.to_lowercase());
-    let is_known = ["STRONGROOM_LOG", "STRONGROOM_ALLOW_HSM1", "AWS_", "SSL_CERT_", "RUST_BACKTRACE"]
-        .iter()
-        .any(|start| name.starts_with(start));
-    is_plain && (is_proxy || is_known)
+fn remove_environment_file() -> Result<(), CliError> {
+    match as_root(|| fs::remove_file(ENVIRONMENT_FILE))? {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(CliError::new(ErrorCode::File, format!("{ENVIRONMENT_FILE} can't be deleted: {error}")))
+        }
+        _ => Ok(()),
+    }
 }
 
-/// Returns the content of an `EnvironmentFile` (systemd.exec(5)).
-fn settings(options: &[String], variables: impl Iterator<Item = (String, String)>) -> String {
+/// Formats the options and the daemon's environment variables as an `EnvironmentFile` (systemd.exec(5)).
+fn environment_file_content(options: &[String], variables: impl Iterator<Item = (String, String)>) -> String {
     let variables = variables.filter(|(name, _)| is_for_daemon(name));
     let lines = [(OPTIONS_VARIABLE.to_owned(), options.join(" "))].into_iter().chain(variables);
     lines
@@ -150,24 +181,31 @@ fn settings(options: &[String], variables: impl Iterator<Item = (String, String)
         .collect()
 }
 
-fn forget_settings() -> Result<(), CliError> {
-    match as_root(|| fs::remove_file(SETTINGS))? {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(CliError::new(ErrorCode::File, format!("{SETTINGS} can't be deleted: {error}")))
-        }
-        _ => Ok(()),
-    }
+/// Returns whether the daemon reads an environment variable. Other variables aren't passed on, because they
+/// can contain secrets that the daemon doesn't need.
+fn is_for_daemon(name: &str) -> bool {
+    let is_valid_name = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+    let is_proxy = ["http_proxy", "https_proxy", "all_proxy", "no_proxy"].contains(&&*name.to_lowercase());
+    let is_known = ["STRONGROOM_LOG", "STRONGROOM_ALLOW_HSM1", "AWS_", "SSL_CERT_", "RUST_BACKTRACE"]
+        .iter()
+        .any(|prefix| name.starts_with(prefix));
+    is_valid_name && (is_proxy || is_known)
 }
 
-fn systemctl(words: &[&str]) -> Result<String, CliError> {
-    run("systemctl", &[words, &[NAME]].concat())
+fn into_utf8((name, value): (OsString, OsString)) -> Option<(String, String)> {
+    Some((name.into_string().ok()?, value.into_string().ok()?))
 }
 
-/// Runs a program of systemd as root, and returns its output.
-fn run(program: &str, words: &[&str]) -> Result<String, CliError> {
-    let output =
-        as_root(|| Command::new(Path::new("/bin").join(program)).args(words).stdin(Stdio::null()).output())?;
-    let why = match output {
+fn systemctl(arguments: &[&str]) -> Result<String, CliError> {
+    run_as_root("systemctl", &[arguments, &[UNIT_NAME]].concat())
+}
+
+/// Runs one of systemd's programs as root, and returns its standard output.
+fn run_as_root(program: &str, arguments: &[&str]) -> Result<String, CliError> {
+    let path = Path::new("/bin").join(program);
+    let output = as_root(|| Command::new(path).args(arguments).stdin(Stdio::null()).output())?;
+
+    let reason = match output {
         Ok(output) if output.status.success() => {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
@@ -175,15 +213,17 @@ fn run(program: &str, words: &[&str]) -> Result<String, CliError> {
         Err(error) => error.to_string(),
     };
     let message =
-        format!("`{program} {}` failed ({why}): read `systemctl status strongroom`", words.join(" "));
+        format!("`{program} {}` failed ({reason}): read `systemctl status strongroom`", arguments.join(" "));
     Err(CliError::new(ErrorCode::Daemon, message))
 }
 
-/// Does something as root in another thread. This thread goes on to act as the owner of the home directory.
+/// Runs `work` as root on a separate thread. The calling thread keeps the privileges of the home directory's
+/// owner.
 fn as_root<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, CliError> {
     process::as_root(work).map_err(|_| {
         let message = format!(
-            "the service strongroom runs the daemon of {HOME}, and only root may start it: run this command with sudo"
+            "the service strongroom runs the daemon of {PACKAGED_HOME}, and only root may start it: run this command \
+             with sudo"
         );
         CliError::new(ErrorCode::Daemon, message)
     })
@@ -208,7 +248,7 @@ mod tests {
             r#"AWS_SECRET_ACCESS_KEY="a\"b\\c""#,
             r#"https_proxy="http://localhost:1""#,
         ];
-        let written = settings(&["--background".to_owned(), "--aws".to_owned()], variables);
+        let written = environment_file_content(&["--background".to_owned(), "--aws".to_owned()], variables);
         assert_eq!(written.lines().collect::<Vec<_>>(), expected);
     }
 }

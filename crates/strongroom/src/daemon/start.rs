@@ -1,9 +1,9 @@
-//! Starts the daemon: as the packages' service, or as a child of this process.
+//! Starts the daemon, either through the packaged systemd service or as a child of this process.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 use std::{env, thread};
 
@@ -15,37 +15,44 @@ use strongroom_os::process;
 
 use super::{Service, status, stop_with_service};
 use crate::error::{CliError, ErrorCode};
+use crate::system::files::write_error;
 use crate::system::privileges;
 
-/// The time limit for starting: the daemon first loads all clusters of the home directory.
-const START_LIMIT: Duration = Duration::from_secs(600);
-/// The time after which the command explains why it waits.
-const ANSWER_LIMIT: Duration = Duration::from_secs(5);
-/// The time limit for a daemon that another command has started. A daemon that has lost its socket never
-/// answers, and looks the same.
-const OTHER_START_LIMIT: Duration = Duration::from_secs(10);
-/// The number of log lines in the message if the daemon left no other explanation.
-const SHOWN_LINES: usize = 5;
-/// The length of the part of a log that has these lines, in bytes.
-const LOG_END: i64 = 4096;
-/// The service's log, in messages.
+/// How long the daemon may take to start. It loads all clusters of the home directory before it responds.
+const START_TIMEOUT: Duration = Duration::from_secs(600);
+/// How long the command waits before it prints that the daemon is still loading.
+const PROGRESS_MESSAGE_DELAY: Duration = Duration::from_secs(5);
+/// How long to wait for a daemon that another command has started. This is short, because a daemon that has
+/// lost its socket looks the same, and never responds.
+const OTHER_DAEMON_TIMEOUT: Duration = Duration::from_secs(10);
+/// The initial delay between two status requests to a starting daemon.
+const MIN_POLL_DELAY: Duration = Duration::from_micros(300);
+/// The maximum delay between two status requests to a starting daemon.
+const MAX_POLL_DELAY: Duration = Duration::from_millis(50);
+/// How many of the last log lines an error quotes if the daemon has logged no error of its own.
+const QUOTED_LOG_LINES: usize = 5;
+/// How many bytes at the end of the log are searched for the cause of a crash.
+const LOG_TAIL_LEN: i64 = 4096;
+/// How error messages refer to the log of the systemd service.
 const JOURNAL: &str = "`journalctl --unit strongroom`";
 
-/// The settings that a command gives the daemon, beside those of its configuration.
+/// The settings that a command passes to the daemon, in addition to those in the daemon's configuration file.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct StartOptions {
-    /// Whether the daemon serves the AWS APIs, and where, if not at the configured address.
+    /// `Some` if the daemon serves the AWS APIs. The inner value overrides the configured address.
     pub(crate) aws: Option<Option<SocketAddr>>,
     pub(crate) aws_env_credentials: bool,
     pub(crate) insecure_fast_password_hashes: bool,
 }
 
 impl StartOptions {
-    /// Returns the options for `strongroom serve`.
+    /// Returns the arguments for `strongroom serve`.
     fn arguments(self) -> Vec<String> {
         let mut arguments = vec!["--background".to_owned()];
-        arguments.extend(self.aws.map(|_| "--aws".to_owned()));
-        arguments.extend(self.aws.flatten().map(|address| address.to_string()));
+        if let Some(address) = self.aws {
+            arguments.push("--aws".to_owned());
+            arguments.extend(address.map(|address| address.to_string()));
+        }
         if self.aws_env_credentials {
             arguments.push("--aws-env-credentials".to_owned());
         }
@@ -56,15 +63,17 @@ impl StartOptions {
     }
 }
 
-/// How the wait for a daemon has ended.
-enum Waited {
-    Serves(Status),
-    /// It has ended, in the way that the text says.
-    Died(String),
-    TooLong,
+/// The result of waiting for a daemon to start. `E` describes the exit of the daemon, as far as that is
+/// known.
+enum StartOutcome<E> {
+    Ready(Status),
+    Exited(E),
+    TimedOut,
 }
 
-/// Starts the daemon and does something with it. If that fails and there is no cluster to serve, the daemon is stopped.
+/// Starts the daemon, through the systemd service if the home directory has one, and then runs `work`.
+///
+/// If `work` fails and the daemon has no clusters, the daemon is stopped again.
 pub(crate) fn start_and_run<T>(
     home: &Home,
     options: StartOptions,
@@ -72,189 +81,223 @@ pub(crate) fn start_and_run<T>(
 ) -> Result<T, CliError> {
     let Some(service) = Service::for_home(home)? else { return launch_and_run(home, options, work) };
     let status = start_service(&service, home, options)?;
-    // If root has just created the home directory, systemd has given it to the service's user.
+
+    // If root has just created the home directory, systemd has since made the service's user its owner.
     privileges::enter(home.path())?;
-    work(status).or_else(|error| clean_up(home, error))
+    work(status).or_else(|error| clean_up_after_failure(home, error))
 }
 
-/// Does what [`start_for`] does, but the daemon is always a child of this process.
+/// Works like [`start_and_run`], but always starts the daemon as a child of this process.
 pub(crate) fn launch_and_run<T>(
     home: &Home,
     options: StartOptions,
     work: impl FnOnce(Status) -> Result<T, CliError>,
 ) -> Result<T, CliError> {
-    work(launch(home, options, false)?.1).or_else(|error| clean_up(home, error))
+    let (_, status) = launch(home, options, false)?;
+    work(status).or_else(|error| clean_up_after_failure(home, error))
 }
 
-/// Makes the daemons of a new, temporary home directory hash passwords at the lowest cost. Unlike an option, the file outlasts a
-/// restart. Unlike a variable, it doesn't reach the daemons of other home directories.
+/// Configures a new, temporary home directory so that its daemon hashes passwords at the lowest cost.
+///
+/// The setting goes into the configuration file, because a command-line option would be lost on a restart,
+/// and an environment variable would also reach the daemons of other home directories.
 pub(crate) fn configure_fast_password_hashes(home: &Home) -> Result<(), CliError> {
-    home.prepare().map_err(CliError::from)?;
+    home.prepare()?;
+
     let path = home.config();
-    let file = files::create(&path, PRIVATE, IfExists::Fail);
-    file.and_then(|mut file| file.write_all(b"insecure_fast_password_hashes = true\n")).map_err(|error| {
-        CliError::new(ErrorCode::File, format!("{} can't be written: {error}", path.display()))
-    })
+    files::create(&path, PRIVATE, IfExists::Fail)
+        .and_then(|mut file| file.write_all(b"insecure_fast_password_hashes = true\n"))
+        .map_err(|error| write_error(&path, &error))
 }
 
-/// Starts the daemon as a child of this process, and waits until it serves. A temporary one deletes its home directory and ends
-/// when this process closes its standard input, or dies.
+/// Starts the daemon as a child of this process, and waits until it's ready.
+///
+/// A temporary daemon deletes its home directory and exits when its standard input is closed, which also
+/// happens if this process dies.
 pub(crate) fn launch(
     home: &Home,
     options: StartOptions,
     is_temporary: bool,
 ) -> Result<(Child, Status), CliError> {
-    home.prepare().map_err(CliError::from)?;
-    let path = home.log();
-    let failed = |error| {
-        CliError::new(ErrorCode::File, format!("the log {} can't be opened: {error}", path.display()))
-    };
-    let log = files::create(&path, PRIVATE, IfExists::Append).map_err(failed)?;
-    // A second file handle, because the daemon's writes move the position of the first.
-    let mut new_lines = File::open(&path).map_err(failed)?;
-    new_lines.seek(SeekFrom::End(0)).map_err(failed)?;
-    let mut child = spawn(home, options, is_temporary, &log)?;
+    home.prepare()?;
+    let (log, log_reader) = open_log(home).map_err(|error| {
+        CliError::new(ErrorCode::File, format!("the log {} can't be opened: {error}", home.log().display()))
+    })?;
+    let mut child = spawn(home, options, is_temporary, &log)
+        .map_err(|error| CliError::new(ErrorCode::Daemon, format!("the daemon can't be started: {error}")))?;
 
     let started = Instant::now();
-    match wait(home, || ended_alone(&mut child, home, started))? {
-        Waited::Serves(status) => Ok((child, status)),
-        Waited::Died(how) => Err(why_it_died(&rest_of(new_lines), &own_log(home), &how)),
-        Waited::TooLong => {
-            // Nobody else would stop a daemon that never serves.
+    match wait_until_ready(home, || final_exit_status(&mut child, home, started))? {
+        StartOutcome::Ready(status) => Ok((child, status)),
+        StartOutcome::Exited(exit_status) => {
+            Err(crash_error(&read_remaining(log_reader), &describe_log(home), &exit_status.to_string()))
+        }
+        StartOutcome::TimedOut => {
+            // No other process would stop a daemon that never becomes ready.
             let _ = child.kill();
             let _ = child.wait();
-            Err(too_long(home, " and was stopped"))
+            Err(timeout_error(home, " and was stopped"))
         }
     }
 }
 
-/// Returns how a daemon has ended, unless another daemon may be about to serve its home directory. A killed
-/// command can leave such a daemon, which then locks the directory first.
-fn ended_alone(child: &mut Child, home: &Home, started: Instant) -> Option<String> {
-    let how = child.try_wait().ok()??;
-    if home.is_taken() && started.elapsed() < OTHER_START_LIMIT {
-        return None;
-    }
-    Some(how.to_string())
+/// Opens the daemon's log twice: for the daemon to append to, and for this process to read the new lines. A
+/// single handle wouldn't do, because the daemon's writes would move its position.
+fn open_log(home: &Home) -> io::Result<(File, File)> {
+    let path = home.log();
+    let writer = files::create(&path, PRIVATE, IfExists::Append)?;
+
+    let mut reader = File::open(&path)?;
+    reader.seek(SeekFrom::End(0))?;
+    Ok((writer, reader))
 }
 
-/// Starts the service, and waits until its daemon serves.
-fn start_service(service: &Service, home: &Home, options: StartOptions) -> Result<Status, CliError> {
-    // A daemon that doesn't answer is starting, as after a reboot, or stopping.
-    match wait(home, || (!home.is_taken()).then(String::new))? {
-        Waited::Serves(status) => return Ok(status),
-        Waited::TooLong => return Err(too_long(home, "")),
-        Waited::Died(_) => {}
+fn spawn(home: &Home, options: StartOptions, is_temporary: bool, log: &File) -> io::Result<Child> {
+    let stdin = if is_temporary { Stdio::piped() } else { Stdio::null() };
+    let stdout = log.try_clone()?;
+    let stderr = log.try_clone()?;
+
+    let mut command = Command::new(env::current_exe()?);
+    command.args(["serve", "--home"]).arg(home.path()).args(options.arguments());
+    if is_temporary {
+        command.arg("--temporary");
     }
-    let since = SystemTime::now();
+    command.env_remove("STRONGROOM_HOME").current_dir("/").stdin(stdin).stdout(stdout).stderr(stderr);
+
+    process::spawn_daemon(&mut command)
+}
+
+/// Returns the exit status of the child, or `None` while it's still worth waiting for a daemon.
+///
+/// The child also exits if another daemon has locked the home directory first, such as one that a killed
+/// command has left behind. That daemon may be about to become ready, so the wait continues for a while.
+fn final_exit_status(child: &mut Child, home: &Home, started: Instant) -> Option<ExitStatus> {
+    let exit_status = child.try_wait().ok()??;
+    if home.is_taken() && started.elapsed() < OTHER_DAEMON_TIMEOUT {
+        return None;
+    }
+    Some(exit_status)
+}
+
+/// Starts the systemd service, and waits until its daemon is ready.
+fn start_service(service: &Service, home: &Home, options: StartOptions) -> Result<Status, CliError> {
+    // A daemon that holds the lock without responding is either stopping, or starting, as after a reboot.
+    match wait_until_ready(home, || if home.is_taken() { None } else { Some(()) })? {
+        StartOutcome::Ready(status) => return Ok(status),
+        StartOutcome::TimedOut => return Err(timeout_error(home, "")),
+        StartOutcome::Exited(()) => {}
+    }
+
+    let started = SystemTime::now();
     let pid = service.start(&options.arguments())?;
-    // Not `is_taken`, whose short lock could keep the daemon from taking the home directory.
-    let has_died = || pid.is_none_or(|pid| !process::exists(pid));
-    let error = match wait(home, || has_died().then(String::new))? {
-        Waited::Serves(status) => return Ok(status),
-        Waited::Died(_) => why_it_died(&Service::journal(since), JOURNAL, "in the service strongroom"),
-        Waited::TooLong => too_long(home, ""),
+
+    // This checks the PID instead of `Home::is_taken`, which briefly takes the home directory's lock and
+    // could keep the daemon from acquiring it.
+    let outcome = wait_until_ready(home, || if pid.is_some_and(process::exists) { None } else { Some(()) })?;
+    let error = match outcome {
+        StartOutcome::Ready(status) => return Ok(status),
+        StartOutcome::Exited(()) => {
+            crash_error(&Service::journal(started), JOURNAL, "in the service strongroom")
+        }
+        StartOutcome::TimedOut => timeout_error(home, ""),
     };
-    service.give_up();
+
+    service.cancel_start();
     Err(error)
 }
 
-/// Waits until a daemon serves. `died` says how it has ended, if it has.
-fn wait(home: &Home, mut died: impl FnMut() -> Option<String>) -> Result<Waited, CliError> {
+/// Polls until the daemon responds, exits or times out. `check_exit` returns `Some` once the daemon has
+/// exited.
+fn wait_until_ready<E>(
+    home: &Home,
+    mut check_exit: impl FnMut() -> Option<E>,
+) -> Result<StartOutcome<E>, CliError> {
     let started = Instant::now();
-    let mut is_told = false;
-    let mut pause = Duration::from_micros(300);
-    while started.elapsed() < START_LIMIT {
-        // Checked before the request: a daemon that dies later can't have answered.
-        let died = died();
+    let mut has_printed_progress = false;
+    let mut delay = MIN_POLL_DELAY;
+
+    while started.elapsed() < START_TIMEOUT {
+        // The exit is checked before the status request, so that it's reported only if no daemon responds
+        // afterwards.
+        let exit = check_exit();
         if let Some(status) = status(home)? {
-            return Ok(Waited::Serves(status));
+            return Ok(StartOutcome::Ready(status));
         }
-        if let Some(how) = died {
-            return Ok(Waited::Died(how));
+        if let Some(exit) = exit {
+            return Ok(StartOutcome::Exited(exit));
         }
-        if !is_told && started.elapsed() > ANSWER_LIMIT {
-            is_told = true;
-            // Standard error may be closed.
+
+        if !has_printed_progress && started.elapsed() > PROGRESS_MESSAGE_DELAY {
+            has_printed_progress = true;
             let _ = writeln!(io::stderr(), "the daemon still loads what is in {}", home.path().display());
         }
-        thread::sleep(pause);
-        // `explore` starts a daemon for each run, so the pause stays a small part of the time so far.
-        pause = (started.elapsed() / 40).clamp(pause, Duration::from_millis(50));
+
+        // `explore` starts a daemon for every run, so the delay is kept to a small fraction of the elapsed
+        // time.
+        thread::sleep(delay);
+        delay = (started.elapsed() / 40).clamp(delay, MAX_POLL_DELAY);
     }
-    Ok(Waited::TooLong)
+    Ok(StartOutcome::TimedOut)
 }
 
-/// Stops a daemon that has nothing to serve after a failure, and returns the failure.
-fn clean_up<T>(home: &Home, error: CliError) -> Result<T, CliError> {
+/// Stops a newly started daemon if it has no clusters, and fails with the cause of `error`.
+fn clean_up_after_failure<T>(home: &Home, error: CliError) -> Result<T, CliError> {
     let error = explain_crash(home, error);
-    // A damaged cluster can be restored while the daemon runs.
+
+    // A daemon with an unavailable cluster keeps running, so that the cluster can be restored.
     if status(home)?.is_some_and(|status| status.clusters.is_empty() && status.unserved.is_empty()) {
         stop_with_service(home)?;
     }
     Err(error)
 }
 
-fn spawn(home: &Home, options: StartOptions, is_temporary: bool, log: &File) -> Result<Child, CliError> {
-    let outputs = log.try_clone().and_then(|out| Ok((out, log.try_clone()?)));
-    let program = env::current_exe();
-    let spawned = outputs.and_then(|(out, err)| {
-        let mut command = Command::new(program?);
-        command
-            .args(["serve", "--home"])
-            .arg(home.path())
-            .args(options.arguments())
-            .args(is_temporary.then_some("--temporary"))
-            .env_remove("STRONGROOM_HOME")
-            .current_dir("/")
-            .stdin(if is_temporary { Stdio::piped() } else { Stdio::null() })
-            .stdout(out)
-            .stderr(err);
-        process::spawn_daemon(&mut command)
-    });
-    spawned.map_err(|error| CliError::new(ErrorCode::Daemon, format!("the daemon can't be started: {error}")))
-}
-
-/// Returns the reason of a failure: the end of the daemon, if it has died since this command started it.
+/// Replaces an error about an unresponsive daemon with the cause from the daemon's log, if the daemon has
+/// exited since this command started it. Other errors are returned unchanged.
 pub(crate) fn explain_crash(home: &Home, error: CliError) -> CliError {
     if home.is_taken() || !error.has_code(ErrorCode::Daemon) {
         return error;
     }
     let Ok(mut log) = File::open(home.log()) else { return error };
-    // A longer log begins earlier than this command. The position stays at the start of a shorter one.
-    let _ = log.seek(SeekFrom::End(-LOG_END));
-    why_it_died(&rest_of(log), &own_log(home), "its last lines say why")
+
+    // Only the end of the log can be about this command. Seeking fails in a shorter log, which is then read
+    // whole.
+    let _ = log.seek(SeekFrom::End(-LOG_TAIL_LEN));
+    crash_error(&read_remaining(log), &describe_log(home), "its last lines say why")
 }
 
-/// Returns the failure that the daemon printed to its log, or else the last lines of the log.
-fn why_it_died(text: &str, log: &str, how: &str) -> CliError {
-    let sentence = text.lines().rev().find_map(|line| {
-        let printed: Value = serde_json::from_str(line).ok()?;
-        printed.get("data")?.as_str().map(str::to_string)
+/// Returns the last error that the daemon has printed to its log as JSON, or else an error that quotes the
+/// log's last lines.
+fn crash_error(log_text: &str, log_name: &str, circumstances: &str) -> CliError {
+    let logged_error = log_text.lines().rev().find_map(|line| {
+        let json: Value = serde_json::from_str(line).ok()?;
+        json.get("data")?.as_str().map(str::to_string)
     });
-    if let Some(sentence) = sentence {
-        return CliError::forwarded(sentence);
+    if let Some(message) = logged_error {
+        return CliError::forwarded(message);
     }
-    let lines: Vec<&str> = text.lines().collect();
-    let end = lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n");
-    CliError::new(ErrorCode::Daemon, format!("the daemon stopped ({how}). The end of {log}:\n{end}"))
+
+    let lines: Vec<&str> = log_text.lines().collect();
+    let tail = lines[lines.len().saturating_sub(QUOTED_LOG_LINES)..].join("\n");
+    let message = format!("the daemon stopped ({circumstances}). The end of {log_name}:\n{tail}");
+    CliError::new(ErrorCode::Daemon, message)
 }
 
-fn too_long(home: &Home, consequence: &str) -> CliError {
-    let (limit, log) = (START_LIMIT.as_secs(), own_log(home));
-    CliError::new(
-        ErrorCode::Daemon,
-        format!("the daemon wasn't ready after {limit} seconds{consequence}: read {log}"),
-    )
+fn timeout_error(home: &Home, consequence: &str) -> CliError {
+    let message = format!(
+        "the daemon wasn't ready after {} seconds{consequence}: read {}",
+        START_TIMEOUT.as_secs(),
+        describe_log(home)
+    );
+    CliError::new(ErrorCode::Daemon, message)
 }
 
-fn own_log(home: &Home) -> String {
+fn describe_log(home: &Home) -> String {
     format!("its log {}", home.log().display())
 }
 
-fn rest_of(mut log: File) -> String {
+fn read_remaining(mut log: File) -> String {
     let mut text = Vec::new();
-    // Without its log, the message has only the exit status.
+    // If the log can't be read, the error message is merely less detailed.
     let _ = log.read_to_end(&mut text);
     String::from_utf8_lossy(&text).into_owned()
 }

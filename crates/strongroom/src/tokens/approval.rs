@@ -1,4 +1,4 @@
-//! Quorum tokens and their approvals.
+//! Reads, writes and signs the files of quorum tokens.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,24 +10,22 @@ use strongroom_daemon_home::files::PRIVATE;
 use strongroom_model::{Blob, Handle, Hash, Role, Service, UserName};
 use strongroom_wire::{Approval, Signature};
 
-use super::challenges::SIGNATURE;
-use super::encoding::{from_base64, to_base64, to_json, write_new};
+use super::encoding::{decode_signature, from_base64, to_base64, to_json, write_new};
 use super::signing::SigningKey;
-use super::subject::{self, PART, Subject};
+use super::subject::{self, PART_LEN, Subject};
+use super::{FILE_VERSION, check_version, token_file_error};
 use crate::args::Purpose;
-use crate::error::{CliError, ErrorCode};
+use crate::error::CliError;
 use crate::system::files::read_text;
 
-const VERSION: &str = "2.0";
-
-/// A token that a command passes to the cluster, with the signatures that its file has so far.
+/// A quorum token that a command passes to the cluster, with the signatures that its file has so far.
 #[derive(Debug)]
 pub(crate) struct QuorumToken {
     pub(crate) path: PathBuf,
     pub(crate) approval: Approval,
 }
 
-/// The file. Unknown members have no effect, and stay when it's signed.
+/// The JSON file of a quorum token. Unknown members are ignored, but preserved when the file is signed.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct File {
     version: String,
@@ -35,13 +33,16 @@ pub(super) struct File {
     service: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     key_reference: Option<String>,
+    /// The bytes that the nodes generated, in base64.
     approval_data: String,
+    /// The SHA-256 digest of `approval_data` in base64, which is what approvers sign.
     token: String,
     signatures: Vec<Signed>,
     #[serde(flatten)]
     unknown: Map<String, Value>,
 }
 
+/// One approver's entry in the `signatures` of a [`File`].
 #[derive(Debug, Serialize, Deserialize)]
 struct Signed {
     username: String,
@@ -55,21 +56,21 @@ struct Signed {
 impl QuorumToken {
     /// Returns the service and the key that the token is for, or `None` if its data is malformed.
     pub(crate) fn subject(&self) -> Option<(Service, Option<Handle>)> {
-        let subject = Subject::of(self.approval.data.chunks(PART))?;
+        let subject = Subject::from_parts(self.approval.data.chunks(PART_LEN))?;
         match subject.purpose {
             Purpose::Service(service) => Some((service, subject.key)),
             Purpose::Registration => None,
         }
     }
 
-    /// Returns the users who have signed.
+    /// Returns the users who have signed the token.
     pub(crate) fn signers(&self) -> BTreeSet<&UserName> {
         self.approval.signatures.iter().map(|signature| &signature.user).collect()
     }
 }
 
 impl File {
-    /// Adds a user's signature of `data`, in place of an earlier one.
+    /// Adds a user's signature of `data`, replacing any earlier signature by the same user.
     pub(super) fn sign(
         &mut self,
         data: &[u8],
@@ -77,38 +78,45 @@ impl File {
         user: &UserName,
         role: Role,
     ) -> Result<(), CliError> {
-        let signature = key.sign(&digest(Hash::Sha256, &[data]))?;
-        self.signatures.retain(|signed| !signed.username.eq_ignore_ascii_case(user.as_str()));
-        // A key always gives the same signature, and no two users can register it.
-        if let Some(other) = self.signatures.iter().find(|signed| signed.signature == signature) {
-            let message = format!(
+        let signature = key.sign_to_base64(&digest(Hash::Sha256, &[data]))?;
+        self.signatures.retain(|entry| !entry.username.eq_ignore_ascii_case(user.as_str()));
+
+        // The signatures are deterministic, so an identical one comes from the same key. Two users can't
+        // register the same key, so one of the two names must be wrong.
+        if let Some(duplicate) = self.signatures.iter().find(|entry| entry.signature == signature) {
+            return Err(token_file_error(format!(
                 "this key has already signed the token as {:?}: give the key of {user}. If that name is wrong, \
                  remove its entry from `signatures` in the file",
-                other.username
-            );
-            return Err(CliError::new(ErrorCode::TokenFile, message));
+                duplicate.username
+            )));
         }
-        let (username, role) = (user.to_string(), Some(role.to_string()));
-        self.signatures.push(Signed { username, role, signature, unknown: Map::new() });
+
+        self.signatures.push(Signed {
+            username: user.to_string(),
+            role: Some(role.to_string()),
+            signature,
+            unknown: Map::new(),
+        });
         Ok(())
     }
 
-    /// Returns the names beside the signatures.
+    /// Returns the user names in the `signatures` member.
     pub(super) fn approvers(&self) -> Vec<&str> {
-        self.signatures.iter().map(|signed| signed.username.as_str()).collect()
+        self.signatures.iter().map(|entry| entry.username.as_str()).collect()
     }
 }
 
-/// Writes a token for its approvers. For the services of keys, the file names the service and the key.
+/// Writes a new, unsigned quorum token. For the services that protect a key, `protected_key` has the service
+/// and the key, which the file then states in readable form.
 pub(crate) fn write_token(
     path: &Path,
     data: &[u8],
-    about: Option<(Service, Handle)>,
+    protected_key: Option<(Service, Handle)>,
 ) -> Result<(), CliError> {
     let file = File {
-        version: VERSION.into(),
-        service: about.map(|(service, _)| service.to_string()),
-        key_reference: about.map(|(_, key)| key.reference()),
+        version: FILE_VERSION.into(),
+        service: protected_key.map(|(service, _)| service.to_string()),
+        key_reference: protected_key.map(|(_, key)| key.reference()),
         approval_data: to_base64(data),
         token: to_base64(&digest(Hash::Sha256, &[data])),
         signatures: Vec::new(),
@@ -117,93 +125,90 @@ pub(crate) fn write_token(
     write_new(path, PRIVATE, &to_json(&file)?)
 }
 
-/// Reads the files that the options for approvals name.
+/// Reads the quorum tokens that options such as `--approval` name. Options that weren't given are skipped.
 pub(crate) fn read_tokens<'a>(
     paths: impl IntoIterator<Item = &'a Option<PathBuf>>,
 ) -> Result<Vec<QuorumToken>, CliError> {
-    let read = |path: &PathBuf| Ok(QuorumToken { path: path.clone(), approval: read_approval(path)? });
-    paths.into_iter().flatten().map(read).collect()
+    let mut tokens = Vec::new();
+    for path in paths.into_iter().flatten() {
+        tokens.push(QuorumToken { path: path.clone(), approval: read_approval(path)? });
+    }
+    Ok(tokens)
 }
 
-/// Checks a file as far as possible without the cluster. The nodes check the signatures.
+/// Reads a quorum token, and validates it as far as possible without the cluster. The nodes verify the
+/// signatures.
 fn read_approval(path: &Path) -> Result<Approval, CliError> {
     let (file, data) = parse(path, &read_text(path)?)?;
     let signatures =
-        file.signatures.iter().map(|signed| signature(path, signed)).collect::<Result<_, _>>()?;
+        file.signatures.iter().map(|entry| parse_signature(path, entry)).collect::<Result<_, _>>()?;
     Ok(Approval { data, signatures })
 }
 
-/// Returns a file with its `approval_data`, if its members agree with each other.
+/// Parses a quorum token, and checks that its members are consistent. Also returns the decoded
+/// `approval_data`.
 pub(super) fn parse(path: &Path, text: &str) -> Result<(File, Blob), CliError> {
-    let shown = path.display();
+    let file_name = path.display();
     let file: File = strongroom_text::from_json(text).map_err(|error| {
-        CliError::new(
-            ErrorCode::TokenFile,
-            format!(
-                "{shown} isn't a quorum token: {error}. It may be truncated or edited: generate a new \
-                 token"
-            ),
-        )
+        token_file_error(format!(
+            "{file_name} isn't a quorum token: {error}. It may be truncated or edited: generate a new token"
+        ))
     })?;
-    if file.version != VERSION {
-        return Err(CliError::new(
-            ErrorCode::TokenFile,
-            format!("{shown} has version {:?}, but this command reads version {VERSION:?}", file.version),
-        ));
-    }
-    let data =
-        from_base64(&file.approval_data).filter(|data| !data.is_empty() && data.len().is_multiple_of(PART));
-    let data = data.ok_or_else(|| {
-        CliError::new(
-            ErrorCode::TokenFile,
-            format!(
-                "`approval_data` in {shown} isn't {PART} bytes for each node, in base64: generate a new \
-                 token"
-            ),
-        )
-    })?;
+    check_version(path, &file.version)?;
+
+    let data = from_base64(&file.approval_data);
+    let Some(data) = data.filter(|data| !data.is_empty() && data.len().is_multiple_of(PART_LEN)) else {
+        return Err(token_file_error(format!(
+            "`approval_data` in {file_name} isn't {PART_LEN} bytes for each node, in base64: generate a new token"
+        )));
+    };
+
     if from_base64(&file.token).is_none_or(|token| *token != digest(Hash::Sha256, &[&data])[..]) {
-        return Err(CliError::new(
-            ErrorCode::TokenFile,
-            format!(
-                "`token` in {shown} isn't the SHA-256 of `approval_data`: the file was edited or mixed \
-                 from two. Generate a new token"
-            ),
-        ));
+        return Err(token_file_error(format!(
+            "`token` in {file_name} isn't the SHA-256 of `approval_data`: the file was edited or mixed from two. \
+             Generate a new token"
+        )));
     }
+
     check_subject(path, &file, &data)?;
     Ok((file, data))
 }
 
-fn signature(path: &Path, signed: &Signed) -> Result<Signature, CliError> {
-    let shown = path.display();
-    let bytes = from_base64(&signed.signature).filter(|bytes| bytes.len() == SIGNATURE).ok_or_else(|| {
-        CliError::new(ErrorCode::TokenFile, format!(
-            "InvalidQuorumSignature: the signature of {:?} in {shown} isn't an RSA-2048 signature in base64",
-            signed.username
-        ))
-    })?;
-    let role: Option<Role> = signed.role.as_deref().map(str::parse).transpose()?;
-    Ok(Signature { user: signed.username.parse()?, role, signature: bytes })
+fn parse_signature(path: &Path, entry: &Signed) -> Result<Signature, CliError> {
+    let Some(signature) = decode_signature(&entry.signature) else {
+        return Err(token_file_error(format!(
+            "InvalidQuorumSignature: the signature of {:?} in {} isn't an RSA-2048 signature in base64",
+            entry.username,
+            path.display()
+        )));
+    };
+
+    let role: Option<Role> = entry.role.as_deref().map(str::parse).transpose()?;
+    Ok(Signature { user: entry.username.parse()?, role, signature })
 }
 
-/// Refuses a file whose readable members differ from `approval_data`, which the approvers sign.
+/// Rejects a file whose `service` or `key_reference` contradicts `approval_data`. Approvers read those two
+/// members, but their signatures cover only `approval_data`.
 fn check_subject(path: &Path, file: &File, data: &[u8]) -> Result<(), CliError> {
-    let edited = |what: &str| {
-        CliError::new(
-            ErrorCode::TokenFile,
-            format!("`{what}` in {} isn't what `approval_data` says: generate a new token", path.display()),
-        )
-    };
-    if let Some(stated) = &file.service
-        && subject::purpose(data).is_none_or(|purpose| purpose.to_string() != *stated)
+    if let Some(service) = &file.service
+        && subject::purpose(data).is_none_or(|purpose| purpose.to_string() != *service)
     {
-        return Err(edited("service"));
+        return Err(edited_member_error(path, "service"));
     }
-    match &file.key_reference {
-        Some(stated) if *stated != subject::key(data).reference() => Err(edited("key_reference")),
-        _ => Ok(()),
+
+    if let Some(key_reference) = &file.key_reference
+        && *key_reference != subject::key(data).reference()
+    {
+        return Err(edited_member_error(path, "key_reference"));
     }
+    Ok(())
+}
+
+fn edited_member_error(path: &Path, member: &str) -> CliError {
+    token_file_error(format!(
+        "`{member}` in {} isn't what `approval_data` says: generate a new token",
+        path.display()
+    ))
 }
 
 #[cfg(test)]
@@ -211,9 +216,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::tokens::SIGNATURE_LEN;
 
     fn drawn() -> Vec<u8> {
-        let mut part = [0; PART];
+        let mut part = [0; PART_LEN];
         part[1] = 1;
         part[3] = 7;
         part[15] = 42;
@@ -227,8 +233,8 @@ mod tests {
         write_token(&path, &drawn(), Some((Service::KeyUsage, Handle(42)))).unwrap();
         let mut file: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
         file["signatures"] = json!([
-            {"username": "Alice", "role": "crypto-user", "signature": to_base64(&[1; SIGNATURE])},
-            {"username": "bob", "signature": to_base64(&[2; SIGNATURE])},
+            {"username": "Alice", "role": "crypto-user", "signature": to_base64(&[1; SIGNATURE_LEN])},
+            {"username": "bob", "signature": to_base64(&[2; SIGNATURE_LEN])},
         ]);
         edit(&mut file);
         std::fs::write(&path, file.to_string()).unwrap();

@@ -1,4 +1,5 @@
-//! Challenges of the nodes, which a user signs to register a key or to log in with a second factor.
+//! Reads, writes and signs challenge files. A user signs one challenge from each node to register an approval
+//! key, or to log in with a second factor.
 
 use std::path::Path;
 
@@ -9,28 +10,26 @@ use strongroom_daemon_home::files::PRIVATE;
 use strongroom_model::{Blob, Hash};
 use strongroom_wire::SignedChallenge;
 
-use super::encoding::{from_base64, to_base64, to_json, write_new};
+use super::encoding::{decode_signature, from_base64, to_base64, to_json, write_new};
 use super::signing::SigningKey;
 use super::subject::Subject;
-use crate::error::{CliError, ErrorCode};
+use super::{FILE_VERSION, check_version, no_signatures_error, token_file_error};
+use crate::error::CliError;
 use crate::system::files::read_text;
 
-const VERSION: &str = "2.0";
-/// The length of an RSA-2048 signature in bytes.
-pub(super) const SIGNATURE: usize = 256;
 /// The length of a SHA-256 digest in bytes.
-const DIGEST: usize = 32;
+const DIGEST_LEN: usize = 32;
 
-/// The two formats of the file.
+/// The two formats of a challenge file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ChallengeFormat {
-    /// To register an approver's key: the file has the challenges.
+    /// The format for registering an approval key, which has the challenges and their digests.
     Registration,
-    /// For a second factor: the file has only their digests.
+    /// The format for a second factor, which has only the digests of the challenges.
     SecondFactor,
 }
 
-/// The file. Unknown members have no effect, and stay when it's signed.
+/// The JSON file with the challenges. Unknown members are ignored, but preserved when the file is signed.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct File {
     version: String,
@@ -39,155 +38,171 @@ pub(super) struct File {
     unknown: Map<String, Value>,
 }
 
+/// The entry for one node's challenge. All values are in base64.
 #[derive(Debug, Serialize, Deserialize)]
 struct Token {
+    /// The challenge, which only [`ChallengeFormat::Registration`] includes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     approval_data: Option<String>,
+    /// The SHA-256 digest of the challenge.
     unsigned: String,
+    /// The signature of the digest, or the empty string until the file is signed.
     signed: String,
     #[serde(flatten)]
     unknown: Map<String, Value>,
 }
 
 impl File {
-    /// Returns whether the file has digests without their challenges, as that for a second factor does.
+    /// Returns whether the file has digests without their challenges, as in
+    /// [`ChallengeFormat::SecondFactor`].
     pub(super) fn has_only_digests(&self) -> bool {
-        let is_digest = |token: &Token| {
-            token.approval_data.is_none()
-                && from_base64(&token.unsigned).is_some_and(|digest| digest.len() == DIGEST)
-        };
-        !self.tokens.is_empty() && self.tokens.iter().all(is_digest)
+        !self.tokens.is_empty() && self.tokens.iter().all(Token::has_only_digest)
     }
 
-    /// Returns what the challenges say, if each fits its digest.
+    /// Returns the request that the challenges encode, or `None` if a challenge is missing or has been
+    /// edited.
     pub(super) fn subject(&self) -> Option<Subject> {
-        let challenges: Vec<Blob> = self.tokens.iter().map(stated).collect::<Option<_>>()?;
-        Subject::of(challenges.iter().map(|challenge| &challenge[..]))
+        let challenges: Vec<Blob> =
+            self.tokens.iter().map(Token::embedded_challenge).collect::<Option<_>>()?;
+        Subject::from_parts(challenges.iter().map(|challenge| &challenge[..]))
     }
 
-    /// Signs all digests.
+    /// Signs the digest of every challenge.
     pub(super) fn sign(&mut self, key: &SigningKey) -> Result<(), CliError> {
         for token in &mut self.tokens {
-            token.signed = key.sign(&from_base64(&token.unsigned).unwrap_or_default())?;
+            token.signed = key.sign_to_base64(&from_base64(&token.unsigned).unwrap_or_default())?;
         }
         Ok(())
     }
 }
 
-/// Writes the challenges, with an entry for each.
+impl Token {
+    fn new(challenge: &[u8], format: ChallengeFormat) -> Self {
+        let approval_data = match format {
+            ChallengeFormat::Registration => Some(to_base64(challenge)),
+            ChallengeFormat::SecondFactor => None,
+        };
+        let unsigned = to_base64(&challenge_digest(challenge));
+        Self { approval_data, unsigned, signed: String::new(), unknown: Map::new() }
+    }
+
+    fn has_only_digest(&self) -> bool {
+        self.approval_data.is_none()
+            && from_base64(&self.unsigned).is_some_and(|digest| digest.len() == DIGEST_LEN)
+    }
+
+    /// Returns the challenge in `approval_data`, provided that `unsigned` is its digest.
+    fn embedded_challenge(&self) -> Option<Blob> {
+        let challenge = from_base64(self.approval_data.as_deref()?)?;
+        let stated_digest = from_base64(&self.unsigned)?;
+        if challenge_digest(&challenge) != *stated_digest {
+            return None;
+        }
+        Some(challenge)
+    }
+
+    /// Returns the challenge that this entry is for: one of `issued` if that list is given, and otherwise the
+    /// embedded one. `path` and the entry's `number` are for the error message.
+    fn challenge(&self, issued: Option<&[Blob]>, path: &Path, number: usize) -> Result<Blob, CliError> {
+        let file_name = path.display();
+        let Some(issued) = issued else {
+            return self.embedded_challenge().ok_or_else(|| {
+                token_file_error(format!(
+                    "token {number} of {file_name} was edited: `unsigned` isn't the SHA-256 of `approval_data`. \
+                     Generate a new file"
+                ))
+            });
+        };
+
+        let matching =
+            issued.iter().find(|challenge| to_base64(&challenge_digest(challenge)) == self.unsigned);
+        matching.cloned().ok_or_else(|| {
+            token_file_error(format!(
+                "token {number} of {file_name} isn't from this command: sign the file that it wrote"
+            ))
+        })
+    }
+}
+
+/// Writes a new, unsigned challenge file.
 pub(crate) fn write_challenges(
     path: &Path,
     challenges: &[Blob],
-    form: ChallengeFormat,
+    format: ChallengeFormat,
 ) -> Result<(), CliError> {
-    let tokens = challenges.iter().map(|challenge| Token {
-        approval_data: (form == ChallengeFormat::Registration).then(|| to_base64(challenge)),
-        unsigned: to_base64(&unsigned(challenge)),
-        signed: String::new(),
-        unknown: Map::new(),
-    });
-    // cloudhsm-cli writes this member too.
-    let unknown = Map::from_iter(
-        (form == ChallengeFormat::Registration).then(|| ("signatures".to_owned(), Value::Array(Vec::new()))),
-    );
-    let file = File { version: VERSION.into(), tokens: tokens.collect(), unknown };
+    let tokens = challenges.iter().map(|challenge| Token::new(challenge, format)).collect();
+    let mut file = File { version: FILE_VERSION.into(), tokens, unknown: Map::new() };
+
+    // cloudhsm-cli also writes an empty `signatures` member into a registration file.
+    if format == ChallengeFormat::Registration {
+        file.unknown.insert("signatures".to_owned(), Value::Array(Vec::new()));
+    }
     write_new(path, PRIVATE, &to_json(&file)?)
 }
 
-/// Reads signed challenges. All of them must be signed, in any order. `known` has the challenges for a file that contains only
-/// their digests.
+/// Reads a signed challenge file. Every entry must be signed, but the entries can be in any order.
+///
+/// For a file that contains only digests, `issued` must have the challenges that the file was written from.
 pub(crate) fn read_signed_challenges(
     path: &Path,
-    known: Option<&[Blob]>,
+    issued: Option<&[Blob]>,
 ) -> Result<Vec<SignedChallenge>, CliError> {
-    let shown = path.display();
+    let file_name = path.display();
     let file = parse(path, &read_text(path)?)?;
-    if file.tokens.is_empty() || file.tokens.iter().all(|token| token.signed.is_empty()) {
-        return Err(CliError::verbatim("No token signatures provided"));
+    if file.tokens.iter().all(|token| token.signed.is_empty()) {
+        return Err(no_signatures_error());
     }
-    let all = file.tokens.len();
-    let mut signed: Vec<SignedChallenge> = Vec::with_capacity(all);
-    for (at, token) in file.tokens.iter().enumerate() {
-        let number = at + 1;
-        let data = match known {
-            Some(known) => known
-                .iter()
-                .find(|challenge| to_base64(&unsigned(challenge)) == token.unsigned)
-                .cloned()
-                .ok_or_else(|| {
-                    CliError::new(
-                        ErrorCode::TokenFile,
-                        format!(
-                            "token {number} of {shown} isn't from this command: sign the file that it wrote"
-                        ),
-                    )
-                })?,
-            None => stated(token).ok_or_else(|| {
-                CliError::new(
-                    ErrorCode::TokenFile,
-                    format!(
-                        "token {number} of {shown} was edited: `unsigned` isn't the SHA-256 of \
-                         `approval_data`. Generate a new file"
-                    ),
-                )
-            })?,
-        };
+
+    let count = file.tokens.len();
+    let mut signed: Vec<SignedChallenge> = Vec::with_capacity(count);
+    for (number, token) in (1..).zip(&file.tokens) {
+        let data = token.challenge(issued, path, number)?;
+
         if token.signed.is_empty() {
-            return Err(CliError::new(
-                ErrorCode::TokenFile,
-                format!(
-                    "token {number} of {all} in {shown} isn't signed: sign all of them, one for each node"
-                ),
-            ));
+            return Err(token_file_error(format!(
+                "token {number} of {count} in {file_name} isn't signed: sign all of them, one for each node"
+            )));
         }
-        let signature = from_base64(&token.signed).filter(|signature| signature.len() == SIGNATURE);
-        let signature = signature.ok_or_else(|| {
-            CliError::new(ErrorCode::TokenFile, format!(
-                "InvalidQuorumSignature: `signed` of token {number} in {shown} isn't an RSA-2048 signature in base64"
-            ))
-        })?;
+        let Some(signature) = decode_signature(&token.signed) else {
+            return Err(token_file_error(format!(
+                "InvalidQuorumSignature: `signed` of token {number} in {file_name} isn't an RSA-2048 signature in \
+                 base64"
+            )));
+        };
+
         if signed.iter().any(|earlier| earlier.data == data) {
-            return Err(CliError::new(ErrorCode::TokenFile, format!("{shown} has token {number} twice")));
+            return Err(token_file_error(format!("{file_name} has token {number} twice")));
         }
         signed.push(SignedChallenge { data, signature });
     }
-    if let Some(known) = known.filter(|known| known.len() != signed.len()) {
-        return Err(CliError::new(
-            ErrorCode::TokenFile,
-            format!("{shown} has {all} tokens, but {} were written: it may be truncated", known.len()),
-        ));
+
+    if let Some(issued) = issued
+        && issued.len() != count
+    {
+        return Err(token_file_error(format!(
+            "{file_name} has {count} tokens, but {} were written: it may be truncated",
+            issued.len()
+        )));
     }
     Ok(signed)
 }
 
-/// Parses a file, with or without signatures.
+/// Parses a challenge file, whether or not it's signed.
 pub(super) fn parse(path: &Path, text: &str) -> Result<File, CliError> {
-    let shown = path.display();
     let file: File = strongroom_text::from_json(text).map_err(|error| {
-        CliError::new(
-            ErrorCode::TokenFile,
-            format!("{shown} isn't a token file: {error}. It may be truncated or edited: generate a new one"),
-        )
+        token_file_error(format!(
+            "{} isn't a token file: {error}. It may be truncated or edited: generate a new one",
+            path.display()
+        ))
     })?;
-    if file.version != VERSION {
-        return Err(CliError::new(
-            ErrorCode::TokenFile,
-            format!("{shown} has version {:?}, but this command reads version {VERSION:?}", file.version),
-        ));
-    }
+
+    check_version(path, &file.version)?;
     Ok(file)
 }
 
-/// Returns the digest that the user signs.
-fn unsigned(challenge: &[u8]) -> Vec<u8> {
+/// Returns the digest that the user signs for a challenge.
+fn challenge_digest(challenge: &[u8]) -> Vec<u8> {
     digest(Hash::Sha256, &[challenge])
-}
-
-/// Returns the challenge of an entry if the digest fits it.
-fn stated(token: &Token) -> Option<Blob> {
-    let data = from_base64(token.approval_data.as_deref()?)?;
-    let to_sign = from_base64(&token.unsigned)?;
-    (unsigned(&data) == *to_sign).then_some(data)
 }
 
 #[cfg(test)]
@@ -195,6 +210,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::tokens::SIGNATURE_LEN;
 
     fn drawn() -> Vec<Blob> {
         (1..=3).map(|node: u8| Blob::from(vec![node; 80])).collect()
@@ -207,7 +223,7 @@ mod tests {
         write_challenges(&path, &drawn(), form).unwrap();
         let mut file: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
         for token in file["tokens"].as_array_mut().unwrap() {
-            token["signed"] = to_base64(&[7; SIGNATURE]).into();
+            token["signed"] = to_base64(&[7; SIGNATURE_LEN]).into();
         }
         edit(&mut file);
         std::fs::write(&path, file.to_string()).unwrap();

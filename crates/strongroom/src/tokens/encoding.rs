@@ -1,4 +1,4 @@
-//! Base64, and files that are written only once.
+//! Encodes and writes the files that commands exchange with other tools: tokens, signatures and wrapped keys.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -8,37 +8,50 @@ use serde_json::Value;
 use strongroom_model::Blob;
 use strongroom_os::files::{IfExists, create};
 
+use super::SIGNATURE_LEN;
 use crate::error::{CliError, ErrorCode};
 use crate::input::without_bom;
+use crate::system::{files, privileges};
 
 /// Encodes bytes in base64 with padding (RFC 4648, section 4).
 pub(crate) fn to_base64(bytes: &[u8]) -> String {
     Base64::encode_string(bytes)
 }
 
-/// Decodes base64. White space is ignored, because `base64` and `openssl` break lines, and so is a byte-order mark.
+/// Decodes base64, ignoring a byte-order mark and white space. The `base64` and `openssl` commands wrap their
+/// output into lines.
 pub(crate) fn from_base64(text: &str) -> Option<Blob> {
     let compact: String =
         without_bom(text).chars().filter(|character| !character.is_ascii_whitespace()).collect();
     Base64::decode_vec(&compact).ok().map(Blob::from)
 }
 
-/// Returns what a file with a signature or a wrapped key can mean: what its base64 encodes, and its bytes as they are. The base64 stands
-/// alone, or in the output of the command that made it, as the member `name`.
-///
-/// Bytes that are no text can look like base64, so callers try one after the other. Each is checked like any other input.
-pub(crate) fn possible_decodings(file: Blob, name: &str) -> Vec<Blob> {
-    let encoded = strongroom_text::decode(&file).ok().and_then(|text| {
-        let output: Option<Value> = serde_json::from_str(&text).ok();
-        match output.as_ref().and_then(|output| output["data"][name].as_str()) {
-            Some(member) => from_base64(member),
-            None => from_base64(&text),
-        }
-    });
-    encoded.into_iter().filter(|bytes| !bytes.is_empty()).chain([file]).collect()
+/// Decodes a signature from base64. Returns `None` unless it has the length of an RSA-2048 signature.
+pub(super) fn decode_signature(text: &str) -> Option<Blob> {
+    from_base64(text).filter(|signature| signature.len() == SIGNATURE_LEN)
 }
 
-/// Returns the content of a token file.
+/// Returns the possible contents of a file with a signature or a wrapped key: first the decoded bytes if the
+/// file has base64, then the raw bytes.
+///
+/// The base64 can be the whole file, or the member `data.<member>` in the JSON output of another command. Raw
+/// bytes can happen to be valid base64, so callers try each result in turn, and validate it like any other
+/// input.
+pub(crate) fn possible_decodings(file: Blob, member: &str) -> Vec<Blob> {
+    match decode_base64_file(&file, member) {
+        Some(decoded) if !decoded.is_empty() => vec![decoded, file],
+        _ => vec![file],
+    }
+}
+
+fn decode_base64_file(file: &[u8], member: &str) -> Option<Blob> {
+    let text = strongroom_text::decode(file).ok()?;
+    let command_output: Option<Value> = serde_json::from_str(&text).ok();
+    let member_text = command_output.as_ref().and_then(|output| output["data"][member].as_str());
+    from_base64(member_text.unwrap_or(&text))
+}
+
+/// Serializes a token file as indented JSON with a final newline.
 pub(super) fn to_json(file: &impl serde::Serialize) -> Result<Vec<u8>, CliError> {
     let text = serde_json::to_string_pretty(file).map_err(|error| {
         CliError::new(ErrorCode::Internal, format!("the token can't be encoded: {error}"))
@@ -46,16 +59,18 @@ pub(super) fn to_json(file: &impl serde::Serialize) -> Result<Vec<u8>, CliError>
     Ok(format!("{text}\n").into_bytes())
 }
 
-/// Creates a file. Never overwrites one, because it could have signatures or a key.
+/// Creates a file with `content`. An existing file is never overwritten, because it could hold signatures or
+/// a key.
 pub(crate) fn write_new(path: &Path, mode: u32, content: &[u8]) -> Result<(), CliError> {
-    let written = crate::system::privileges::as_caller(path, || create(path, mode, IfExists::Fail))
+    let written = privileges::as_caller(path, || create(path, mode, IfExists::Fail))
         .and_then(|mut file| file.write_all(content).and_then(|()| file.sync_all()));
+
     written.map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => CliError::new(
             ErrorCode::FileExists,
             format!("{} already exists: delete it, or choose another name", path.display()),
         ),
-        _ => CliError::new(ErrorCode::File, format!("{} can't be written: {error}", path.display())),
+        _ => files::write_error(path, &error),
     })
 }
 

@@ -1,4 +1,4 @@
-//! Signs token files of all kinds with a private key.
+//! Signs quorum tokens and challenge files with a user's private key.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -8,34 +8,33 @@ use pem_rfc7468::LineEnding;
 use serde_json::Value;
 use strongroom_crypto::digest::digest;
 use strongroom_crypto::{ApproverKey, Input, Key, generate_pair, parse_pkcs8, to_pkcs8};
-use strongroom_daemon_home::Home;
+use strongroom_daemon_home::{ApprovalKey, Home};
 use strongroom_model::{AttributeType, Attributes, Blob, Hash, Mechanism, MechanismType, Role, UserName, ck};
 use strongroom_seed::KeyFile;
 use strongroom_wire::SignedChallenge;
 
 use super::encoding::{to_base64, to_json};
-use super::subject::{PART, Subject};
-use super::{approval, challenges};
+use super::subject::{PART_LEN, Subject};
+use super::{approval, challenges, token_file_error};
 use crate::args::Purpose;
-use crate::config::secrets::ApprovalKey;
 use crate::error::{CliError, ErrorCode};
 use crate::system::files::{read_key_file, read_text};
 
-/// The private key of an approver or of a second factor.
+/// The RSA private key with which a user approves requests, or proves a second factor.
 pub(crate) struct SigningKey(Key);
 
 impl SigningKey {
-    /// Reads a key, and refuses one that can't be registered.
+    /// Reads a key from a file. Rejects a key whose type or size a cluster wouldn't register.
     pub(crate) fn read(path: &Path) -> Result<Self, CliError> {
-        Self::of(&read_key_file(path)?)
+        Self::from_key_file(&read_key_file(path)?)
     }
 
-    /// Parses a key from `secrets.json`.
+    /// Parses an approval key that is saved in `secrets.json`.
     pub(crate) fn from_saved(home: &Home, key: &ApprovalKey) -> Result<Self, CliError> {
-        Self::of(&KeyFile::parse(&home.secrets(), key.0.as_bytes())?)
+        Self::from_key_file(&KeyFile::parse(&home.secrets(), key.0.as_bytes())?)
     }
 
-    /// Generates a key, in the form for `secrets.json`.
+    /// Generates an approval key, in the PEM encoding that `secrets.json` stores.
     pub(crate) fn generate() -> Result<ApprovalKey, CliError> {
         let size = Attributes::new().with(AttributeType::MODULUS_BITS, u64::from(ApproverKey::BITS));
         let pair = generate_pair(&Mechanism::plain(MechanismType::RSA_PKCS_KEY_PAIR_GEN), &size)?;
@@ -43,27 +42,28 @@ impl SigningKey {
         Ok(ApprovalKey(pem.expect("the label is valid, and the key is short")))
     }
 
-    /// Returns the public key, as SubjectPublicKeyInfo in DER.
+    /// Returns the public key as a DER-encoded SubjectPublicKeyInfo.
     pub(crate) fn public_key(&self) -> Result<Blob, CliError> {
         Ok(Blob::from(self.0.public_key_info()?))
     }
 
-    /// Signs a node's challenge.
-    pub(crate) fn sign_challenge(&self, data: Blob) -> Result<SignedChallenge, CliError> {
-        Ok(SignedChallenge { signature: self.signature(&digest(Hash::Sha256, &[&data]))?, data })
+    /// Signs a challenge from a node.
+    pub(crate) fn sign_challenge(&self, challenge: Blob) -> Result<SignedChallenge, CliError> {
+        let signature = self.sign_digest(&digest(Hash::Sha256, &[&challenge]))?;
+        Ok(SignedChallenge { data: challenge, signature })
     }
 
-    /// Returns the signature for a SHA-256 digest, in base64.
-    pub(super) fn sign(&self, digest: &[u8]) -> Result<String, CliError> {
-        Ok(to_base64(&self.signature(digest)?))
+    /// Signs a SHA-256 digest, and returns the signature in base64.
+    pub(super) fn sign_to_base64(&self, digest: &[u8]) -> Result<String, CliError> {
+        Ok(to_base64(&self.sign_digest(digest)?))
     }
 
-    fn signature(&self, digest: &[u8]) -> Result<Blob, CliError> {
+    fn sign_digest(&self, digest: &[u8]) -> Result<Blob, CliError> {
         let mechanism = Mechanism::plain(MechanismType(ck::CKM_SHA256_RSA_PKCS));
         Ok(strongroom_crypto::sign(&self.0, &mechanism, Input::Digest(digest))?)
     }
 
-    fn of(file: &KeyFile) -> Result<Self, CliError> {
+    fn from_key_file(file: &KeyFile) -> Result<Self, CliError> {
         let key = parse_pkcs8(&file.private_key()?).and_then(|(_, _, key)| {
             ApproverKey::from_spki(&key.public_key_info()?)?;
             Ok(Self(key))
@@ -72,93 +72,124 @@ impl SigningKey {
     }
 }
 
-/// A token file of any kind.
+/// A quorum token or a challenge file, as the signer sees it.
 pub(crate) struct TokenFile {
     content: Content,
     subject: Option<Subject>,
 }
 
 enum Content {
-    /// A quorum token, with its `approval_data` and the role of its approvers.
-    Approval(approval::File, Blob, Role),
+    QuorumToken { file: approval::File, approval_data: Blob, approver_role: Role },
     Challenges(challenges::File),
 }
 
 impl TokenFile {
-    /// Reads a file. Refuses one whose data belong in another kind of file, because its signatures would
-    /// allow something else than the signer expects.
+    /// Reads a token file of either kind.
+    ///
+    /// A file is rejected if its data was generated for the other kind, because signing it would authorize
+    /// something that the signer doesn't expect.
     pub(crate) fn read(path: &Path) -> Result<Self, CliError> {
         let text = read_text(path)?;
-        let edited = || {
-            let message =
-                format!("{} was edited, or isn't from a cluster: generate a new token", path.display());
-            CliError::new(ErrorCode::TokenFile, message)
-        };
-        if serde_json::from_str::<Value>(&text).is_ok_and(|file| file.get("tokens").is_some()) {
+
+        let is_challenge_file =
+            serde_json::from_str::<Value>(&text).is_ok_and(|file| file.get("tokens").is_some());
+        if is_challenge_file {
             let file = challenges::parse(path, &text)?;
             let subject = file.subject().filter(|subject| subject.purpose == Purpose::Registration);
             if subject.is_none() && !file.has_only_digests() {
-                return Err(edited());
+                return Err(edited_file_error(path));
             }
             return Ok(Self { content: Content::Challenges(file), subject });
         }
-        let (file, data) = approval::parse(path, &text)?;
-        let subject = Subject::of(data.chunks(PART)).ok_or_else(edited)?;
-        let Purpose::Service(service) = subject.purpose else { return Err(edited()) };
-        Ok(Self { content: Content::Approval(file, data, service.approvers()), subject: Some(subject) })
+
+        let (file, approval_data) = approval::parse(path, &text)?;
+        let subject =
+            Subject::from_parts(approval_data.chunks(PART_LEN)).ok_or_else(|| edited_file_error(path))?;
+        let Purpose::Service(service) = subject.purpose else { return Err(edited_file_error(path)) };
+        let content = Content::QuorumToken { file, approval_data, approver_role: service.approvers() };
+        Ok(Self { content, subject: Some(subject) })
     }
 
-    /// Signs a file. It's locked and changed in place, so that approvers who share it lose no signature, and
-    /// it keeps its owner and mode.
+    /// Adds signatures to a token file, and returns the signed file.
+    ///
+    /// The file is locked, so that no signature is lost when approvers sign a shared file at the same time.
+    /// It's rewritten in place, so that it keeps its owner and mode.
     pub(crate) fn sign(path: &Path, key: &SigningKey, approver: Option<&UserName>) -> Result<Self, CliError> {
-        let shown = path.display();
         if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
-            let message =
-                format!("{shown} isn't a regular file: give a token file that can take the signatures");
+            let message = format!(
+                "{} isn't a regular file: give a token file that can take the signatures",
+                path.display()
+            );
             return Err(CliError::new(ErrorCode::File, message));
         }
-        let failed =
-            |error: io::Error| CliError::new(ErrorCode::File, format!("{shown} can't be signed: {error}"));
-        let mut locked = File::options().write(true).open(path).map_err(failed)?;
-        strongroom_os::files::lock(&locked).map_err(failed)?;
-        let mut token = Self::read(path)?;
-        let signed = match (&mut token.content, approver) {
-            (Content::Approval(file, data, role), Some(approver)) => {
-                file.sign(data, key, approver, *role)?;
-                to_json(file)?
-            }
-            (Content::Challenges(file), None) => {
-                file.sign(key)?;
-                to_json(file)?
-            }
-            (Content::Approval(..), None) => {
-                let message =
-                    format!("{shown} is a quorum token: to approve it, add --approver with your user name");
-                return Err(CliError::new(ErrorCode::Usage, message));
-            }
-            (Content::Challenges(_), Some(_)) => {
-                let message = format!(
-                    "{shown} isn't a quorum token: it registers a key or logs a user in. If your own command \
-                     wrote it, leave --approver out"
-                );
-                return Err(CliError::new(ErrorCode::Usage, message));
-            }
+
+        let io_error = |error: io::Error| {
+            CliError::new(ErrorCode::File, format!("{} can't be signed: {error}", path.display()))
         };
-        locked.write_all(&signed).map_err(failed)?;
-        locked.set_len(signed.len() as u64).and_then(|()| locked.sync_all()).map_err(failed)?;
+        let mut locked = File::options().write(true).open(path).map_err(io_error)?;
+        strongroom_os::files::lock(&locked).map_err(io_error)?;
+
+        let mut token = Self::read(path)?;
+        let signed = token.content.sign(path, key, approver)?;
+
+        locked.write_all(&signed).map_err(io_error)?;
+        locked.set_len(signed.len() as u64).and_then(|()| locked.sync_all()).map_err(io_error)?;
         Ok(token)
     }
 
-    /// Returns who requests what. The file for a second factor doesn't say that.
+    /// Returns who requests which operation, or `None` for a second factor's file, which has only digests.
     pub(crate) const fn subject(&self) -> Option<&Subject> {
         self.subject.as_ref()
     }
 
-    /// Returns the names beside the signatures of a quorum token. Only a cluster can verify them.
+    /// Returns the users who, according to the file, have signed a quorum token. Only a cluster can verify
+    /// that.
     pub(crate) fn approvers(&self) -> Vec<&str> {
         match &self.content {
-            Content::Approval(file, ..) => file.approvers(),
+            Content::QuorumToken { file, .. } => file.approvers(),
             Content::Challenges(_) => Vec::new(),
         }
     }
+}
+
+impl Content {
+    /// Adds the signatures, and returns the new content of the file at `path`. A quorum token requires
+    /// `approver`, and a challenge file forbids it.
+    fn sign(
+        &mut self,
+        path: &Path,
+        key: &SigningKey,
+        approver: Option<&UserName>,
+    ) -> Result<Vec<u8>, CliError> {
+        let file_name = path.display();
+        match self {
+            Self::QuorumToken { file, approval_data, approver_role } => {
+                let Some(approver) = approver else {
+                    let message = format!(
+                        "{file_name} is a quorum token: to approve it, add --approver with your user name"
+                    );
+                    return Err(CliError::new(ErrorCode::Usage, message));
+                };
+
+                file.sign(approval_data, key, approver, *approver_role)?;
+                to_json(file)
+            }
+            Self::Challenges(file) => {
+                if approver.is_some() {
+                    let message = format!(
+                        "{file_name} isn't a quorum token: it registers a key or logs a user in. If your own command \
+                         wrote it, leave --approver out"
+                    );
+                    return Err(CliError::new(ErrorCode::Usage, message));
+                }
+
+                file.sign(key)?;
+                to_json(file)
+            }
+        }
+    }
+}
+
+fn edited_file_error(path: &Path) -> CliError {
+    token_file_error(format!("{} was edited, or isn't from a cluster: generate a new token", path.display()))
 }

@@ -1,39 +1,53 @@
-//! What the `approval_data` of a token or a challenge says. `crates/node/src/quorum/data.rs` has the layout.
+//! Decodes the `approval_data` of a quorum token or a challenge, to show signers what they authorize.
+//!
+//! The data has one fixed-size part from each node. `crates/node/src/quorum/data.rs` documents the layout.
+
+use std::ops::Range;
 
 use strongroom_model::{Handle, Service, UserName};
 
 use crate::args::Purpose;
 
-/// The number of bytes that each node adds to `approval_data`.
-pub(super) const PART: usize = 80;
+/// The number of bytes that each node contributes to `approval_data`.
+pub(super) const PART_LEN: usize = 80;
 
-const VERSION: u64 = 1;
-/// The number that the challenges of a registration have in place of a service.
-const REGISTRATION: u64 = 1;
-/// The end of the year 9999, in seconds since 1970.
-const LATEST: u64 = 253_402_300_799;
+// The positions of the fields within a part. Numbers are big-endian.
+const VERSION_FIELD: Range<usize> = 0..2;
+const SERVICE_FIELD: Range<usize> = 2..4;
+const KEY_FIELD: Range<usize> = 8..16;
+const REQUESTER_FIELD: Range<usize> = 32..64;
+const TIME_FIELD: Range<usize> = 64..72;
 
-/// Who requests what.
+const LAYOUT_VERSION: u64 = 1;
+/// The value of the service field in a challenge for registering an approval key.
+const REGISTRATION_SERVICE: u64 = 1;
+/// The latest valid timestamp: the end of the year 9999, in seconds since 1970.
+const MAX_TIMESTAMP: u64 = 253_402_300_799;
+
+/// The request that a token stands for: who wants to do what, and with which key.
 pub(crate) struct Subject {
     pub(crate) purpose: Purpose,
     pub(crate) requester: UserName,
     pub(crate) key: Option<Handle>,
-    /// In seconds since 1970, by the clock of the first node.
+    /// When the token was generated, in seconds since 1970 by the first node's clock.
     pub(crate) generated: u64,
 }
 
 impl Subject {
-    /// Returns what the parts of all nodes say, or `None` if one is malformed or says something else.
-    pub(super) fn of<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> Option<Self> {
-        let mut subjects = parts.into_iter().map(Self::of_part);
-        let first = subjects.next()??;
-        let agrees = |other: Self| {
-            (other.purpose, &other.requester, other.key) == (first.purpose, &first.requester, first.key)
-        };
-        subjects.all(|other| other.is_some_and(agrees)).then_some(first)
+    /// Decodes the parts from all nodes. Returns `None` if a part is malformed, or if the parts disagree.
+    pub(super) fn from_parts<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> Option<Self> {
+        let mut parts = parts.into_iter();
+        let first = Self::from_part(parts.next()?)?;
+
+        for part in parts {
+            if !Self::from_part(part)?.is_same_request(&first) {
+                return None;
+            }
+        }
+        Some(first)
     }
 
-    /// Returns all that the requester can do with the signatures.
+    /// Describes everything that the signatures would allow the requester to do.
     pub(crate) const fn describe_operation(&self) -> &'static str {
         match self.purpose {
             Purpose::Registration => "register the signing key for approvals",
@@ -51,35 +65,44 @@ impl Subject {
         }
     }
 
-    fn of_part(part: &[u8]) -> Option<Self> {
-        if part.len() != PART || number(&part[..2]) != VERSION {
+    fn from_part(part: &[u8]) -> Option<Self> {
+        if part.len() != PART_LEN || read_number(&part[VERSION_FIELD]) != LAYOUT_VERSION {
             return None;
         }
-        Some(Self {
-            purpose: purpose(part)?,
-            requester: str::from_utf8(&part[32..64]).ok()?.trim_end_matches('\0').parse().ok()?,
-            key: Some(key(part)).filter(|key| key.0 != 0),
-            generated: Some(number(&part[64..72])).filter(|time| *time <= LATEST)?,
-        })
+
+        let generated = read_number(&part[TIME_FIELD]);
+        if generated > MAX_TIMESTAMP {
+            return None;
+        }
+
+        let requester = str::from_utf8(&part[REQUESTER_FIELD]).ok()?.trim_end_matches('\0').parse().ok()?;
+        let key = match key(part) {
+            Handle(0) => None,
+            handle => Some(handle),
+        };
+        Some(Self { purpose: purpose(part)?, requester, key, generated })
+    }
+
+    /// Compares everything but the timestamp, which each node takes from its own clock.
+    fn is_same_request(&self, other: &Self) -> bool {
+        self.purpose == other.purpose && self.requester == other.requester && self.key == other.key
     }
 }
 
-/// Returns the purpose in the first part of the data.
-pub(super) fn purpose(data: &[u8]) -> Option<Purpose> {
-    match number(&data[2..4]) {
-        REGISTRATION => Some(Purpose::Registration),
-        other => Service::ALL
-            .into_iter()
-            .find(|service| u64::from(service.number()) == other)
-            .map(Purpose::Service),
+/// Returns the purpose that the first part of `approval_data` states.
+pub(super) fn purpose(approval_data: &[u8]) -> Option<Purpose> {
+    let number = read_number(&approval_data[SERVICE_FIELD]);
+    if number == REGISTRATION_SERVICE {
+        return Some(Purpose::Registration);
     }
+    Service::ALL.into_iter().find(|service| u64::from(service.number()) == number).map(Purpose::Service)
 }
 
-/// Returns the key in the first part of the data, which is 0 for services without one.
-pub(super) fn key(data: &[u8]) -> Handle {
-    Handle(number(&data[8..16]))
+/// Returns the key handle in the first part of `approval_data`. It's 0 for services that don't protect a key.
+pub(super) fn key(approval_data: &[u8]) -> Handle {
+    Handle(read_number(&approval_data[KEY_FIELD]))
 }
 
-fn number(big_endian: &[u8]) -> u64 {
-    big_endian.iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte))
+fn read_number(big_endian: &[u8]) -> u64 {
+    big_endian.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
 }

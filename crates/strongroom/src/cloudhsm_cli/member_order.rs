@@ -1,9 +1,11 @@
-//! The order of members in the JSON of cloudhsm-cli. Scripts depend on it through `grep -A` and `head`.
+//! Prints the members of JSON objects in the same order as cloudhsm-cli. Scripts that filter the output with
+//! `grep -A` or `head` depend on that order.
 
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
-/// The members of the examples in AWS's guide. Others follow by name.
+/// The member names, separated by spaces, in the order in which the examples of the AWS CloudHSM User Guide
+/// have them. Members that aren't listed follow in alphabetical order.
 const ORDER: &str = "\
     matched_keys total_key_count returned_key_count next_token public_key private_key key \
     payload_key_reference wrapping_key_reference iv wrapped_key_data \
@@ -16,11 +18,12 @@ const ORDER: &str = "\
     vendor model serial-number hardware-version-major hardware-version-minor firmware-version-major \
     firmware-version-minor firmware-build-number firmware-id fips-state";
 
-/// Formats a value with indentation.
+/// Formats a value as indented JSON, with the members of all objects in cloudhsm-cli's order.
 pub(crate) fn format(value: &Value) -> String {
     serde_json::to_string_pretty(&Ordered(value)).expect("all keys are strings")
 }
 
+/// A JSON value whose objects are serialized with their members in the order of [`ORDER`].
 struct Ordered<'a>(&'a Value);
 
 impl Serialize for Ordered<'_> {
@@ -30,12 +33,15 @@ impl Serialize for Ordered<'_> {
             Value::Object(members) => {
                 let mut members: Vec<_> =
                     members.iter().map(|(name, value)| (name, Ordered(value))).collect();
-                members.sort_by_cached_key(|(name, _)| {
-                    ORDER.split(' ').take_while(|known| known != name).count()
-                });
+                members.sort_by_cached_key(|(name, _)| rank(name));
                 serializer.collect_map(members)
             }
-            other => other.serialize(serializer),
+            scalar => scalar.serialize(serializer),
         }
     }
+}
+
+/// Returns the position of a member in [`ORDER`]. All unlisted members share the position after the last one.
+fn rank(name: &str) -> usize {
+    ORDER.split(' ').take_while(|listed| *listed != name).count()
 }

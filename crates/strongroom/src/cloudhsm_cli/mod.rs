@@ -1,5 +1,7 @@
-//! This program under the name of AWS's `cloudhsm-cli`. It has only that tool's commands, reads that tool's
-//! file, and knows no saved password.
+//! Imitates AWS's `cloudhsm-cli` when the program is started under that name.
+//!
+//! In this mode, the program offers only that tool's commands, reads that tool's configuration file, and
+//! doesn't use saved passwords.
 
 pub(crate) mod member_order;
 
@@ -14,16 +16,19 @@ use strongroom_os::places;
 use crate::args::{self, ClusterSelector, FormatOptions};
 
 pub(crate) const NAME: &str = "cloudhsm-cli";
+/// The name of AWS's tool that writes the configuration of cloudhsm-cli.
 pub(crate) const CONFIGURE: &str = "configure-cli";
+/// The prompt of cloudhsm-cli's interactive mode.
 pub(crate) const PROMPT: &str = "aws-cloudhsm > ";
-/// The version of the Client SDK that the profile follows.
+/// The version of AWS's Client SDK that the `cloudhsm` profile imitates.
 pub(crate) const VERSION: &str = "5.18.0";
 const ABOUT: &str = "Strongroom's stand-in for the CloudHSM CLI";
 
-const COMMANDS: [&str; 9] =
+/// The top-level commands of `strongroom` that cloudhsm-cli has too.
+const SHARED_COMMANDS: [&str; 9] =
     ["cluster", "crypto", "interactive", "key", "login", "logout", "quit", "quorum", "user"];
-/// The commands in those groups that AWS's tool lacks.
-const OWN_COMMANDS: [(&str, &str); 10] = [
+/// The subcommands that only `strongroom` has, each with the name of its parent command.
+const EXTENSION_COMMANDS: [(&str, &str); 10] = [
     ("cluster", "certificates"),
     ("cluster", "delete"),
     ("cluster", "initialize"),
@@ -35,12 +40,13 @@ const OWN_COMMANDS: [(&str, &str); 10] = [
     ("quorum", "request"),
     ("user", "reset-password"),
 ];
-const OWN_OPTIONS: [&str; 5] = ["home", "human", "json", "login-role", "login-username"];
+/// The options that only `strongroom` has, which the help hides.
+const EXTENSION_OPTIONS: [&str; 5] = ["home", "human", "json", "login-role", "login-username"];
 
-/// The file that `--config` names.
-static NAMED_CONFIG: OnceLock<Option<PathBuf>> = OnceLock::new();
+/// The value of `--config`, once the command line has been parsed.
+static CONFIG_OPTION: OnceLock<Option<PathBuf>> = OnceLock::new();
 
-/// Returns whether this program was started under that name.
+/// Returns whether this program was started under the name `cloudhsm-cli`.
 pub(crate) fn is_invoked() -> bool {
     static IS_INVOKED: LazyLock<bool> = LazyLock::new(|| {
         let program = std::env::args_os().next().unwrap_or_default();
@@ -49,52 +55,65 @@ pub(crate) fn is_invoked() -> bool {
     *IS_INVOKED
 }
 
-/// Parses the command line. As in AWS's tool, a wrong one ends the process with clap's text and the code 2.
-pub(crate) fn parse_command_line(words: &[OsString]) -> Result<args::Command, clap::Error> {
-    let config = Arg::new("config").long("config").global(true).value_parser(value_parser!(PathBuf));
-    let config =
-        config.value_name("CONFIG").help(format!("Configuration file [default: {CLOUDHSM_CLI_FILE}]"));
-    let matches = command().arg(config).get_matches_from(words);
+/// Parses the command line. As in AWS's tool, an invalid one makes the process print clap's message and exit
+/// with code 2.
+pub(crate) fn parse_command_line(arguments: &[OsString]) -> Result<args::Command, clap::Error> {
+    let config_option = Arg::new("config")
+        .long("config")
+        .global(true)
+        .value_parser(value_parser!(PathBuf))
+        .value_name("CONFIG")
+        .help(format!("Configuration file [default: {CLOUDHSM_CLI_FILE}]"));
+    let matches = command().arg(config_option).get_matches_from(arguments);
 
-    NAMED_CONFIG.get_or_init(|| matches.get_one("config").cloned());
+    CONFIG_OPTION.get_or_init(|| matches.get_one("config").cloned());
     args::from_matches(&matches).map(|(_, command)| command)
 }
 
-/// Reads its configuration.
+/// Reads the configuration file that `--config` names, or else cloudhsm-cli's default one.
 pub(crate) fn config() -> Result<Config, ConfigError> {
-    match NAMED_CONFIG.get() {
+    match CONFIG_OPTION.get() {
         Some(Some(file)) => Config::from_cloudhsm_file(file, CONFIGURE),
         _ => Config::load(Caller::AwsName { file: CLOUDHSM_CLI_FILE, tool: CONFIGURE }),
     }
 }
 
-/// Returns the definition of its commands.
+/// Returns clap's definition of cloudhsm-cli, which is a subset of the definition of `strongroom`.
 pub(crate) fn command() -> Command {
-    let all = args::command();
-    let commands = all.get_subcommands().filter(|command| COMMANDS.contains(&command.get_name()));
+    let strongroom = args::command();
+    let shared = strongroom.get_subcommands().filter(|command| SHARED_COMMANDS.contains(&command.get_name()));
 
-    let top = FormatOptions::augment_args(ClusterSelector::augment_args(Command::new(NAME)));
-    let top = top.version(VERSION).about(ABOUT).subcommand_required(true).arg_required_else_help(true);
-    without_own_help(top.subcommands(commands.map(without_own_commands)))
+    let root = FormatOptions::augment_args(ClusterSelector::augment_args(Command::new(NAME)))
+        .version(VERSION)
+        .about(ABOUT)
+        .subcommand_required(true)
+        .arg_required_else_help(true)
+        .subcommands(shared.map(without_extension_commands));
+    with_aws_help(root)
 }
 
-/// Clap can't remove a command, so this builds its group anew.
-fn without_own_commands(group: &Command) -> Command {
-    let Some((name, _)) = OWN_COMMANDS.into_iter().find(|(name, _)| *name == group.get_name()) else {
-        return group.clone().mut_subcommands(|inner| without_own_commands(&inner));
+/// Returns a copy of a command without the [`EXTENSION_COMMANDS`]. Clap can't remove a subcommand, so an
+/// affected parent command is rebuilt from its other subcommands.
+fn without_extension_commands(parent: &Command) -> Command {
+    let Some((name, _)) = EXTENSION_COMMANDS.into_iter().find(|(name, _)| *name == parent.get_name()) else {
+        return parent.clone().mut_subcommands(|subcommand| without_extension_commands(&subcommand));
     };
 
-    let kept = group.get_subcommands().filter(|inner| !OWN_COMMANDS.contains(&(name, inner.get_name())));
+    let kept = parent
+        .get_subcommands()
+        .filter(|subcommand| !EXTENSION_COMMANDS.contains(&(name, subcommand.get_name())));
     Command::new(name)
-        .about(group.get_about().cloned().unwrap_or_default())
+        .about(parent.get_about().cloned().unwrap_or_default())
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommands(kept.cloned())
 }
 
-fn without_own_help(command: Command) -> Command {
+/// Removes Strongroom's examples and options from the help of a command and its subcommands, and renames
+/// `--cluster` to `--cluster-id`.
+fn with_aws_help(command: Command) -> Command {
     let command = command.after_help(None).mut_args(|option| match option.get_long() {
-        Some(name) if OWN_OPTIONS.contains(&name) => option.hide(true),
+        Some(name) if EXTENSION_OPTIONS.contains(&name) => option.hide(true),
         Some("cluster") => option
             .visible_alias(None)
             .long("cluster-id")
@@ -102,7 +121,7 @@ fn without_own_help(command: Command) -> Command {
             .help("Cluster of the configuration file, if that has several"),
         _ => option,
     });
-    command.mut_subcommands(without_own_help)
+    command.mut_subcommands(with_aws_help)
 }
 
 #[cfg(test)]

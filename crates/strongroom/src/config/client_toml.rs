@@ -1,5 +1,7 @@
-//! Keeps the home directory's `client.toml` in step with the daemon. A cluster's slot is the position of its
-//! table, so no table is ever moved or removed.
+//! Keeps the home directory's `client.toml` in sync with the daemon's clusters.
+//!
+//! A cluster's PKCS#11 slot is the position of its table in the file. To keep slots stable, tables are never
+//! moved or removed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,28 +14,23 @@ use strongroom_daemon_home::files::PUBLIC;
 use strongroom_daemon_home::{ClientFile, Home, ListedFile};
 use strongroom_model::{NodeId, ProfileSettings, is_managed_cluster, is_service_cluster};
 
-use crate::config::secrets;
+use super::secrets;
 use crate::daemon;
 use crate::error::{CliError, ErrorCode};
 use crate::system::files;
 
-/// Writes the addresses of the daemon's clusters, and adds those that are for applications. The caller must
-/// hold the home directory's lock.
+/// Updates the addresses of the daemon's clusters, and adds the clusters that applications should see. The
+/// caller must hold the lock from [`secrets::lock`].
 pub(crate) fn update(home: &Home) -> Result<(), CliError> {
-    save(home, &current(home, None)?.0)
+    let (file, _) = sync_with_running_daemon(home, None)?;
+    save(home, &file)
 }
 
-/// Returns the configuration that [`give_slot`] would write.
-pub(crate) fn preview(home: &Home, name: &str) -> Result<Config, CliError> {
-    let (file, _) = current(home, Some(name))?;
-    Ok(Config::check(&home.client_config(), &file.text())?)
-}
-
-/// Does the same as [`update`], and also gives the cluster `name` a slot if it's hidden or a service's.
-/// Returns that cluster's position.
+/// Updates the file like [`update`], and gives the cluster `name` a slot even if it's hidden or belongs to an
+/// AWS service. Returns the position of the cluster's table.
 pub(crate) fn assign_slot(home: &Home, name: &str) -> Result<usize, CliError> {
-    let (file, slots) = current(home, Some(name))?;
-    let slot = file.slot_of(name).ok_or_else(|| unusable(home, &format!("it has no cluster {name}")))?;
+    let (file, slots) = sync_with_running_daemon(home, Some(name))?;
+    let slot = require_slot(home, &file, name)?;
 
     if slots.clusters.get(name) == Some(&Slot::Hidden) {
         set_hidden(home, name, false)?;
@@ -42,43 +39,45 @@ pub(crate) fn assign_slot(home: &Home, name: &str) -> Result<usize, CliError> {
     Ok(slot)
 }
 
-/// Asks the running daemon for its clusters and their slots. Returns the [`updated`] file, and the slots.
-fn current(home: &Home, wanted: Option<&str>) -> Result<(ClientFile, Slots), CliError> {
-    let slots = call(home, ControlRequest::Slots)?;
-    Ok((updated(home, &daemon::running_status(home)?, &slots, wanted)?, slots))
+/// Returns the configuration that [`assign_slot`] would write, without writing it.
+pub(crate) fn preview(home: &Home, name: &str) -> Result<Config, CliError> {
+    let (file, _) = sync_with_running_daemon(home, Some(name))?;
+    Ok(Config::check(&home.client_config(), &file.text())?)
 }
 
-/// Keeps a cluster out of the file on all machines, or ends that.
+/// Sets whether a cluster is hidden. No machine adds a hidden cluster to its `client.toml`.
 pub(crate) fn set_hidden(home: &Home, name: &str, is_hidden: bool) -> Result<(), CliError> {
     let request = ControlRequest::SetHidden { cluster: name.to_owned(), is_hidden };
     call(home, request).map_err(daemon::map_rejection(ErrorCode::Cluster))
 }
 
-/// Returns the configuration for a command that uses the cluster `wanted`, or else the first. What the file
-/// lacks comes from the daemon. Returns `None` if the daemon can add nothing.
-pub(crate) fn load(home: &Home, wanted: Option<&str>) -> Result<Option<Config>, CliError> {
+/// Returns the configuration for a command that uses the cluster `requested`, or else the first cluster.
+///
+/// If the saved file doesn't lead to that cluster, the result is completed with the daemon's clusters.
+/// Returns `None` if the daemon has nothing to add, in which case the caller should use the file as it is.
+pub(crate) fn load(home: &Home, requested: Option<&str>) -> Result<Option<Config>, CliError> {
     let path = home.client_config();
     let saved = Config::from_file(&path);
-    if saved.as_ref().is_ok_and(|config| leads_to_node(config, wanted)) {
+    if saved.as_ref().is_ok_and(|config| has_usable_endpoint(config, requested)) {
         return Ok(saved.ok());
     }
-    // A user who has no access to the daemon uses the file as it is.
-    let Ok(Some(status)) = daemon::status(home) else { return Ok(None) };
 
+    // The status request also fails for a user without access to the daemon, who can still use the file.
+    let Ok(Some(status)) = daemon::status(home) else { return Ok(None) };
     let slots: Slots = call(home, ControlRequest::Slots)?;
-    let file = updated(home, &status, &slots, wanted)?;
-    let Some(name) = wanted.map(str::to_owned).or_else(|| file.slots().into_iter().next()) else {
+    let file = synced_file(home, &status, &slots, requested)?;
+    let Some(name) = requested.map(str::to_owned).or_else(|| file.slots().into_iter().next()) else {
         return Ok(None);
     };
     daemon::check_available(&status, &name)?;
 
-    // No command here creates the clusters of the CloudHSM API or of other machines. Applications get them
-    // when a command first uses them.
+    // Clusters of the CloudHSM API or of other machines weren't created by a local command, so nothing has
+    // added them to the file yet. The first command that uses such a cluster saves it for applications.
     let cluster = status.clusters.iter().find(|cluster| cluster.name == name);
-    let is_from_elsewhere = cluster.is_some_and(|cluster| cluster.is_shared || is_managed_cluster(&name));
-    let is_lost = saved.is_err() && !slots.order.is_empty();
-    if !is_lost && is_from_elsewhere && is_for_applications(&name, &slots) {
-        let _alone = secrets::lock(home)?;
+    let was_created_elsewhere = cluster.is_some_and(|cluster| cluster.is_shared || is_managed_cluster(&name));
+    let is_file_lost = saved.is_err() && !slots.order.is_empty();
+    if !is_file_lost && was_created_elsewhere && is_for_applications(&name, &slots) {
+        let _lock = secrets::lock(home)?;
         update(home)?;
     }
 
@@ -88,59 +87,80 @@ pub(crate) fn load(home: &Home, wanted: Option<&str>) -> Result<Option<Config>, 
     Ok(Some(Config::check(&path, &file.text())?))
 }
 
-/// Returns the slot of a cluster, if the file has the cluster.
+/// Returns the position of a cluster's table, or `None` if the file is unreadable or doesn't have the
+/// cluster.
 pub(crate) fn slot_of(home: &Home, name: &str) -> Option<usize> {
     read(home).ok()?.slot_of(name)
 }
 
-/// Changes the settings of a cluster. `change` gets the file and the cluster's slot.
+/// Edits the settings of a cluster, and saves the file if it's still valid. `edit` receives the file and the
+/// position of the cluster's table.
 pub(crate) fn edit_cluster(
     home: &Home,
     name: &str,
-    change: impl FnOnce(&mut ClientFile, usize),
+    edit: impl FnOnce(&mut ClientFile, usize),
 ) -> Result<(), CliError> {
     let mut file = read(home)?;
-    let slot = file.slot_of(name).ok_or_else(|| unusable(home, &format!("it has no cluster {name}")))?;
-    change(&mut file, slot);
+    let slot = require_slot(home, &file, name)?;
+    edit(&mut file, slot);
+
     file.check(&home.client_config())?;
     save(home, &file)
 }
 
-/// Writes the content that a restore has planned. A damaged file is set aside.
+/// Replaces the file with content from a backup. A corrupt file is kept under another name.
 pub(crate) fn restore(home: &Home, content: &[u8]) -> Result<(), CliError> {
     files::or_quarantine(&home.client_config(), read(home))?;
     files::replace(&home.client_config(), PUBLIC, content)
 }
 
-/// Returns the ID of the slot of a cluster at a position.
+/// Returns the PKCS#11 slot ID for the cluster whose table is at `index`. The ID depends on the cluster's
+/// profile.
 pub(crate) fn slot_id(cluster: &ClusterStatus, index: usize) -> u64 {
     ProfileSettings::new(cluster.profile, cluster.cloudhsm_options).slot_id(index)
 }
 
-/// Returns a file with a cluster's trust anchor, or `None` until it has one. Writes the file if the anchor
-/// isn't the home directory's CA, as for a customer's CA or a backup from elsewhere.
+/// Returns the path of a file with the cluster's trust anchor, or `None` if the cluster has no anchor yet.
+///
+/// The anchor is usually the home directory's own CA. Any other anchor, such as a customer's CA or that of a
+/// backup from another installation, is first written to a file of its own.
 pub(crate) fn anchor_file(home: &Home, cluster: &str) -> Result<Option<PathBuf>, CliError> {
     let request = ControlRequest::Certificates { cluster: cluster.to_owned() };
     let certificates: ClusterCertificates =
         call(home, request).map_err(daemon::map_rejection(ErrorCode::Cluster))?;
     let Some(anchor) = certificates.trust_anchor else { return Ok(None) };
-    let has_anchor = |path: &Path| fs::read(path).is_ok_and(|content| content == anchor.as_bytes());
-    if has_anchor(&home.customer_ca()) {
+
+    if has_content(&home.customer_ca(), &anchor) {
         return Ok(Some(home.customer_ca()));
     }
+
     let path = home.authorities().join(format!("cluster-{cluster}.crt"));
-    if !has_anchor(&path) {
+    if !has_content(&path, &anchor) {
         files::replace(&path, PUBLIC, anchor.as_bytes())?;
     }
     Ok(Some(path))
 }
 
-/// Returns the file with the daemon's clusters, among them `wanted` in any case.
-fn updated(
+fn has_content(path: &Path, expected: &str) -> bool {
+    fs::read(path).is_ok_and(|content| content == expected.as_bytes())
+}
+
+/// Queries the running daemon, and returns the result of [`synced_file`] with the daemon's record of the
+/// slots.
+fn sync_with_running_daemon(home: &Home, requested: Option<&str>) -> Result<(ClientFile, Slots), CliError> {
+    let slots = call(home, ControlRequest::Slots)?;
+    let status = daemon::running_status(home)?;
+    let file = synced_file(home, &status, &slots, requested)?;
+    Ok((file, slots))
+}
+
+/// Reads the file, and updates it in memory with the daemon's clusters. The cluster `requested` is included
+/// even if it isn't meant for applications.
+fn synced_file(
     home: &Home,
     status: &Status,
     slots: &Slots,
-    wanted: Option<&str>,
+    requested: Option<&str>,
 ) -> Result<ClientFile, CliError> {
     let mut file = read(home)?;
     if file.slots().is_empty() && slots.is_unknown {
@@ -154,7 +174,7 @@ fn updated(
 
     let names = status.clusters.iter().map(|cluster| cluster.name.as_str());
     let names: Vec<_> =
-        names.filter(|name| is_for_applications(name, slots) || wanted == Some(name)).collect();
+        names.filter(|name| is_for_applications(name, slots) || requested == Some(name)).collect();
     add_tables(&mut file, home, slots, &names);
     for cluster in &status.clusters {
         if let Some(slot) = file.slot_of(&cluster.name) {
@@ -164,14 +184,16 @@ fn updated(
 
     match file.check(&home.client_config()) {
         Err(ConfigError::Invalid { message, .. }) if !file.slots().is_empty() => {
-            Err(unusable(home, &message))
+            Err(unusable_file_error(home, &message))
         }
         _ => Ok(file),
     }
 }
 
-/// Gives each of these clusters a table, in the recorded slot if that is free.
+/// Adds a table for each cluster in `names` that has none, in the cluster's recorded slot if that slot is
+/// free.
 fn add_tables(file: &mut ClientFile, home: &Home, slots: &Slots, names: &[&str]) {
+    // A lost file is rebuilt in the order that the daemon has recorded, so that no slot changes.
     if file.slots().is_empty() {
         for name in &slots.order {
             push_table(file, home, name);
@@ -194,14 +216,15 @@ fn add_tables(file: &mut ClientFile, home: &Home, slots: &Slots, names: &[&str])
     }
 }
 
-/// Appends tables without a cluster until the file has `count` slots.
+/// Appends placeholder tables until the file has `count` slots.
 fn fill_slots(file: &mut ClientFile, home: &Home, count: usize) {
     for unused in file.slots().len()..count {
         push_table(file, home, &format!("{}{unused}", ClientFile::UNUSED));
     }
 }
 
-/// Appends a table. Unless the daemon serves the cluster, nothing listens on the table's socket.
+/// Appends a table with the socket of node 0. Nothing listens on that socket unless the daemon serves the
+/// cluster.
 fn push_table(file: &mut ClientFile, home: &Home, name: &str) {
     let slot = file.push(name);
     file.set_nodes(slot, home.path(), &[&home.socket(name, NodeId(0))]);
@@ -214,11 +237,12 @@ fn recorded_slot(name: &str, slots: &Slots) -> Option<usize> {
     }
 }
 
-/// Sets the values that commands own: how to reach the cluster, and the file of its twin.
+/// Updates the settings that commands maintain for a cluster: its endpoints, its CA file and its twin's file.
 fn set_addresses(file: &mut ClientFile, slot: usize, home: &Home, cluster: &ClusterStatus) {
-    let (own, others): (Vec<_>, Vec<_>) = cluster.nodes.iter().partition(|node| node.machine.is_none());
-    let sockets: Vec<_> = own.iter().map(|node| node.socket.as_path()).collect();
-    let addresses = others.iter().filter_map(|node| node.address);
+    let (local_nodes, remote_nodes): (Vec<_>, Vec<_>) =
+        cluster.nodes.iter().partition(|node| node.machine.is_none());
+    let sockets: Vec<_> = local_nodes.iter().map(|node| node.socket.as_path()).collect();
+    let addresses = remote_nodes.iter().filter_map(|node| node.address);
     let servers: Vec<_> = addresses.map(|address| (address.ip().to_string(), address.port())).collect();
     if !sockets.is_empty() || !servers.is_empty() {
         file.set_nodes(slot, home.path(), &sockets);
@@ -232,15 +256,17 @@ fn set_addresses(file: &mut ClientFile, slot: usize, home: &Home, cluster: &Clus
             let anchor = anchor.strip_prefix(home.path()).unwrap_or(&anchor);
             file.set(slot, "ca_file", anchor.display().to_string());
         }
-        // A running program learns the other machines from the nodes here. One that starts while this daemon
-        // is down needs them in the file.
+
+        // A running application learns about other machines from the local nodes. An application that starts
+        // while the local daemon is down needs their addresses in the file.
         file.set_servers(slot, &servers);
     } else if file.has_own_anchor(slot) {
         file.unset(slot, "ca_file");
         file.unset(slot, "servers");
     }
 
-    // After the loss of the file, a twin must not silently become `standard`.
+    // If the file was lost and rebuilt, a twin must not silently turn into a cluster with the `standard`
+    // profile.
     if let Some(twin) = home.twin_files(&cluster.name).pop()
         && !settings.contains_key("twin")
     {
@@ -248,24 +274,34 @@ fn set_addresses(file: &mut ClientFile, slot: usize, home: &Home, cluster: &Clus
     }
 }
 
-/// Returns whether a cluster gets a slot although no command has named it.
+/// Returns whether a cluster gets a slot without being requested explicitly.
 fn is_for_applications(name: &str, slots: &Slots) -> bool {
     !is_service_cluster(name) && slots.clusters.get(name) != Some(&Slot::Hidden)
 }
 
-/// Returns whether the configuration has the cluster `wanted`, or else a first one, with a server or with a
-/// socket that exists.
-fn leads_to_node(config: &Config, wanted: Option<&str>) -> bool {
-    let cluster = config.clusters.iter().find(|cluster| wanted.is_none_or(|wanted| cluster.name == wanted));
-    cluster.iter().flat_map(|cluster| &cluster.nodes).any(|node| match node {
+/// Returns whether the cluster `requested`, or else the first cluster, is configured with a server address or
+/// with a Unix socket that exists.
+fn has_usable_endpoint(config: &Config, requested: Option<&str>) -> bool {
+    let Some(cluster) =
+        config.clusters.iter().find(|cluster| requested.is_none_or(|name| cluster.name == name))
+    else {
+        return false;
+    };
+
+    cluster.nodes.iter().any(|node| match node {
         Endpoint::Unix(socket) => socket.exists(),
         _ => true,
     })
 }
 
+fn require_slot(home: &Home, file: &ClientFile, name: &str) -> Result<usize, CliError> {
+    file.slot_of(name).ok_or_else(|| unusable_file_error(home, &format!("it has no cluster {name}")))
+}
+
+/// Reads the file. A missing file counts as empty.
 fn read(home: &Home) -> Result<ClientFile, CliError> {
     let content = files::read_with_limit(&home.client_config(), MAX_CONFIG_MIB)?.unwrap_or_default();
-    ClientFile::parse(&content).map_err(|error| unusable(home, &error.to_string()))
+    ClientFile::parse(&content).map_err(|error| unusable_file_error(home, &error.to_string()))
 }
 
 fn save(home: &Home, file: &ClientFile) -> Result<(), CliError> {
@@ -275,21 +311,20 @@ fn save(home: &Home, file: &ClientFile) -> Result<(), CliError> {
 
     daemon::notify_before_write(home, ListedFile::ClientConfig);
     files::replace(&home.client_config(), PUBLIC, &file.to_bytes())?;
-    // A daemon that has stopped meanwhile records the slots at its next start.
+
+    // Querying the slots makes the daemon record them. If the daemon has stopped, it does so at its next
+    // start.
     let _ = call::<Slots>(home, ControlRequest::Slots);
     Ok(())
 }
 
-fn unusable(home: &Home, problem: &str) -> CliError {
-    let path = home.client_config();
-    CliError::new(
-        ErrorCode::Config,
-        format!(
-            "{} can't be used: {problem}. Correct it, or restore it with `strongroom backup restore --id ID --only files`, \
-             or move it away and run `strongroom up`, which writes a new one",
-            path.display()
-        ),
-    )
+fn unusable_file_error(home: &Home, problem: &str) -> CliError {
+    let message = format!(
+        "{} can't be used: {problem}. Correct it, or restore it with `strongroom backup restore --id ID --only \
+         files`, or move it away and run `strongroom up`, which writes a new one",
+        home.client_config().display()
+    );
+    CliError::new(ErrorCode::Config, message)
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Which configuration commands use, and whether applications in this environment use the same.
+//! Determines which client configuration a command uses, and warns if applications in the same environment
+//! would use a different one.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -11,73 +12,85 @@ use strongroom_os::places::default_home;
 use crate::args::HomeOption;
 use crate::system::privileges::{as_caller, with_callers_rights};
 
-/// Returns the `client.toml` of the home directory that commands for the daemon use.
+/// Returns the `client.toml` for the commands that control the daemon. Its directory is their home directory.
 pub(crate) fn for_daemon(option: &HomeOption) -> Choice {
     resolve(Caller::DaemonCommand, option).expect("the last step accepts any default home directory")
 }
 
-/// Returns the file that commands for keys and users read.
+/// Returns the configuration file for the commands that manage keys and users.
 pub(crate) fn for_keys(option: &HomeOption) -> Result<Choice, ConfigError> {
-    // Commands that acted on this home directory must not turn to another cluster when its file is lost.
+    // A default home directory that is in use stays selected even if its `client.toml` is lost. Otherwise,
+    // commands would silently switch to another cluster.
     let home = Home::new(default_home());
     let is_default_home_used = home.client_config().exists()
         || home.control().exists()
         || InventoryFile::new(&home).may_list(ListedFile::ClientConfig);
+
     resolve(Caller::KeyCommand { is_default_home_used }, option)
 }
 
-/// Returns the file that the module would read in this environment.
+/// Returns the configuration file that the PKCS#11 module would read in this environment.
 pub(crate) fn for_module() -> Result<Choice, ConfigError> {
     resolve(Caller::Module, &HomeOption::default())
 }
 
-/// Reads the result of [`for_module`] as the module does. The file's name doesn't always show its format.
+/// Reads the file that [`for_module`] has returned. This repeats the module's own search, because the file's
+/// format can't always be derived from its name.
 pub(crate) fn load_as_module(choice: &Choice) -> Result<Config, ConfigError> {
     as_caller(&choice.path, || Ok(Resolver::new(Caller::Module, &|name| env::var_os(name)).load()?.1))
 }
 
-/// Returns a warning if the module wouldn't find the cluster that a command finds in `file`. Without a name,
-/// that is the first.
+/// Returns a warning if the PKCS#11 module wouldn't reach the cluster that commands find in `file`. `cluster`
+/// defaults to the file's first cluster.
 pub(crate) fn mismatch_warning(file: &Path, cluster: Option<&str>) -> Option<String> {
-    let of_module = for_module().ok()?;
-    if real_path(&of_module.path) == real_path(file) {
+    let module_choice = for_module().ok()?;
+    if canonical_or_original(&module_choice.path) == canonical_or_original(file) {
         return None;
     }
 
-    // Users copy the file to give an application other options.
-    let reached: Vec<_> = clusters_of(load_as_module(&of_module)).flat_map(|cluster| cluster.nodes).collect();
-    let meant = clusters_of(as_caller(file, || Config::from_file(file)))
-        .find(|meant| cluster.is_none_or(|name| meant.name == name));
-    if meant.is_some_and(|meant| meant.nodes.iter().any(|node| reached.contains(node))) {
+    // Users copy the file to give an application different options, so two files are fine if they share a
+    // node.
+    let module_nodes: Vec<_> =
+        clusters_or_empty(load_as_module(&module_choice)).flat_map(|cluster| cluster.nodes).collect();
+    let selected = clusters_or_empty(as_caller(file, || Config::from_file(file)))
+        .find(|candidate| cluster.is_none_or(|name| candidate.name == name));
+    if selected.is_some_and(|selected| selected.nodes.iter().any(|node| module_nodes.contains(node))) {
         return None;
     }
 
-    let variable = if of_module.step == Step::ConfigVariable { "change or unset" } else { "set" };
+    let action = if module_choice.step == Step::ConfigVariable { "change or unset" } else { "set" };
     Some(format!(
-        "Applications use {of_module}, but commands use {}, so they may reach different clusters until you \
-         {variable} STRONGROOM_CONFIG",
+        "Applications use {module_choice}, but commands use {}, so they may reach different clusters until you \
+         {action} STRONGROOM_CONFIG",
         file.display()
     ))
 }
 
+/// Runs the search for a configuration file, with `--home` in place of `STRONGROOM_HOME`.
 fn resolve(caller: Caller<'_>, option: &HomeOption) -> Result<Choice, ConfigError> {
+    // Clap also fills the option from the variable, so only a different value is known to be from the command
+    // line.
     let argument = option.home.clone().map(|home| home.into_os_string());
-    let is_argument = argument.is_some() && argument != env::var_os(HOME_VARIABLE);
+    let is_from_command_line = argument.is_some() && argument != env::var_os(HOME_VARIABLE);
 
     with_callers_rights(|| {
-        let variable = |name: &str| {
-            if is_argument && name == HOME_VARIABLE { argument.clone() } else { env::var_os(name) }
-        };
-        let choice = Resolver::new(caller, &variable).resolve()?;
-        Ok(if is_argument { Choice { step: Step::Argument, ..choice } } else { choice })
+        let mut choice = Resolver::new(caller, &|name| {
+            if is_from_command_line && name == HOME_VARIABLE { argument.clone() } else { env::var_os(name) }
+        })
+        .resolve()?;
+
+        if is_from_command_line {
+            choice.step = Step::Argument;
+        }
+        Ok(choice)
     })
 }
 
-fn real_path(path: &Path) -> PathBuf {
+fn canonical_or_original(path: &Path) -> PathBuf {
     as_caller(path, || canonical(path)).unwrap_or_else(|_| path.to_owned())
 }
 
-/// Returns the clusters of a file; none if it can't be used.
-fn clusters_of(config: Result<Config, ConfigError>) -> impl Iterator<Item = ClusterConfig> {
+/// Returns the clusters of a configuration, or none if it couldn't be loaded.
+fn clusters_or_empty(config: Result<Config, ConfigError>) -> impl Iterator<Item = ClusterConfig> {
     config.into_iter().flat_map(|config| config.clusters)
 }

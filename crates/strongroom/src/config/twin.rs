@@ -1,4 +1,7 @@
-//! A cluster's twin: its file in the home directory, and its settings in `client.toml`.
+//! Installs, describes and removes the twin of a cluster, which makes the cluster imitate another device.
+//!
+//! A twin consists of a file in the home directory, and of the settings `twin` and `weak_defaults` in
+//! `client.toml`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,58 +13,62 @@ use strongroom_daemon_home::{Home, HomeError};
 use strongroom_model::{Blob, CloudHsmOptions};
 use strongroom_twin::{Answers, Twin};
 
+use super::client_toml;
 use crate::args::NewCluster;
-use crate::config::client_toml;
 use crate::error::{CliError, ErrorCode};
 use crate::output::warn;
-use crate::system::files;
+use crate::system::{files, privileges};
 
-/// The descriptions of twins, by the names of their clusters.
+/// The JSON description of each twin, by cluster name. A description has the members `file` and
+/// `weak_defaults`.
 pub(crate) type Twins = BTreeMap<String, Value>;
 
-/// A checked file from `--profile`.
+/// A validated twin's file that `--profile` names.
 pub(crate) struct TwinFile {
     name: String,
-    /// The original text, so that the lines in refusals are those of the user's file.
+    /// The file's original bytes. They are installed unchanged, so that the line numbers in the twin's error
+    /// messages match the user's file.
     content: Blob,
 }
 
 impl TwinFile {
-    /// Reads the file that the options name, if they name one.
-    pub(crate) fn read(new: &NewCluster) -> Result<Option<Self>, CliError> {
-        let refuse = |message| Err(CliError::new(ErrorCode::Usage, message));
-        let Some(path) = new.twin_file() else {
-            return if new.weak_defaults {
-                refuse("--weak-defaults is for a twin: name its file with --profile")
-            } else {
-                Ok(None)
-            };
+    /// Reads and validates the file that `--profile` names. Returns `None` for a built-in profile.
+    pub(crate) fn read(options: &NewCluster) -> Result<Option<Self>, CliError> {
+        let Some(path) = options.twin_file() else {
+            if options.weak_defaults {
+                let message = "--weak-defaults is for a twin: name its file with --profile";
+                return Err(CliError::new(ErrorCode::Usage, message));
+            }
+            return Ok(None);
         };
-        if new.cloudhsm_options(CloudHsmOptions::default()) != CloudHsmOptions::default() {
-            return refuse("--hsm-type, --mode and --quirk are for --profile cloudhsm, not for a twin");
+        if options.cloudhsm_options(CloudHsmOptions::default()) != CloudHsmOptions::default() {
+            let message = "--hsm-type, --mode and --quirk are for --profile cloudhsm, not for a twin";
+            return Err(CliError::new(ErrorCode::Usage, message));
         }
-        warn_of_ineffective_rules(
-            path,
-            &crate::system::privileges::as_caller(path, || load(path, new.weak_defaults))?,
-        );
+
+        let twin = privileges::as_caller(path, || load(path, options.weak_defaults))?;
+        warn_of_ineffective_rules(path, &twin);
+
         Ok(Some(Self {
             name: path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
             content: files::read_data(path)?,
         }))
     }
 
-    /// Makes the cluster a twin of this file.
-    pub(crate) fn install(&self, home: &Home, new: &NewCluster) -> Result<(), CliError> {
-        let path = home.write_twin(&new.cluster, &self.name, &self.content)?;
-        client_toml::edit_cluster(home, &new.cluster, |file, slot| {
+    /// Copies the file into the home directory, and makes it the cluster's twin in place of any previous one.
+    pub(crate) fn install(&self, home: &Home, options: &NewCluster) -> Result<(), CliError> {
+        let path = home.write_twin(&options.cluster, &self.name, &self.content)?;
+        client_toml::edit_cluster(home, &options.cluster, |file, slot| {
             file.set(slot, "twin", path.as_str());
-            file.set(slot, "weak_defaults", new.weak_defaults);
+            file.set(slot, "weak_defaults", options.weak_defaults);
         })?;
-        remove_files(home, &new.cluster, Some(&path))
+
+        remove_files(home, &options.cluster, Some(&path))
     }
 }
 
-/// Keeps a new cluster from inheriting the twin of a deleted one, which has stayed for a restore.
+/// Removes a cluster's twin. The twin of a deleted cluster is kept for a restore, and a new cluster with the
+/// same name must not inherit it.
 pub(crate) fn remove(home: &Home, cluster: &str) -> Result<(), CliError> {
     if describe_all(home).contains_key(cluster) {
         client_toml::edit_cluster(home, cluster, |file, slot| {
@@ -72,7 +79,7 @@ pub(crate) fn remove(home: &Home, cluster: &str) -> Result<(), CliError> {
     remove_files(home, cluster, None)
 }
 
-/// Describes the twins in `client.toml`.
+/// Describes the twins in `client.toml`. The result is empty if the file can't be read.
 pub(crate) fn describe_all(home: &Home) -> Twins {
     let clusters = Config::from_file(&home.client_config()).into_iter().flat_map(|config| config.clusters);
     let twins = clusters.filter_map(|ClusterConfig { name, twin, weak_defaults, .. }| {
@@ -81,35 +88,37 @@ pub(crate) fn describe_all(home: &Home) -> Twins {
     twins.collect()
 }
 
-/// Loads the twin of a description. It fails if the module would.
-pub(crate) fn load_described(described: &Value) -> Result<Twin, CliError> {
-    load(described["file"].as_str().unwrap_or_default().as_ref(), described["weak_defaults"] == true)
+/// Loads a twin from its entry in [`Twins`]. This fails exactly if the PKCS#11 module would fail to load the
+/// twin.
+pub(crate) fn load_described(description: &Value) -> Result<Twin, CliError> {
+    let path = Path::new(description["file"].as_str().unwrap_or_default());
+    load(path, description["weak_defaults"] == true)
 }
 
-/// Returns "twin of device.toml" for a description.
-pub(crate) fn title(described: &Value) -> Option<String> {
-    let name = Path::new(described["file"].as_str()?).file_name()?.display();
-    Some(format!(
-        "twin of {name}{}",
-        if described["weak_defaults"] == true { " with weak defaults" } else { "" }
-    ))
+/// Returns a phrase such as "twin of device.toml" for an entry in [`Twins`].
+pub(crate) fn title(description: &Value) -> Option<String> {
+    let file_name = Path::new(description["file"].as_str()?).file_name()?.display();
+    let suffix = if description["weak_defaults"] == true { " with weak defaults" } else { "" };
+    Some(format!("twin of {file_name}{suffix}"))
 }
 
+/// Reads and validates a twin's file.
 pub(crate) fn load(path: &Path, weak_defaults: bool) -> Result<Twin, CliError> {
     Answers::read(path)
         .and_then(|answers| Twin::new(answers, weak_defaults))
         .map_err(|error| CliError::new(ErrorCode::Twin, format!("{} can't be used: {error}", path.display())))
 }
 
-/// Names the rules that no call can meet, on standard error.
+/// Prints a warning for each rule of the twin that no PKCS#11 call can trigger.
 pub(crate) fn warn_of_ineffective_rules(path: &Path, twin: &Twin) {
     for (line, message) in twin.ineffective_rules() {
         warn(format!("{}, line {line}: {message}", path.display()));
     }
 }
 
-fn remove_files(home: &Home, cluster: &str, kept: Option<&str>) -> Result<(), CliError> {
-    for file in home.twin_files(cluster).iter().filter(|file| Some(file.as_str()) != kept) {
+/// Deletes a cluster's twin files from the home directory, except for `keep`.
+fn remove_files(home: &Home, cluster: &str, keep: Option<&str>) -> Result<(), CliError> {
+    for file in home.twin_files(cluster).iter().filter(|file| Some(file.as_str()) != keep) {
         let path = home.path().join(file);
         fs::remove_file(&path).map_err(|error| HomeError::io("delete", &path, error))?;
     }

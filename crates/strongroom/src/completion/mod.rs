@@ -1,10 +1,11 @@
 //! Finds what can follow on a command line, for shells and for interactive mode.
 //!
-//! `clap_complete` can ask a program, too. But its interface for that is unstable, its script for bash doesn't quote what it inserts,
-//! and its functions for values don't learn the other options, such as `--home`.
+//! `clap_complete` can ask a program, too. But its interface for that is unstable, its script for bash
+//! doesn't quote what it inserts, and its functions for values don't learn the other options, such as
+//! `--home`.
 
+mod cluster_values;
 mod line;
-mod live;
 mod values;
 
 use std::path::{Path, PathBuf};
@@ -52,7 +53,8 @@ struct Place<'a> {
     usual: &'a ClusterSelector,
 }
 
-/// Returns what can stand for `begun` after the words `before`, which don't include the program. `tree` must be built.
+/// Returns what can stand for `begun` after the words `before`, which don't include the program. `tree` must
+/// be built.
 pub(crate) fn complete(
     tree: &Command,
     usual: &ClusterSelector,
@@ -75,7 +77,8 @@ pub(crate) fn complete(
     })
 }
 
-/// Splits a shell's words into the home directory that assignments before the program select, and the arguments.
+/// Splits a shell's words into the home directory that assignments before the program select, and the
+/// arguments.
 pub(crate) fn split_shell_words(words: &[String]) -> (ClusterSelector, &[String]) {
     let (assignments, rest) = words.split_at(words.iter().take_while(|word| word.contains('=')).count());
     let assigned = |name: &str| assignments.iter().rev().find_map(|word| word.strip_prefix(name));

@@ -4,12 +4,12 @@ use clap::{Arg, ValueHint};
 use strongroom_explore::FailureKind;
 use strongroom_model::{Quirk, Role};
 
-use super::live::{self, Wanted};
+use super::cluster_values::{self, Wanted};
 use super::{Candidate, Candidates, Place};
 use crate::attributes;
 
-/// Returns the values of an option that has always the same. The definition of the options leaves them out, because their types have
-/// better messages about wrong values.
+/// Returns the values of an option that has always the same. The definition of the options leaves them out,
+/// because their types have better messages about wrong values.
 fn fixed(command: &str, option: &Arg) -> Vec<&'static str> {
     match (command, option.get_id().as_str()) {
         (_, "profile") => vec!["standard", "cloudhsm", "strict"],
@@ -34,7 +34,7 @@ fn fixed(command: &str, option: &Arg) -> Vec<&'static str> {
 
 /// Returns the values of an option. Those that don't begin with `begun` may be among them.
 pub(super) fn of(place: &Place<'_>, option: &Arg, partial: &str) -> Candidates {
-    let ask = |wanted| Candidates::Words(live::find(place.selector(), wanted));
+    let ask = |wanted| Candidates::Words(cluster_values::find(place.selector(), wanted));
     let users = |role: &str| ask(Wanted::Users(place.given(role).and_then(|role| role.parse().ok())));
     let kind = option.get_value_names().and_then(<[_]>::first).map_or("", |name| name.as_str());
     match (&place.path[..], option.get_id().as_str()) {

@@ -7,7 +7,7 @@ use rustyline::history::FileHistory;
 use rustyline::{Config, Editor};
 use zeroize::Zeroizing;
 
-use super::complete::Assistant;
+use super::completer::Assistant;
 use super::grammar::Grammar;
 use super::history;
 use super::words::split;

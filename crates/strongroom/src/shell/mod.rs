@@ -1,6 +1,6 @@
 //! Interactive mode: reads lines, splits them into words, and parses commands.
 
-mod complete;
+mod completer;
 mod grammar;
 mod history;
 mod lines;

@@ -35,7 +35,8 @@ pub(super) enum Wanted {
     References(String),
 }
 
-/// Returns what the daemon has. If that fails or takes too long, it returns nothing: the command itself will say why.
+/// Returns what the daemon has. If that fails or takes too long, it returns nothing: the command itself will
+/// say why.
 pub(super) fn find(selector: ClusterSelector, wanted: Wanted) -> Vec<Candidate> {
     let (sender, answer) = mpsc::channel();
     // The thread isn't joined, because the daemon may never answer.

@@ -131,7 +131,7 @@ pub(crate) fn parse_command_line(words: &[OsString]) -> (OutputFormat, Result<Co
         from_matches(&matches)
     });
     parsed.map_or_else(
-        |error| (OutputFormat::among(words.iter()), Err(error)),
+        |error| (OutputFormat::from_raw_arguments(words.iter()), Err(error)),
         |(form, command)| (form, Ok(command)),
     )
 }

@@ -40,7 +40,7 @@ impl OutputFormat {
     }
 
     /// Returns the form for the error about words that aren't a command line.
-    pub(crate) fn among(words: impl Iterator<Item = impl AsRef<OsStr>>) -> Self {
+    pub(crate) fn from_raw_arguments(words: impl Iterator<Item = impl AsRef<OsStr>>) -> Self {
         let mut own = words.take_while(|word| word.as_ref() != "--");
         let form = own.find_map(|word| match word.as_ref().to_str() {
             Some("--json") => Some(Self::Json),

@@ -49,7 +49,7 @@ fn answer(shell: Shell) -> String {
             Candidates::Programs => ("programs", Vec::new()),
         };
     // Zsh and fish quote what they insert. Bash inserts it as it is.
-    let shown = |Candidate { text, about }: Candidate| match shell {
+    let shown = |Candidate { text, description: about }: Candidate| match shell {
         Shell::Bash => kept.quoted(text.strip_prefix(&kept.partial)?),
         Shell::Zsh => {
             let text = text.replace('\\', "\\\\").replace(':', "\\:");

@@ -61,7 +61,7 @@ fn explain(grammar: &Grammar, words: &[Zeroizing<String>], error: &clap::Error, 
     if is_help(error.kind()) {
         return printer.print(Ok(Output::Text(error.render().to_string())));
     }
-    let names = args::subcommand_path(grammar.tree(), words.iter().map(|word| word.as_str()));
+    let names = args::subcommand_path(grammar.definition(), words.iter().map(|word| word.as_str()));
     // Programs compare the message. The only options of these commands are `--json` and `--human`.
     let error =
         error.to_string().replace("[OPTIONS] <COMMAND>", "<COMMAND>").replace("quit [OPTIONS]", "quit");

@@ -1,4 +1,7 @@
-//! The commands, with a file for each group.
+//! The implementations of the commands, with a module for each command or group of commands.
+//!
+//! [`run`] dispatches a parsed command line. A command returns its result as an [`Output`], which the caller
+//! prints.
 
 mod audit;
 mod backup;
@@ -14,9 +17,9 @@ mod down;
 #[cfg_attr(not(target_os = "linux"), path = "explore/without_linux.rs")]
 mod explore;
 mod fault;
-pub(crate) mod import;
+mod import;
 mod interactive;
-pub(crate) mod key;
+mod key;
 mod ksp;
 mod login;
 mod machines;
@@ -45,9 +48,12 @@ use crate::args::{Command, HomeOption};
 use crate::error::CliError;
 use crate::output::{Output, Printer};
 use crate::session::SessionManager;
-use crate::system::libraries;
+use crate::system::{libraries, privileges};
 
-/// Runs a command. Those that print while they run, or whose work depends on the form, get the printer.
+/// Runs a command.
+///
+/// `printer` is passed only to the commands that print while they run, or whose work depends on the output
+/// format.
 pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer) -> Result<Output, CliError> {
     match command {
         Command::Up(arguments) => up::run(&arguments, printer),
@@ -92,7 +98,8 @@ pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer)
     }
 }
 
-/// Returns the home directory that an option selects. Root acts as its owner from now on.
-pub(crate) fn enter_home(option: &HomeOption) -> Result<Home, CliError> {
-    crate::system::privileges::enter(option.path())
+/// Returns the home directory that `--home` or the environment selects. If root runs the command, the process
+/// continues with the privileges of the directory's owner.
+fn enter_home(option: &HomeOption) -> Result<Home, CliError> {
+    privileges::enter(option.path())
 }

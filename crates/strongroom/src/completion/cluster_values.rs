@@ -1,6 +1,7 @@
-//! Asks the daemon for clusters, nodes, backups, users and keys.
+//! Queries the running daemon for the clusters, nodes, backups, users and keys that completion offers.
 //!
-//! Nothing here logs in, so Tab can't ask for a password, write an audit record or lock a user.
+//! No query logs in, so pressing Tab never prompts for a password, writes an audit record or locks a user
+//! out.
 
 use std::sync::mpsc;
 use std::thread;
@@ -8,6 +9,7 @@ use std::time::Duration;
 
 use strongroom_client::Config;
 use strongroom_daemon_control::{BackupCommand, BackupInfo, ControlRequest, ObjectSummary, call};
+use strongroom_daemon_home::Home;
 use strongroom_model::{Handle, Role};
 use strongroom_text::visible;
 use strongroom_wire::Request;
@@ -15,89 +17,115 @@ use strongroom_wire::Request;
 use super::Candidate;
 use crate::args::ClusterSelector;
 use crate::session::SessionManager;
-use crate::{attributes, commands, daemon, output};
+use crate::system::privileges;
+use crate::{attributes, daemon, output};
 
-/// How long the user waits for an answer.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// The most characters of a label that explains a reference.
-const LONGEST_LABEL: usize = 40;
+/// How long completion waits for the daemon before it offers nothing.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+/// The maximum number of characters of a key's label in the description of a key reference.
+const MAX_LABEL_CHARS: usize = 40;
 
-/// What is asked for.
-pub(super) enum Wanted {
+/// The kind of value to complete.
+pub(super) enum Query {
     Clusters,
     Nodes,
     Backups,
-    /// The users with a role, or all.
+    /// The users with the given role, or all users.
     Users(Option<Role>),
-    /// The labels of keys that begin with a text.
+    /// The key labels that start with the given prefix.
     Labels(String),
-    /// The references of keys that begin with a text.
+    /// The key references that start with the given prefix.
     References(String),
 }
 
-/// Returns what the daemon has. If that fails or takes too long, it returns nothing: the command itself will
-/// say why.
-pub(super) fn find(selector: ClusterSelector, wanted: Wanted) -> Vec<Candidate> {
-    let (sender, answer) = mpsc::channel();
-    // The thread isn't joined, because the daemon may never answer.
-    let _ = thread::Builder::new().spawn(move || drop(sender.send(ask(&selector, wanted))));
-    answer.recv_timeout(PATIENCE).ok().flatten().unwrap_or_default()
+/// Returns the candidates for a query. Errors and timeouts yield an empty list, because the command will
+/// report the problem when the user runs it.
+pub(super) fn find(selector: ClusterSelector, query: Query) -> Vec<Candidate> {
+    let (sender, receiver) = mpsc::channel();
+    // The thread isn't joined, because the daemon may never respond.
+    let _ = thread::Builder::new().spawn(move || drop(sender.send(run_query(&selector, query))));
+    receiver.recv_timeout(QUERY_TIMEOUT).ok().flatten().unwrap_or_default()
 }
 
-fn ask(selector: &ClusterSelector, wanted: Wanted) -> Option<Vec<Candidate>> {
-    let home = commands::enter_home(&selector.home).ok()?;
-    let status = || daemon::status(&home).ok().flatten();
-    let configured = || {
-        let config = Config::from_file(&home.client_config()).ok()?;
-        Some(config.clusters.into_iter().map(|cluster| cluster.name))
+fn run_query(selector: &ClusterSelector, query: Query) -> Option<Vec<Candidate>> {
+    let home = privileges::enter(selector.home.path()).ok()?;
+    match query {
+        Query::Clusters => clusters(&home),
+        Query::Nodes => nodes(&home, selector),
+        Query::Backups => backups(&home),
+        Query::Users(role) => users(selector, role),
+        Query::Labels(prefix) => key_labels(&home, selector, prefix),
+        Query::References(prefix) => key_references(&home, selector, prefix),
+    }
+}
+
+/// Returns the daemon's clusters, or those in `client.toml` if the daemon can't be reached.
+fn clusters(home: &Home) -> Option<Vec<Candidate>> {
+    let Ok(Some(status)) = daemon::status(home) else {
+        return Some(configured_clusters(home)?.map(Candidate::plain).collect());
     };
-    let cluster = || selector.cluster.clone().or_else(|| configured()?.next());
-    let keys = |by_label, begins| {
-        let keys: Vec<ObjectSummary> =
-            call(&home, ControlRequest::Keys { cluster: cluster()?, by_label, begins }).ok()?;
-        Some(keys.into_iter())
-    };
-    Some(match wanted {
-        Wanted::Clusters => match status() {
-            Some(status) => {
-                status.clusters.iter().map(|one| Candidate::new(&one.name, Some(one.profile))).collect()
-            }
-            None => configured()?.map(Candidate::plain).collect(),
-        },
-        Wanted::Nodes => {
-            let name = cluster()?;
-            let nodes = status()?.clusters.into_iter().find(|cluster| cluster.name == name)?.nodes;
-            nodes.iter().map(|node| Candidate::new(node.node.0.to_string(), Some(node.state))).collect()
-        }
-        Wanted::Backups => {
-            let request = ControlRequest::Backup(BackupCommand::List { cluster: None });
-            let all: Vec<BackupInfo> = call(&home, request).ok()?;
-            let about =
-                |backup: &BackupInfo| format!("{}, {}", backup.cluster, output::format_time(backup.created));
-            all.iter().map(|backup| Candidate::new(&backup.id, Some(about(backup)))).collect()
-        }
-        Wanted::Users(role) => users(selector, role)?,
-        // The daemon has replaced bytes that aren't UTF-8, so a filter with such a label would find nothing.
-        Wanted::Labels(begins) => keys(true, begins)?
-            .filter(|key| !key.label.is_empty() && !key.label.contains(char::REPLACEMENT_CHARACTER))
-            .map(|key| Candidate::plain(key.label))
-            .collect(),
-        Wanted::References(begins) => keys(false, begins)?
-            .map(|key| {
-                let label: String = key.label.chars().take(LONGEST_LABEL).collect();
-                let about = format!("{} {}", attributes::class_name(key.class), visible(&label));
-                Candidate::new(Handle(key.handle).reference(), Some(about))
-            })
-            .collect(),
-    })
+    Some(status.clusters.iter().map(|cluster| Candidate::new(&cluster.name, Some(cluster.profile))).collect())
+}
+
+fn nodes(home: &Home, selector: &ClusterSelector) -> Option<Vec<Candidate>> {
+    let name = selected_cluster(home, selector)?;
+    let status = daemon::status(home).ok()??;
+    let cluster = status.clusters.iter().find(|cluster| cluster.name == name)?;
+
+    Some(cluster.nodes.iter().map(|node| Candidate::new(node.node.0.to_string(), Some(node.state))).collect())
+}
+
+fn backups(home: &Home) -> Option<Vec<Candidate>> {
+    let request = ControlRequest::Backup(BackupCommand::List { cluster: None });
+    let backups: Vec<BackupInfo> = call(home, request).ok()?;
+
+    let candidates = backups.iter().map(|backup| {
+        let description = format!("{}, {}", backup.cluster, output::format_time(backup.created));
+        Candidate::new(&backup.id, Some(description))
+    });
+    Some(candidates.collect())
 }
 
 fn users(selector: &ClusterSelector, role: Option<Role>) -> Option<Vec<Candidate>> {
     let session = SessionManager::single_command().connect(selector).ok()?;
-    // This fails at once if no node runs. A request would wait for one.
+    // Listing the nodes fails at once if none is running, whereas `ListUsers` would wait for a node to start.
     session.nodes().ok()?;
-    let users = session.call(&Request::ListUsers).ok()?.into_users().ok()?;
-    let users =
-        users.iter().filter(|user| user.role != Role::Appliance && role.is_none_or(|role| user.role == role));
-    Some(users.map(|user| Candidate::new(user.name.to_string(), Some(user.role))).collect())
+
+    let mut users = session.call(&Request::ListUsers).ok()?.into_users().ok()?;
+    users.retain(|user| user.role != Role::Appliance && role.is_none_or(|role| user.role == role));
+    Some(users.iter().map(|user| Candidate::new(user.name.to_string(), Some(user.role))).collect())
+}
+
+fn key_labels(home: &Home, selector: &ClusterSelector, prefix: String) -> Option<Vec<Candidate>> {
+    let request =
+        ControlRequest::Keys { cluster: selected_cluster(home, selector)?, by_label: true, begins: prefix };
+    let mut keys: Vec<ObjectSummary> = call(home, request).ok()?;
+
+    // The daemon replaces bytes that aren't UTF-8 with U+FFFD, so a filter with such a label would match no
+    // key.
+    keys.retain(|key| !key.label.is_empty() && !key.label.contains(char::REPLACEMENT_CHARACTER));
+    Some(keys.into_iter().map(|key| Candidate::plain(key.label)).collect())
+}
+
+fn key_references(home: &Home, selector: &ClusterSelector, prefix: String) -> Option<Vec<Candidate>> {
+    let request =
+        ControlRequest::Keys { cluster: selected_cluster(home, selector)?, by_label: false, begins: prefix };
+    let keys: Vec<ObjectSummary> = call(home, request).ok()?;
+
+    let candidates = keys.iter().map(|key| {
+        let label: String = key.label.chars().take(MAX_LABEL_CHARS).collect();
+        let description = format!("{} {}", attributes::class_name(key.class), visible(&label));
+        Candidate::new(Handle(key.handle).reference(), Some(description))
+    });
+    Some(candidates.collect())
+}
+
+/// Returns the cluster that the command line names, or else the first one in `client.toml`.
+fn selected_cluster(home: &Home, selector: &ClusterSelector) -> Option<String> {
+    selector.cluster.clone().or_else(|| configured_clusters(home)?.next())
+}
+
+fn configured_clusters(home: &Home) -> Option<impl Iterator<Item = String>> {
+    let config = Config::from_file(&home.client_config()).ok()?;
+    Some(config.clusters.into_iter().map(|cluster| cluster.name))
 }

@@ -1,39 +1,43 @@
-//! Reads a command line up to the cursor, and quotes what is inserted there.
+//! Parses a shell's command line up to the cursor, and quotes the text that completion inserts there.
 
-use std::env;
+use std::{env, mem};
 
-/// A line that may end in the middle of a word or a quotation.
+/// An incomplete command line, which can end in the middle of a word or of a quoted string.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Line {
     /// The complete words, without quotes.
     pub(crate) words: Vec<String>,
-    /// The word at the cursor, without quotes.
+    /// The unfinished word at the cursor, without quotes.
     pub(crate) partial: String,
-    /// Where that word begins in the line, in bytes.
-    pub(crate) start: usize,
-    /// The quotation mark that is open at the cursor.
-    open: Option<char>,
+    /// The byte offset in the line at which the unfinished word starts.
+    pub(crate) partial_start: usize,
+    /// The quotation mark that is still open at the cursor.
+    open_quote: Option<char>,
 }
 
 impl Line {
-    /// Splits a line as a shell does. It runs nothing and expands nothing.
+    /// Splits a line into words as a shell does, but without running or expanding anything.
     pub(crate) fn parse(typed: &str) -> Self {
         let mut line = Self::default();
+
         let mut characters = typed.char_indices();
-        while let Some((at, character)) = characters.next() {
-            match (line.open, character) {
-                (Some(open), _) if character == open => line.open = None,
-                (None, '\'' | '"') => line.open = Some(character),
-                (None, '\\') if at == line.start && typed[at..].starts_with("\\\n") => {
+        while let Some((offset, character)) = characters.next() {
+            match (line.open_quote, character) {
+                (Some(quote), _) if character == quote => line.open_quote = None,
+                (None, '\'' | '"') => line.open_quote = Some(character),
+                // Between words, a backslash before a line feed only continues the line.
+                (None, '\\') if offset == line.partial_start && typed[offset..].starts_with("\\\n") => {
                     characters.next();
-                    line.start = at + 2;
+                    line.partial_start = offset + 2;
                 }
-                (None | Some('"'), '\\') => line.partial.extend(characters.next().map(|(_, next)| next)),
+                (None | Some('"'), '\\') => {
+                    line.partial.extend(characters.next().map(|(_, escaped)| escaped))
+                }
                 (None, ' ' | '\t' | '\n') => {
-                    if at > line.start {
-                        line.words.push(std::mem::take(&mut line.partial));
+                    if offset > line.partial_start {
+                        line.words.push(mem::take(&mut line.partial));
                     }
-                    line.start = at + 1;
+                    line.partial_start = offset + 1;
                 }
                 _ => line.partial.push(character),
             }
@@ -41,7 +45,8 @@ impl Line {
         line
     }
 
-    /// Replaces `~` and the variables of the environment in the complete words, so that `--home ~/test` and `--home $DIR` work.
+    /// Expands `~` and environment variables in the complete words, so that `--home ~/test` and `--home $DIR`
+    /// select the right directory.
     pub(crate) fn expanded(mut self) -> Self {
         for word in &mut self.words {
             *word = expand(word, |name| env::var(name).ok());
@@ -49,34 +54,66 @@ impl Line {
         self
     }
 
-    /// Returns what to type at the cursor so that the word goes on with `text`. Returns `None` if the open quotation can't hold the text:
-    /// bash drops a quotation mark at the beginning of what it inserts, and would then read the rest as commands.
+    /// Escapes `text` for insertion at the cursor, inside any quotes that are open there.
+    ///
+    /// Returns `None` if the text can't be written inside the open quotes. Closing them first isn't safe:
+    /// bash drops a quotation mark at the start of an insertion, and would then read the rest as commands.
     pub(crate) fn quoted(&self, text: &str) -> Option<String> {
-        let is_special = |character: char| match self.open {
+        if let Some(quote) = self.open_quote {
+            let has_history_expansion = quote == '"' && text.contains('!');
+            if text.contains(quote) || has_history_expansion {
+                return None;
+            }
+        }
+
+        let mut escaped = String::with_capacity(text.len());
+        for character in text.chars() {
+            if self.needs_backslash(character) {
+                escaped.push('\\');
+            }
+            escaped.push(character);
+        }
+        Some(escaped)
+    }
+
+    fn needs_backslash(&self, character: char) -> bool {
+        match self.open_quote {
             None => !character.is_alphanumeric() && !"-_./=:+".contains(character),
             Some('"') => "$`\\".contains(character),
             Some(_) => false,
-        };
-        let fits = self.open.is_none_or(|open| !text.contains(open) && (open == '\'' || !text.contains('!')));
-        let escape = |character| is_special(character).then_some('\\').into_iter().chain([character]);
-        fits.then(|| text.chars().flat_map(escape).collect())
+        }
     }
 }
 
-fn expand(word: &str, variable: impl Fn(&str) -> Option<String>) -> String {
+/// Expands `~`, `$NAME` and `${NAME}` in one word. `lookup` returns the value of a variable.
+fn expand(word: &str, lookup: impl Fn(&str) -> Option<String>) -> String {
     let word = match word.strip_prefix('~') {
         Some(rest) => format!("${{HOME}}{rest}"),
         None => word.replacen("=~/", "=$HOME/", 1),
     };
+
     let mut parts = word.split('$');
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |expanded, part| {
-        let end = part.find(|character: char| !character.is_ascii_alphanumeric() && character != '_');
-        let braced = part.strip_prefix('{').and_then(|inner| inner.split_once('}'));
-        let (name, rest) = braced.unwrap_or_else(|| part.split_at(end.unwrap_or(part.len())));
-        // What stays unknown names no home directory, so nothing of another one is offered.
-        expanded + &variable(name).map_or_else(|| format!("${part}"), |value| value + rest)
-    })
+    let mut expanded = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let (name, rest) = split_variable_name(part);
+        match lookup(name) {
+            Some(value) => expanded.extend([&value, rest]),
+            // An unknown variable is left in place. Removing it could produce the path of another home
+            // directory, whose clusters and keys would then be offered.
+            None => expanded.extend(["$", part]),
+        }
+    }
+    expanded
+}
+
+/// Splits the text after a `$` into the variable's name and the remainder.
+fn split_variable_name(text: &str) -> (&str, &str) {
+    if let Some(braced) = text.strip_prefix('{').and_then(|inner| inner.split_once('}')) {
+        return braced;
+    }
+
+    let name_len = text.find(|character: char| !character.is_ascii_alphanumeric() && character != '_');
+    text.split_at(name_len.unwrap_or(text.len()))
 }
 
 #[cfg(test)]

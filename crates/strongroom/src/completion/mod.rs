@@ -1,7 +1,7 @@
-//! Finds what can follow on a command line, for shells and for interactive mode.
+//! Tab completion of command lines, for shells and for interactive mode.
 //!
-//! `clap_complete` can ask a program, too. But its interface for that is unstable, its script for bash
-//! doesn't quote what it inserts, and its functions for values don't learn the other options, such as
+//! `clap_complete` also has dynamic completion, but it doesn't suit this command: its interface is unstable,
+//! inserted values must be quoted for bash, and completing a value here depends on other options, such as
 //! `--home`.
 
 mod cluster_values;
@@ -16,161 +16,209 @@ use strongroom_text::is_hidden;
 pub(crate) use self::line::Line;
 use crate::args::{ClusterSelector, HomeOption};
 
-/// What can stand where the cursor is.
+/// What can be inserted at the cursor.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Candidates {
-    /// One of these words.
+    /// Complete words, after which the next word starts.
     Words(Vec<Candidate>),
-    /// A word that goes on after one of these, such as `attr.label=`.
+    /// Beginnings of a word that the user continues, such as `attr.label=`.
     Prefixes(Vec<Candidate>),
+    /// File names, which the shell or the line editor completes by itself.
     Files,
+    /// Directory names, which the shell or the line editor completes by itself.
     Directories,
+    /// Program names, which the shell or the line editor completes by itself.
     Programs,
 }
 
-/// A word that is offered, without quotes.
+/// One possible completion.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Candidate {
+    /// The word, without quoting.
     pub(crate) text: String,
-    /// An explanation, or nothing.
-    pub(crate) about: String,
+    /// A description that the shell can show next to the word, or the empty string.
+    pub(crate) description: String,
 }
 
-/// What the words before the cursor mean. Clap's parser can't tell that, since the line isn't complete.
-struct Place<'a> {
+/// The meaning of the words before the cursor. Clap's parser can't provide this, because the line is
+/// incomplete.
+struct ParseState<'a> {
+    /// The innermost subcommand so far.
     command: &'a Command,
-    /// The names of the commands, such as `key` and `list`.
+    /// The names of the subcommands so far, such as `key` and `list`.
     path: Vec<&'a str>,
-    /// The options that have values, by their ids.
-    given: Vec<(&'a str, &'a str)>,
-    /// The option that takes the next word.
-    option: Option<&'a Arg>,
-    /// The number of words that are neither commands, options nor their values.
-    positionals: usize,
-    /// Whether no more options can follow.
+    /// The option values so far, each with the ID of its option.
+    option_values: Vec<(&'a str, &'a str)>,
+    /// The option that takes the next word as its value.
+    pending_option: Option<&'a Arg>,
+    /// The number of positional arguments so far.
+    positional_count: usize,
+    /// Whether all further words are positional, as after `--`.
     is_after_options: bool,
-    /// What holds unless the line says something else.
-    usual: &'a ClusterSelector,
+    /// The home directory and the cluster that apply unless the line selects others.
+    defaults: &'a ClusterSelector,
 }
 
-/// Returns what can stand for `begun` after the words `before`, which don't include the program. `tree` must
-/// be built.
+/// Returns the completions for the word `partial`, which follows `words` on a command line.
+///
+/// `words` doesn't include the program's name. `definition` must have been built with [`Command::build`].
 pub(crate) fn complete(
-    tree: &Command,
-    usual: &ClusterSelector,
-    before: &[String],
+    definition: &Command,
+    defaults: &ClusterSelector,
+    words: &[String],
     partial: &str,
 ) -> Candidates {
-    let mut place = Place {
-        command: tree,
-        path: Vec::new(),
-        given: Vec::new(),
-        option: None,
-        positionals: 0,
-        is_after_options: false,
-        usual,
-    };
-    before.iter().for_each(|word| place.pass(word));
-    // A terminal would obey the hidden characters of a label, and a new line would end the command.
-    place.offer(partial).change(|words| {
-        words.retain(|word| word.text.starts_with(partial) && !word.text.contains(is_hidden));
-    })
+    let mut state = ParseState::new(definition, defaults);
+    for word in words {
+        state.advance(word);
+    }
+
+    // Users choose labels, so a candidate can contain control characters. A terminal would interpret them,
+    // and a line feed would run the command.
+    let mut candidates = state.candidates(partial);
+    if let Candidates::Words(list) | Candidates::Prefixes(list) = &mut candidates {
+        list.retain(|candidate| candidate.text.starts_with(partial) && !candidate.text.contains(is_hidden));
+    }
+    candidates
 }
 
-/// Splits a shell's words into the home directory that assignments before the program select, and the
-/// arguments.
+/// Splits the words of a shell's command line, such as `STRONGROOM_HOME=/a strongroom key`. Returns the home
+/// directory that leading assignments or the environment select, and the arguments after the program's name.
 pub(crate) fn split_shell_words(words: &[String]) -> (ClusterSelector, &[String]) {
-    let (assignments, rest) = words.split_at(words.iter().take_while(|word| word.contains('=')).count());
-    let assigned = |name: &str| assignments.iter().rev().find_map(|word| word.strip_prefix(name));
-    let home = assigned("STRONGROOM_HOME=")
+    let assignment_count = words.iter().take_while(|word| word.contains('=')).count();
+    let (assignments, command_line) = words.split_at(assignment_count);
+
+    let home = assigned_value(assignments, "STRONGROOM_HOME=")
         .map(PathBuf::from)
         .or_else(|| std::env::var_os("STRONGROOM_HOME").map(PathBuf::from))
-        .or_else(|| Some(Path::new(assigned("STRONGROOM_CONFIG=")?).parent()?.to_owned()));
-    (ClusterSelector { home: HomeOption { home }, cluster: None }, rest.get(1..).unwrap_or_default())
+        .or_else(|| Some(Path::new(assigned_value(assignments, "STRONGROOM_CONFIG=")?).parent()?.to_owned()));
+
+    let selector = ClusterSelector { home: HomeOption { home }, cluster: None };
+    (selector, command_line.get(1..).unwrap_or_default())
+}
+
+/// Returns the value of the last assignment that starts with `prefix`.
+fn assigned_value<'a>(assignments: &'a [String], prefix: &str) -> Option<&'a str> {
+    assignments.iter().rev().find_map(|assignment| assignment.strip_prefix(prefix))
 }
 
 impl Candidates {
-    fn change(mut self, change: impl FnOnce(&mut Vec<Candidate>)) -> Self {
-        if let Self::Words(words) | Self::Prefixes(words) = &mut self {
-            change(words);
+    /// Prepends `prefix` to every candidate.
+    fn prefixed_with(mut self, prefix: &str) -> Self {
+        if let Self::Words(list) | Self::Prefixes(list) = &mut self {
+            for candidate in list {
+                candidate.text.insert_str(0, prefix);
+            }
         }
         self
-    }
-
-    /// Puts a text before each word.
-    fn after(self, text: &str) -> Self {
-        self.change(|words| words.iter_mut().for_each(|word| word.text.insert_str(0, text)))
     }
 }
 
 impl Candidate {
-    fn new(text: impl Into<String>, about: Option<impl ToString>) -> Self {
-        Self { text: text.into(), about: about.map(|about| about.to_string()).unwrap_or_default() }
+    fn new(text: impl Into<String>, description: Option<impl ToString>) -> Self {
+        let description = description.map(|description| description.to_string()).unwrap_or_default();
+        Self { text: text.into(), description }
     }
 
     fn plain(text: impl Into<String>) -> Self {
-        Self { text: text.into(), about: String::new() }
+        Self { text: text.into(), description: String::new() }
     }
 }
 
-impl<'a> Place<'a> {
-    /// Goes on behind a word.
-    fn pass(&mut self, word: &'a str) {
-        if self.is_after_options {
-            self.positionals += 1;
-        } else if word == "--" {
-            (self.option, self.is_after_options) = (None, true);
-        } else if word.starts_with('-') && word != "-" {
-            let (name, value) =
-                word.split_once('=').map_or((word, None), |(name, value)| (name, Some(value)));
-            self.option = self.option_named(name);
-            if let (Some(option), Some(value)) = (self.option.take_if(|_| value.is_some()), value) {
-                self.given.push((option.get_id().as_str(), value));
-            }
-        } else if let Some(option) = self.option {
-            self.given.push((option.get_id().as_str(), word));
-            self.option.take_if(|option| option.get_num_args().is_none_or(|range| range.max_values() <= 1));
-        } else if let Some(inner) = self.command.find_subcommand(word) {
-            self.path.push(inner.get_name());
-            self.command = inner;
-        } else {
-            self.is_after_options = self.positional().is_some_and(Arg::is_trailing_var_arg_set);
-            self.positionals += 1;
+impl<'a> ParseState<'a> {
+    fn new(definition: &'a Command, defaults: &'a ClusterSelector) -> Self {
+        Self {
+            command: definition,
+            path: Vec::new(),
+            option_values: Vec::new(),
+            pending_option: None,
+            positional_count: 0,
+            is_after_options: false,
+            defaults,
         }
     }
 
-    fn offer(&self, partial: &str) -> Candidates {
-        if self.is_after_options && self.positionals > 0 {
+    /// Consumes one complete word.
+    fn advance(&mut self, word: &'a str) {
+        if self.is_after_options {
+            self.positional_count += 1;
+        } else if word == "--" {
+            self.pending_option = None;
+            self.is_after_options = true;
+        } else if word.starts_with('-') && word != "-" {
+            self.consume_option(word);
+        } else if let Some(option) = self.pending_option {
+            self.consume_value(option, word);
+        } else if let Some(subcommand) = self.command.find_subcommand(word) {
+            self.path.push(subcommand.get_name());
+            self.command = subcommand;
+        } else {
+            self.is_after_options = self.next_positional().is_some_and(Arg::is_trailing_var_arg_set);
+            self.positional_count += 1;
+        }
+    }
+
+    /// Consumes a word of the form `--name` or `--name=value`.
+    fn consume_option(&mut self, word: &'a str) {
+        let Some((name, value)) = word.split_once('=') else {
+            self.pending_option = self.find_value_option(word);
+            return;
+        };
+
+        self.pending_option = None;
+        if let Some(option) = self.find_value_option(name) {
+            self.option_values.push((option.get_id().as_str(), value));
+        }
+    }
+
+    /// Consumes a value of the pending option. An option that takes several values stays pending.
+    fn consume_value(&mut self, option: &'a Arg, value: &'a str) {
+        self.option_values.push((option.get_id().as_str(), value));
+        if option.get_num_args().is_none_or(|range| range.max_values() <= 1) {
+            self.pending_option = None;
+        }
+    }
+
+    /// Returns the candidates for the next word. They aren't filtered by `partial` yet.
+    fn candidates(&self, partial: &str) -> Candidates {
+        // The words after the user's program, as in `strongroom run pytest`, are that program's arguments.
+        if self.is_after_options && self.positional_count > 0 {
             return Candidates::Files;
         }
+
         if partial.starts_with('-') && !self.is_after_options {
-            let with_value = partial.split_once('=').and_then(|(name, value)| {
-                Some(values::of(self, self.option_named(name)?, value).after(&format!("{name}=")))
-            });
-            return with_value.unwrap_or_else(|| self.options());
+            if let Some((name, partial_value)) = partial.split_once('=')
+                && let Some(option) = self.find_value_option(name)
+            {
+                return values::candidates(self, option, partial_value).prefixed_with(&format!("{name}="));
+            }
+            return self.option_names();
         }
-        match self.option.or_else(|| self.positional()) {
-            Some(option) => values::of(self, option, partial),
-            None if self.command.has_subcommands() => Candidates::Words(
-                self.command
-                    .get_subcommands()
-                    .map(|inner| Candidate::new(inner.get_name(), inner.get_about()))
-                    .collect(),
-            ),
-            None => self.options(),
+
+        match self.pending_option.or_else(|| self.next_positional()) {
+            Some(argument) => values::candidates(self, argument, partial),
+            None if self.command.has_subcommands() => self.subcommand_names(),
+            None => self.option_names(),
         }
     }
 
-    fn options(&self) -> Candidates {
+    fn subcommand_names(&self) -> Candidates {
+        let subcommands = self.command.get_subcommands();
+        Candidates::Words(
+            subcommands.map(|command| Candidate::new(command.get_name(), command.get_about())).collect(),
+        )
+    }
+
+    fn option_names(&self) -> Candidates {
         let options = self.command.get_arguments().filter(|option| !option.is_hide_set());
-        let words = options.filter_map(|option| {
+        let names = options.filter_map(|option| {
             Some(Candidate::new(format!("--{}", option.get_long()?), option.get_help()))
         });
-        Candidates::Words(words.collect())
+        Candidates::Words(names.collect())
     }
 
-    /// Returns the option with a name such as `--cluster-id` or `-a`, if it takes a value.
-    fn option_named(&self, name: &str) -> Option<&'a Arg> {
+    /// Returns the option with a name such as `--cluster-id` or `-a`, if that option takes a value.
+    fn find_value_option(&self, name: &str) -> Option<&'a Arg> {
         self.command.get_arguments().filter(|option| option.get_action().takes_values()).find(|option| {
             let long = option.get_long().into_iter().chain(option.get_all_aliases().unwrap_or_default());
             let short = option.get_short().map(|short| format!("-{short}"));
@@ -178,20 +226,23 @@ impl<'a> Place<'a> {
         })
     }
 
-    fn positional(&self) -> Option<&'a Arg> {
-        self.command.get_positionals().nth(self.positionals)
+    fn next_positional(&self) -> Option<&'a Arg> {
+        self.command.get_positionals().nth(self.positional_count)
     }
 
-    /// Returns the value that the line gives an option.
-    fn given(&self, id: &str) -> Option<&'a str> {
-        self.given.iter().rev().find(|(known, _)| *known == id).map(|(_, value)| *value)
+    /// Returns the last value that the line has for the option with this ID.
+    fn option_value(&self, id: &str) -> Option<&'a str> {
+        self.option_values.iter().rev().find(|(option_id, _)| *option_id == id).map(|(_, value)| *value)
     }
 
-    /// Returns the cluster that the line is about.
+    /// Returns the home directory and the cluster that the line selects.
     fn selector(&self) -> ClusterSelector {
-        let home = self.given("home").map(PathBuf::from).or_else(|| self.usual.home.home.clone());
-        let cluster = self.given("source_cluster_id").or_else(|| self.given("cluster")).map(str::to_owned);
-        ClusterSelector { home: HomeOption { home }, cluster: cluster.or_else(|| self.usual.cluster.clone()) }
+        let home = self.option_value("home").map(PathBuf::from).or_else(|| self.defaults.home.home.clone());
+        let cluster = self
+            .option_value("source_cluster_id")
+            .or_else(|| self.option_value("cluster"))
+            .or(self.defaults.cluster.as_deref());
+        ClusterSelector { home: HomeOption { home }, cluster: cluster.map(str::to_owned) }
     }
 }
 

@@ -1,18 +1,79 @@
-//! The values that are offered for each option.
+//! Decides which values completion offers for each option and positional argument.
+
+use std::fmt::Display;
 
 use clap::{Arg, ValueHint};
 use strongroom_explore::FailureKind;
 use strongroom_model::{Quirk, Role};
 
-use super::cluster_values::{self, Wanted};
-use super::{Candidate, Candidates, Place};
+use super::cluster_values::{self, Query};
+use super::{Candidate, Candidates, ParseState};
 use crate::attributes;
 
-/// Returns the values of an option that has always the same. The definition of the options leaves them out,
-/// because their types have better messages about wrong values.
-fn fixed(command: &str, option: &Arg) -> Vec<&'static str> {
+/// The names of the built-in profiles.
+const PROFILES: [&str; 3] = ["standard", "cloudhsm", "strict"];
+
+/// Returns the candidates for the value of an option. The result can include values that don't start with
+/// `partial`.
+pub(super) fn candidates(state: &ParseState<'_>, option: &Arg, partial: &str) -> Candidates {
+    match (&state.path[..], option.get_id().as_str()) {
+        // The user is naming a new cluster or user, so existing names don't help.
+        (["run" | "explore" | "import", ..], "cluster") | (["user", "create"], "username") => plain_words([]),
+        (_, "cluster" | "source_cluster_id" | "destination_cluster_id") => query(state, Query::Clusters),
+        (["probe", "compare"], _) => Candidates::Files,
+        // A value that can't become the name of a built-in profile must be the path of a twin's file.
+        (_, "profile") if !PROFILES.iter().any(|name| name.starts_with(partial)) => Candidates::Files,
+        (_, "node") => query(state, Query::Nodes),
+        (["backup", _], "id") => query(state, Query::Backups),
+        (["key", _], "username") | (_, "share_crypto_users") => {
+            query(state, Query::Users(Some(Role::CryptoUser)))
+        }
+        (_, "username") => users_with_role(state, "role"),
+        (_, "approver") => query(state, Query::Users(None)),
+        (_, "login_username") => users_with_role(state, "login_role"),
+        (_, "attributes" | "public_attributes" | "private_attributes") => {
+            name_value_pair(partial, attribute_names(), |name, _| attribute_values(name))
+        }
+        (["key", "set-attribute"], "value") => {
+            attribute_values(state.option_value("name").unwrap_or_default())
+        }
+        (_, "quirks") => name_value_pair(partial, Quirk::ALL.iter().map(|quirk| quirk.word()), |_, _| {
+            plain_words(["on", "off"])
+        }),
+        (_, "failures") => failure_kinds(partial),
+        _ => candidates_by_value_name(state, option, partial),
+    }
+}
+
+/// Chooses the candidates by the placeholder in an option's help, such as `DIR` or `FILTER`.
+fn candidates_by_value_name(state: &ParseState<'_>, option: &Arg, partial: &str) -> Candidates {
+    let value_name = option.get_value_names().and_then(<[_]>::first).map_or("", |name| name.as_str());
+    match value_name {
+        "FILTER" => key_filters(state, partial),
+        "DIR" | "FOLDER" => Candidates::Directories,
+        "COMMAND" | "CMD" => Candidates::Programs,
+        "FILES" => Candidates::Files,
+        _ if option.get_value_hint() == ValueHint::AnyPath => Candidates::Files,
+        _ => enumerated_values(state.command.get_name(), option),
+    }
+}
+
+/// Returns an option's [`fixed_values`], followed by the possible values that clap's definition lists.
+fn enumerated_values(command: &str, option: &Arg) -> Candidates {
+    let mut candidates: Vec<_> = fixed_values(command, option).into_iter().map(Candidate::plain).collect();
+    for value in option.get_possible_values() {
+        if !value.is_hide_set() {
+            candidates.push(Candidate::new(value.get_name(), value.get_help()));
+        }
+    }
+    Candidates::Words(candidates)
+}
+
+/// Returns the values to offer for an option that has a fixed set. Clap's definition doesn't list them,
+/// because the options' own parsers report an invalid value better than clap would.
+fn fixed_values(command: &str, option: &Arg) -> Vec<&'static str> {
     match (command, option.get_id().as_str()) {
-        (_, "profile") => vec!["standard", "cloudhsm", "strict"],
+        (_, "profile") => PROFILES.into(),
         (_, "hsm_type" | "capacity") => vec!["hsm1.medium", "hsm2m.medium"],
         (_, "mode") => vec!["FIPS", "NON_FIPS"],
         ("share" | "unshare", "role") => vec!["crypto-user"],
@@ -32,83 +93,56 @@ fn fixed(command: &str, option: &Arg) -> Vec<&'static str> {
     }
 }
 
-/// Returns the values of an option. Those that don't begin with `begun` may be among them.
-pub(super) fn of(place: &Place<'_>, option: &Arg, partial: &str) -> Candidates {
-    let ask = |wanted| Candidates::Words(cluster_values::find(place.selector(), wanted));
-    let users = |role: &str| ask(Wanted::Users(place.given(role).and_then(|role| role.parse().ok())));
-    let kind = option.get_value_names().and_then(<[_]>::first).map_or("", |name| name.as_str());
-    match (&place.path[..], option.get_id().as_str()) {
-        // These name something new.
-        (["run" | "explore" | "import", ..], "cluster") | (["user", "create"], "username") => plain([]),
-        (_, "cluster" | "source_cluster_id" | "destination_cluster_id") => ask(Wanted::Clusters),
-        (["probe", "compare"], _) => Candidates::Files,
-        (_, "profile") if !fixed("", option).iter().any(|name| name.starts_with(partial)) => {
-            Candidates::Files
-        }
-        (_, "node") => ask(Wanted::Nodes),
-        (["backup", _], "id") => ask(Wanted::Backups),
-        (["key", _], "username") | (_, "share_crypto_users") => ask(Wanted::Users(Some(Role::CryptoUser))),
-        (_, "username") => users("role"),
-        (_, "approver") => ask(Wanted::Users(None)),
-        (_, "login_username") => users("login_role"),
-        (_, "attributes" | "public_attributes" | "private_attributes") => {
-            pair(partial, attribute_names(), |name, _| choices(name))
-        }
-        (["key", "set-attribute"], "value") => choices(place.given("name").unwrap_or_default()),
-        (_, "quirks") => {
-            pair(partial, Quirk::ALL.iter().map(|quirk| quirk.word()), |_, _| plain(["on", "off"]))
-        }
-        (_, "failures") => {
-            let words = FailureKind::ALL.map(|kind| Candidate::new(kind.name(), Some(kind.meaning())));
-            Candidates::Words(words.into()).after(&partial[..partial.rfind(',').map_or(0, |comma| comma + 1)])
-        }
-        _ if kind == "FILTER" => {
-            let names = attribute_names().map(|name| format!("attr.{name}")).chain(["key-reference".into()]);
-            pair(partial, names, |name, value| match name {
-                "attr.label" => ask(Wanted::Labels(value.to_owned())),
-                "key-reference" => ask(Wanted::References(value.to_owned())),
-                _ => choices(name.trim_start_matches("attr.")),
-            })
-        }
-        _ if matches!(kind, "DIR" | "FOLDER") => Candidates::Directories,
-        _ if matches!(kind, "COMMAND" | "CMD") => Candidates::Programs,
-        _ if kind == "FILES" || option.get_value_hint() == ValueHint::AnyPath => Candidates::Files,
-        _ => {
-            let defined = option.get_possible_values();
-            let defined = defined.iter().filter(|value| !value.is_hide_set());
-            let defined = defined.map(|value| Candidate::new(value.get_name(), value.get_help()));
-            Candidates::Words(
-                fixed(place.command.get_name(), option)
-                    .into_iter()
-                    .map(Candidate::plain)
-                    .chain(defined)
-                    .collect(),
-            )
-        }
-    }
+/// Completes `attr.NAME=VALUE` or `key-reference=VALUE`.
+fn key_filters(state: &ParseState<'_>, partial: &str) -> Candidates {
+    let names = attribute_names().map(|name| format!("attr.{name}")).chain(["key-reference".into()]);
+    name_value_pair(partial, names, |name, partial_value| match name {
+        "attr.label" => query(state, Query::Labels(partial_value.to_owned())),
+        "key-reference" => query(state, Query::References(partial_value.to_owned())),
+        _ => attribute_values(name.trim_start_matches("attr.")),
+    })
 }
 
-/// Completes `NAME=VALUE`. `values` gets the name and the beginning of the value.
-fn pair(
+/// Completes the last item in the comma-separated list of `explore --failures`.
+fn failure_kinds(partial: &str) -> Candidates {
+    let earlier_items = &partial[..partial.rfind(',').map_or(0, |comma| comma + 1)];
+    let kinds = FailureKind::ALL.map(|kind| Candidate::new(kind.name(), Some(kind.meaning())));
+    Candidates::Words(kinds.into()).prefixed_with(earlier_items)
+}
+
+/// Completes `NAME=VALUE`. Once the `=` has been typed, `values` is called with the name and the partial
+/// value.
+fn name_value_pair(
     partial: &str,
-    names: impl Iterator<Item = impl std::fmt::Display>,
+    names: impl Iterator<Item = impl Display>,
     values: impl FnOnce(&str, &str) -> Candidates,
 ) -> Candidates {
     match partial.split_once('=') {
-        Some((name, value)) => values(name, value).after(&format!("{name}=")),
+        Some((name, partial_value)) => values(name, partial_value).prefixed_with(&format!("{name}=")),
         None => Candidates::Prefixes(names.map(|name| Candidate::plain(format!("{name}="))).collect()),
     }
+}
+
+/// Returns the users who have the role that the line passes to the option `role_id`. If the line has no valid
+/// role, all users are returned.
+fn users_with_role(state: &ParseState<'_>, role_id: &str) -> Candidates {
+    let role = state.option_value(role_id).and_then(|role| role.parse().ok());
+    query(state, Query::Users(role))
+}
+
+fn query(state: &ParseState<'_>, query: Query) -> Candidates {
+    Candidates::Words(cluster_values::find(state.selector(), query))
 }
 
 fn attribute_names() -> impl Iterator<Item = &'static str> {
     attributes::known_types().into_iter().map(attributes::name)
 }
 
-fn choices(attribute: &str) -> Candidates {
-    plain(attributes::choices(attribute))
+fn attribute_values(name: &str) -> Candidates {
+    plain_words(attributes::choices(name))
 }
 
-fn plain(words: impl IntoIterator<Item = &'static str>) -> Candidates {
+fn plain_words(words: impl IntoIterator<Item = &'static str>) -> Candidates {
     Candidates::Words(words.into_iter().map(Candidate::plain).collect())
 }
 
@@ -122,7 +156,7 @@ mod tests {
     fn check(command: &Command) -> usize {
         let mut count = command.get_subcommands().map(check).sum();
         for option in command.get_arguments() {
-            for value in fixed(command.get_name(), option) {
+            for value in fixed_values(command.get_name(), option) {
                 let alone = Arg::new("alone").value_parser(option.get_value_parser().clone());
                 let parsed = Command::new("").arg(alone).try_get_matches_from(["", value]);
                 assert!(parsed.is_ok(), "{} {value}: {parsed:?}", option.get_id());

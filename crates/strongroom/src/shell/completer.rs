@@ -1,4 +1,4 @@
-//! Completes words in interactive mode.
+//! Connects the completion of command lines to the line editor of interactive mode.
 
 use std::borrow::Cow;
 
@@ -12,55 +12,63 @@ use strongroom_os::terminal::{self, BACKSLASH_QUOTES};
 use super::grammar::Grammar;
 use crate::completion::{self, Candidate, Candidates, Line};
 
-/// Completes commands, options, values and file names.
-pub(crate) struct Assistant {
+/// Completes commands, options, values and file names when the user presses Tab.
+pub(crate) struct CommandCompleter {
     grammar: Grammar,
     files: FilenameCompleter,
 }
 
-impl Assistant {
+impl CommandCompleter {
     pub(super) fn new(grammar: Grammar) -> Self {
         Self { grammar, files: FilenameCompleter::new() }
     }
 }
 
-impl Completer for Assistant {
+impl Completer for CommandCompleter {
     type Candidate = Pair;
 
     fn complete(
         &self,
         line: &str,
-        at: usize,
+        cursor: usize,
         context: &Context<'_>,
     ) -> rustyline::Result<(usize, Vec<Pair>)> {
-        let Line { words: before, partial, start, .. } = Line::parse(&line[..at]);
-        let (words, end) =
-            match completion::complete(self.grammar.tree(), self.grammar.selector(), &before, &partial) {
-                Candidates::Words(words) => (words, " "),
-                Candidates::Prefixes(words) => (words, ""),
-                Candidates::Files | Candidates::Directories | Candidates::Programs => {
-                    return self.files.complete(line, at, context);
-                }
-            };
-        let pair = |Candidate { text, .. }| {
-            let quoted =
-                if BACKSLASH_QUOTES { Line::default().quoted(&text)? } else { terminal::quoted(&text) };
-            Some(Pair { replacement: quoted + end, display: text })
+        let Line { words, partial, partial_start, .. } = Line::parse(&line[..cursor]);
+
+        let completion =
+            completion::complete(self.grammar.definition(), self.grammar.selector(), &words, &partial);
+        let (candidates, suffix) = match completion {
+            Candidates::Words(candidates) => (candidates, " "),
+            Candidates::Prefixes(candidates) => (candidates, ""),
+            Candidates::Files | Candidates::Directories | Candidates::Programs => {
+                return self.files.complete(line, cursor, context);
+            }
         };
-        Ok((start, words.into_iter().filter_map(pair).collect()))
+
+        let pairs = candidates.into_iter().filter_map(|candidate| to_pair(candidate, suffix));
+        Ok((partial_start, pairs.collect()))
     }
 }
 
-impl Hinter for Assistant {
+// Rustyline's `Helper` requires the following traits too. Interactive mode has no hints, highlighting or
+// validation.
+impl rustyline::Helper for CommandCompleter {}
+
+impl Hinter for CommandCompleter {
     type Hint = String;
 }
 
-impl Highlighter for Assistant {
-    fn highlight<'l>(&self, line: &'l str, _at: usize) -> Cow<'l, str> {
+impl Highlighter for CommandCompleter {
+    fn highlight<'l>(&self, line: &'l str, _cursor: usize) -> Cow<'l, str> {
         Cow::Borrowed(line)
     }
 }
 
-impl Validator for Assistant {}
+impl Validator for CommandCompleter {}
 
-impl rustyline::Helper for Assistant {}
+/// Converts a candidate into the text that the editor lists, and the quoted text that it inserts.
+fn to_pair(candidate: Candidate, suffix: &str) -> Option<Pair> {
+    let text = candidate.text;
+    let quoted = if BACKSLASH_QUOTES { Line::default().quoted(&text)? } else { terminal::quoted(&text) };
+    Some(Pair { replacement: quoted + suffix, display: text })
+}

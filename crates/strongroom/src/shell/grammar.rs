@@ -1,4 +1,6 @@
-//! The commands of interactive mode.
+//! Defines and parses the commands of interactive mode.
+
+use std::ffi::OsStr;
 
 use clap::builder::Resettable;
 use clap::{CommandFactory, Parser};
@@ -6,76 +8,86 @@ use zeroize::Zeroizing;
 
 use crate::args::{self, ClusterSelector, Command, FormatOptions, OutputFormat};
 
+// This type only supplies clap's definition. The values are extracted by `args::from_matches`.
 #[derive(Debug, Parser)]
 #[command(name = "strongroom>", disable_version_flag = true, after_help = HELP)]
 struct CommandLine {
     #[command(flatten)]
-    _form: FormatOptions,
+    _format: FormatOptions,
     #[command(subcommand)]
     _command: Command,
 }
 
 const HELP: &str = "`help COMMAND` shows details, Tab completes a word, `quit` ends.";
 
-/// The definition of all commands.
+/// The commands that interactive mode accepts.
 #[derive(Clone)]
 pub(crate) struct Grammar {
-    tree: clap::Command,
-    /// The same before clap has built it, since it gets its helps before that.
-    unbuilt: clap::Command,
-    adds_helps: bool,
+    /// Clap's definition, after [`clap::Command::build`].
+    definition: clap::Command,
+    /// The same definition before it's built, because Strongroom's help texts can only be attached in that
+    /// state.
+    unbuilt_definition: clap::Command,
+    /// Whether Strongroom's help layout and tips replace those of clap.
+    has_custom_help: bool,
     selector: ClusterSelector,
 }
 
 impl Grammar {
-    /// Creates the definition. The options of `interactive` become the defaults of each command, so the environment isn't read
-    /// again.
+    /// Creates the grammar of `strongroom interactive`. The home directory and the cluster in `selector`
+    /// become the defaults of every command, and the environment isn't read again.
     pub(crate) fn new(selector: &ClusterSelector) -> Self {
-        Self { adds_helps: true, ..Self::with_definition(CommandLine::command(), selector) }
+        Self { has_custom_help: true, ..Self::with_definition(CommandLine::command(), selector) }
     }
 
-    /// Does the same as [`Self::new`] for the commands of another program, which keep their own helps.
+    /// Creates a grammar like [`Self::new`] from the commands of another program, such as cloudhsm-cli. Their
+    /// help texts are left unchanged.
     pub(crate) fn with_definition(commands: clap::Command, selector: &ClusterSelector) -> Self {
-        // Clap needs `'static` values. There is one definition for each process, so leaking them costs nothing.
+        // Clap requires `'static` default values. A process creates only one grammar, so the leak is
+        // negligible.
         let home =
             selector.home.home.clone().map(|home| &*Box::leak(home.into_os_string().into_boxed_os_str()));
         let cluster = selector.cluster.clone().map(|cluster| &*Box::leak(cluster.into_boxed_str()));
-        let unbuilt = at(commands.no_binary_name(true), home, cluster);
-        let mut tree = unbuilt.clone();
-        tree.build();
-        Self { tree, unbuilt, adds_helps: false, selector: selector.clone() }
+
+        let unbuilt_definition = with_defaults(commands.no_binary_name(true), home, cluster);
+        let mut definition = unbuilt_definition.clone();
+        definition.build();
+        Self { definition, unbuilt_definition, has_custom_help: false, selector: selector.clone() }
     }
 
-    /// Parses the words of a command. An error has a form, too.
+    /// Parses the words of one line. The output format is returned even for an invalid line, to print its
+    /// error.
     pub(crate) fn parse(&self, words: &[Zeroizing<String>]) -> (OutputFormat, Result<Command, clap::Error>) {
         let words = words.iter().map(|word| word.as_str());
-        let mut matches = self.tree.clone().try_get_matches_from(words.clone());
-        if self.adds_helps {
-            matches = matches
-                .map_err(|error| args::with_help_or_tip(error, || self.unbuilt.clone(), words.clone()));
+        let mut matches = self.definition.clone().try_get_matches_from(words.clone());
+        if self.has_custom_help {
+            matches = matches.map_err(|error| {
+                args::with_help_or_tip(error, || self.unbuilt_definition.clone(), words.clone())
+            });
         }
 
-        let parsed = matches.and_then(|matches| args::from_matches(&matches));
-        parsed.map_or_else(
-            |error| (OutputFormat::among(words), Err(error)),
-            |(form, command)| (form, Ok(command)),
-        )
+        match matches.and_then(|matches| args::from_matches(&matches)) {
+            Ok((format, command)) => (format, Ok(command)),
+            Err(error) => (OutputFormat::from_raw_arguments(words), Err(error)),
+        }
     }
 
-    /// Returns clap's definition, for completion.
-    pub(crate) const fn tree(&self) -> &clap::Command {
-        &self.tree
+    /// Returns clap's built definition of the commands.
+    pub(crate) const fn definition(&self) -> &clap::Command {
+        &self.definition
     }
 
-    /// Returns the cluster that commands are about unless they name another one.
+    /// Returns the home directory and the cluster that commands use by default.
     pub(crate) const fn selector(&self) -> &ClusterSelector {
         &self.selector
     }
 }
 
-fn at(
+/// Sets the defaults of `--home` and `--cluster` in a command and all of its subcommands, and stops `--home`
+/// from reading its environment variable.
+fn with_defaults(
     command: clap::Command,
-    home: Option<&'static std::ffi::OsStr>,
+    home: Option<&'static OsStr>,
     cluster: Option<&'static str>,
 ) -> clap::Command {
     let command = command.mut_args(|arg| match (arg.get_id().as_str(), home, cluster) {
@@ -86,7 +98,7 @@ fn at(
         }
         _ => arg,
     });
-    command.mut_subcommands(|inner| at(inner, home, cluster))
+    command.mut_subcommands(|subcommand| with_defaults(subcommand, home, cluster))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The history of interactive mode.
+//! Locates the history file of interactive mode, and decides which lines may be saved in it.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,33 +7,42 @@ use strongroom_os::files::{self, IfExists, PRIVATE, PRIVATE_FOLDER};
 use strongroom_os::places;
 use zeroize::Zeroizing;
 
-/// The maximum number of lines.
-pub(super) const KEPT: usize = 1000;
+/// The maximum number of lines in the history.
+pub(super) const MAX_LINES: usize = 1000;
 
-/// Options that take a password.
-const SECRET: [&str; 5] = ["--password", "--officer-password", "--crypto-user", "--pin", "--so-pin"];
+/// The options whose value can contain a password. Clap accepts no abbreviated options, so these are the only
+/// spellings.
+const PASSWORD_OPTIONS: [&str; 5] =
+    ["--password", "--officer-password", "--crypto-user", "--pin", "--so-pin"];
 
-/// Returns true if a line can be saved: it must have no password.
+/// Returns whether a line may be saved in the history. Empty lines and lines with a password may not.
 pub(super) fn may_keep(words: &[Zeroizing<String>]) -> bool {
-    let has_secret = words.iter().enumerate().any(|(at, word)| {
-        SECRET.iter().any(|option| match word.strip_prefix(option) {
-            Some("") => words.get(at + 1).is_some_and(|value| value.as_str() != "-"),
-            Some(value) => value.starts_with('=') && value != "=-",
-            // Clap accepts no abbreviated options, so no other word can have a password.
-            None => false,
-        })
+    let has_password = words.iter().enumerate().any(|(index, word)| {
+        let next_word = words.get(index + 1).map(|next| next.as_str());
+        passes_password(word, next_word)
     });
-    !words.is_empty() && !has_secret
+    !words.is_empty() && !has_password
 }
 
-/// Creates the history file, which only its owner can read. Returns `None` if that fails.
+/// Returns whether `word` is a password option with a literal value, as `--option VALUE` or `--option=VALUE`.
+/// The value `-` isn't secret, because it stands for standard input.
+fn passes_password(word: &str, next_word: Option<&str>) -> bool {
+    let (option, value) = match word.split_once('=') {
+        Some((option, value)) => (option, Some(value)),
+        None => (word, next_word),
+    };
+    PASSWORD_OPTIONS.contains(&option) && value.is_some_and(|value| value != "-")
+}
+
+/// Returns the path of the history file, after creating it so that only its owner can read it. Returns `None`
+/// if the file can't be created.
 pub(super) fn file() -> Option<PathBuf> {
-    prepare(&places::state_folder()?).ok()
+    create_in(&places::state_folder()?).ok()
 }
 
-fn prepare(folder: &Path) -> io::Result<PathBuf> {
-    files::create_folders(folder, PRIVATE_FOLDER)?;
-    let file = folder.join("history");
+fn create_in(directory: &Path) -> io::Result<PathBuf> {
+    files::create_folders(directory, PRIVATE_FOLDER)?;
+    let file = directory.join("history");
     files::create(&file, PRIVATE, IfExists::Append)?;
     Ok(file)
 }
@@ -65,7 +74,7 @@ mod tests {
     #[test]
     fn the_file_is_its_owners() {
         let folder = tempfile::tempdir().unwrap();
-        let file = prepare(&folder.path().join("a/b")).unwrap();
+        let file = create_in(&folder.path().join("a/b")).unwrap();
         assert_eq!(files::access(&file).unwrap().mode, 0o600);
     }
 }

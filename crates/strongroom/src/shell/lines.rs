@@ -1,4 +1,5 @@
-//! Reads the lines of interactive mode, from a terminal or from standard input.
+//! Reads the lines of interactive mode, with a line editor on a terminal and without one from a pipe or a
+//! file.
 
 use std::io::{self, IsTerminal};
 
@@ -7,77 +8,89 @@ use rustyline::history::FileHistory;
 use rustyline::{Config, Editor};
 use zeroize::Zeroizing;
 
-use super::completer::Assistant;
+use super::completer::CommandCompleter;
 use super::grammar::Grammar;
 use super::history;
 use super::words::split;
 use crate::error::{CliError, ErrorCode};
 use crate::input;
 
-/// A source of lines.
+type LineEditor = Editor<CommandCompleter, FileHistory>;
+
+/// The source of the command lines in interactive mode.
 pub(crate) enum Lines {
     /// A terminal, with editing, history and completion.
-    Typed(Box<Editor<Assistant, FileHistory>>),
-    /// Standard input.
-    Read,
+    Terminal(Box<LineEditor>),
+    /// Standard input that isn't a terminal.
+    Redirected,
 }
 
 impl Lines {
+    /// Chooses the source for the process's standard input. `grammar` is used for completion.
     pub(crate) fn new(grammar: &Grammar) -> Result<Self, CliError> {
         if !io::stdin().is_terminal() {
-            return Ok(Self::Read);
+            return Ok(Self::Redirected);
         }
-        let failed = |error: ReadlineError| {
+
+        let editor = open_editor(grammar).map_err(|error| {
             CliError::new(ErrorCode::Input, format!("the terminal can't be used: {error}"))
-        };
-        let config = Config::builder().max_history_size(history::KEPT).map_err(failed)?.build();
-        let mut editor = Editor::with_config(config).map_err(failed)?;
-        editor.set_helper(Some(Assistant::new(grammar.clone())));
-        if let Some(file) = history::file() {
-            // Interactive mode works without a history.
-            let _ = editor.load_history(&file);
-        }
-        Ok(Self::Typed(Box::new(editor)))
+        })?;
+        Ok(Self::Terminal(Box::new(editor)))
     }
 
-    /// Returns true for a terminal.
     pub(crate) const fn is_terminal(&self) -> bool {
-        matches!(self, Self::Typed(_))
+        matches!(self, Self::Terminal(_))
     }
 
-    /// Returns the next line, or `None` at the end. Lines with a password aren't added to the history.
+    /// Returns the next line, or `None` at the end of the input. Only a terminal shows the prompt.
     pub(crate) fn next(&mut self, prompt: &str) -> Result<Option<Zeroizing<String>>, CliError> {
-        let Self::Typed(editor) = self else { return read() };
-        loop {
-            match editor.readline(prompt).map(Zeroizing::new) {
-                Ok(line) => {
-                    if split(&line).is_ok_and(|words| history::may_keep(&words)) {
-                        remember(editor, &line);
-                    }
-                    return Ok(Some(line));
-                }
-                // Ctrl-C discards the line, as in a shell.
-                Err(ReadlineError::Interrupted) => {}
-                Err(ReadlineError::Eof) => return Ok(None),
-                Err(error) => {
-                    return Err(CliError::new(
-                        ErrorCode::Input,
-                        format!("the terminal can't be read: {error}"),
-                    ));
-                }
+        match self {
+            Self::Terminal(editor) => read_from_editor(editor, prompt),
+            Self::Redirected => {
+                Ok(input::next_line()?.map(|line| Zeroizing::new(input::without_bom(&line).to_owned())))
             }
         }
     }
 }
 
-fn remember(editor: &mut Editor<Assistant, FileHistory>, line: &str) {
-    let added = editor.add_history_entry(line).unwrap_or(false);
-    if let Some(file) = history::file().filter(|_| added) {
-        // Appending now keeps the line even if the process crashes later.
-        let _ = editor.append_history(&file);
+fn open_editor(grammar: &Grammar) -> Result<LineEditor, ReadlineError> {
+    let config = Config::builder().max_history_size(history::MAX_LINES)?.build();
+    let mut editor = Editor::with_config(config)?;
+    editor.set_helper(Some(CommandCompleter::new(grammar.clone())));
+
+    if let Some(file) = history::file() {
+        // An unreadable history must not keep interactive mode from starting.
+        let _ = editor.load_history(&file);
     }
+    Ok(editor)
 }
 
-fn read() -> Result<Option<Zeroizing<String>>, CliError> {
-    Ok(input::next_line()?.map(|line| Zeroizing::new(input::without_bom(&line).to_owned())))
+/// Reads a line from the terminal, and adds it to the history unless it contains a password.
+fn read_from_editor(editor: &mut LineEditor, prompt: &str) -> Result<Option<Zeroizing<String>>, CliError> {
+    let line = loop {
+        match editor.readline(prompt) {
+            Ok(line) => break Zeroizing::new(line),
+            // Ctrl-C discards the line and prompts again, as in a shell.
+            Err(ReadlineError::Interrupted) => {}
+            Err(ReadlineError::Eof) => return Ok(None),
+            Err(error) => {
+                return Err(CliError::new(ErrorCode::Input, format!("the terminal can't be read: {error}")));
+            }
+        }
+    };
+
+    if split(&line).is_ok_and(|words| history::may_keep(&words)) {
+        add_to_history(editor, &line);
+    }
+    Ok(Some(line))
+}
+
+fn add_to_history(editor: &mut LineEditor, line: &str) {
+    let is_added = editor.add_history_entry(line).unwrap_or(false);
+    if let Some(file) = history::file()
+        && is_added
+    {
+        // Each line is saved immediately, so that it survives a crash of the process.
+        let _ = editor.append_history(&file);
+    }
 }

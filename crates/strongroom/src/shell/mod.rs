@@ -1,4 +1,5 @@
-//! Interactive mode: reads lines, splits them into words, and parses commands.
+//! The input side of `strongroom interactive`: reads lines, splits them into words, and parses them as
+//! commands. On a terminal, it also provides line editing, history and tab completion.
 
 mod completer;
 mod grammar;

@@ -1,61 +1,63 @@
-//! Splits a line into words.
+//! Splits a line of interactive mode into words, with a shell's rules for quoting.
+
+use std::str::Chars;
 
 use strongroom_os::terminal::BACKSLASH_QUOTES;
 use zeroize::Zeroizing;
 
 use crate::error::{CliError, ErrorCode};
 
-/// Splits a line as a shell does, but expands nothing. White space separates words, unless it's in `'...'` or `"..."`. Outside
-/// of `'...'`, a `\` quotes the next character, except on Windows, where paths have it.
+/// Splits a line as a shell does, but without expanding variables or wildcards.
 ///
-/// The words are wiped when they are dropped, because one may be a password.
+/// White space separates words, unless it's inside `'...'` or `"..."`. Outside of `'...'`, a backslash
+/// escapes the next character, except on Windows, where it's the path separator.
+///
+/// The words are wiped when they are dropped, because one of them may be a password.
 pub(crate) fn split(line: &str) -> Result<Vec<Zeroizing<String>>, CliError> {
     let mut words = Vec::new();
-    let mut word: Option<Zeroizing<String>> = None;
+    let mut current_word: Option<Zeroizing<String>> = None;
+
     let mut characters = line.chars();
     while let Some(character) = characters.next() {
+        if character.is_whitespace() {
+            words.extend(current_word.take());
+            continue;
+        }
+
+        // With the capacity of the whole line, a word is never reallocated, which would leave a copy in
+        // memory.
+        let word = current_word.get_or_insert_with(|| Zeroizing::new(String::with_capacity(line.len())));
         match character {
-            _ if character.is_whitespace() => words.extend(word.take()),
-            '\'' => {
-                // The capacity is that of the line, so that the word never moves and leaves no copy.
-                let word = word.get_or_insert_with(|| Zeroizing::new(String::with_capacity(line.len())));
-                loop {
-                    match characters.next() {
-                        Some('\'') => break,
-                        Some(inner) => word.push(inner),
-                        None => return Err(unclosed('\'')),
-                    }
-                }
-            }
-            '"' => {
-                let word = word.get_or_insert_with(|| Zeroizing::new(String::with_capacity(line.len())));
-                loop {
-                    match characters.next() {
-                        Some('"') => break,
-                        Some('\\') if BACKSLASH_QUOTES => {
-                            word.push(characters.next().ok_or_else(|| unclosed('"'))?)
-                        }
-                        Some(inner) => word.push(inner),
-                        None => return Err(unclosed('"')),
-                    }
-                }
-            }
-            _ => {
-                let word = word.get_or_insert_with(|| Zeroizing::new(String::with_capacity(line.len())));
-                let plain =
-                    if BACKSLASH_QUOTES && character == '\\' { characters.next() } else { Some(character) };
-                word.push(plain.ok_or_else(|| {
-                    CliError::new(ErrorCode::Usage, "the line ends with \\, which needs a character after it")
-                })?);
-            }
+            '\'' | '"' => read_quoted(&mut characters, character, word)?,
+            '\\' if BACKSLASH_QUOTES => word.push(characters.next().ok_or_else(trailing_backslash_error)?),
+            _ => word.push(character),
         }
     }
-    words.extend(word);
+
+    words.extend(current_word);
     Ok(words)
 }
 
-fn unclosed(quote: char) -> CliError {
-    CliError::new(ErrorCode::Usage, format!("the line has an opening {quote} without a closing one"))
+/// Appends the characters up to the closing `quote` to `word`, and consumes that quote.
+fn read_quoted(characters: &mut Chars<'_>, quote: char, word: &mut String) -> Result<(), CliError> {
+    let allows_escapes = BACKSLASH_QUOTES && quote == '"';
+    while let Some(character) = characters.next() {
+        if character == quote {
+            return Ok(());
+        }
+
+        if character == '\\' && allows_escapes {
+            word.extend(characters.next());
+        } else {
+            word.push(character);
+        }
+    }
+
+    Err(CliError::new(ErrorCode::Usage, format!("the line has an opening {quote} without a closing one")))
+}
+
+fn trailing_backslash_error() -> CliError {
+    CliError::new(ErrorCode::Usage, "the line ends with \\, which needs a character after it")
 }
 
 #[cfg(test)]

@@ -138,7 +138,9 @@ fn play(cluster: &Cluster, line: &str, found: &mut BTreeSet<String>) -> Value {
     let mut command = cluster.strongroom(&line.split(' ').collect::<Vec<_>>());
     let finished = run(command.current_dir(cluster.folder()));
     let mut lines: Vec<Value> = finished.stdout().lines().map(parsed).collect();
-    lines.iter().for_each(|printed| note(line, printed, found));
+    for printed in &lines {
+        note(line, printed, found);
+    }
     lines.first_mut().map(|first| first["data"].take()).unwrap_or_default()
 }
 
@@ -166,7 +168,9 @@ fn members(path: &str, value: &Value, found: &mut BTreeSet<String>) {
     match value {
         Value::Object(all) => all.iter().for_each(|(name, value)| members(&inner(name), value, found)),
         Value::Array(all) if !all.is_empty() => {
-            all.iter().for_each(|value| members(&format!("{path}[]"), value, found));
+            for value in all {
+                members(&format!("{path}[]"), value, found);
+            }
         }
         Value::Array(_) => drop(found.insert(format!("{path}[]"))),
         _ => drop(found.insert(path.to_owned())),

@@ -205,12 +205,12 @@ fn long_lists_come_in_pages() {
         (0..7).map(|number| make_aes_key(&client, &format!("key{number}"))).collect();
     expected.sort_unstable();
     let mut seen = Vec::new();
-    let mut token = None;
+    let mut token: Option<String> = None;
     for _ in 0..10 {
         let mut list = cluster.strongroom(&["key", "list", "--max-items", "3"]);
-        token.iter().for_each(|token: &String| {
+        if let Some(token) = &token {
             list.args(["--starting-token", token]);
-        });
+        }
         let page = data(&mut list);
         assert_eq!(page["total_key_count"], 7);
         let keys = page["matched_keys"].as_array().unwrap();

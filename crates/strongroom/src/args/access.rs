@@ -1,4 +1,4 @@
-//! Options that select a home directory, a cluster and a user.
+//! The options that many commands share, to select a home directory, a cluster and the user to log in as.
 
 use std::path::PathBuf;
 
@@ -9,6 +9,8 @@ use strongroom_model::{Role, UserName};
 use super::parse;
 use crate::config::lookup;
 
+/// Expands to the paragraph about logins that ends several help texts. It's a macro because `concat!` accepts
+/// only literals.
 macro_rules! login_help {
     () => {
         "\
@@ -29,7 +31,7 @@ pub(crate) struct HomeOption {
 }
 
 impl HomeOption {
-    /// Returns the absolute path of the home directory that commands for the daemon use.
+    /// Returns the absolute path of the home directory for the commands that control the daemon.
     pub(crate) fn path(&self) -> PathBuf {
         let file = lookup::for_daemon(self).path;
         Home::of_file(&file).path().to_owned()

@@ -1,10 +1,11 @@
-//! `strongroom audit ...`.
+//! The arguments of `strongroom audit`, which shows, verifies and exports the audit logs of nodes.
 
 use std::path::PathBuf;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Subcommand, ValueEnum};
 
+use super::value_parsers::parse_sequence_number;
 use super::{Command, HomeOption};
 
 pub(super) const HELP: &str = "\
@@ -41,7 +42,7 @@ pub(crate) enum AuditCommand {
         #[command(flatten)]
         logs: Logs,
         /// Begin with this sequence number; write hexadecimal with 0x
-        #[arg(long, value_name = "SEQ", value_parser = sequence, default_value = "0")]
+        #[arg(long, value_name = "SEQ", value_parser = parse_sequence_number, default_value = "0")]
         from: u64,
         /// Format of the records; without it, a terminal gets a table
         #[arg(long, value_name = "FORMAT", default_value = "text")]
@@ -56,7 +57,7 @@ pub(crate) enum AuditCommand {
         #[command(flatten)]
         logs: Logs,
         /// First record that must exist, if older files are in an archive
-        #[arg(long, value_name = "SEQ", value_parser = sequence, default_value = "0")]
+        #[arg(long, value_name = "SEQ", value_parser = parse_sequence_number, default_value = "0")]
         from: u64,
         /// Check an export instead of the logs in the home directory
         #[arg(long, value_name = "FILE")]
@@ -83,20 +84,13 @@ pub(crate) enum Format {
     Json,
 }
 
-/// Leaves `--format` empty unless the user gave it, since `--json`, `--human` and a terminal come before its default.
-pub(super) fn forget_default_format(command: &mut Command, matches: &ArgMatches) {
-    if let Command::Audit(AuditCommand::Show { format, .. }) = command {
-        let show = matches.subcommand_matches("audit").and_then(|audit| audit.subcommand_matches("show"));
-        format.take_if(|_| {
-            show.and_then(|show| show.value_source("format")) == Some(ValueSource::DefaultValue)
-        });
-    }
-}
+/// Clears the `--format` of `audit show` if its value is only clap's default. Unless the user passes the
+/// option, the format depends first on `--json`, `--human`, and whether the output goes to a terminal.
+pub(super) fn clear_default_format(command: &mut Command, matches: &ArgMatches) {
+    let Command::Audit(AuditCommand::Show { format, .. }) = command else { return };
 
-fn sequence(text: &str) -> Result<u64, String> {
-    let number = match text.strip_prefix("0x") {
-        Some(digits) => u64::from_str_radix(digits, 16),
-        None => text.parse(),
-    };
-    number.map_err(|_| format!("{text} isn't the number of a record, such as 28 or 0x1c"))
+    let show = matches.subcommand_matches("audit").and_then(|audit| audit.subcommand_matches("show"));
+    if show.and_then(|show| show.value_source("format")) == Some(ValueSource::DefaultValue) {
+        *format = None;
+    }
 }

@@ -1,4 +1,4 @@
-//! `strongroom backup ...`.
+//! The arguments of `strongroom backup`, which creates, verifies and restores backups.
 
 use std::path::PathBuf;
 

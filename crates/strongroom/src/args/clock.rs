@@ -1,4 +1,4 @@
-//! `strongroom clock ...`.
+//! The arguments of `strongroom clock`, which confirms the system time after the clock has jumped.
 
 use clap::Subcommand;
 

@@ -1,8 +1,10 @@
-//! `strongroom cloudhsm ...`.
+//! The arguments of `strongroom cloudhsm`, which installs Strongroom under the paths of AWS's client.
 
 use std::path::PathBuf;
 
 use clap::Subcommand;
+
+use super::value_parsers::parse_version;
 
 pub(super) const HELP: &str = "\
 Examples:
@@ -23,7 +25,7 @@ pub(crate) enum CloudHsmCommand {
         #[arg(long, value_name = "FILE")]
         jar: Option<PathBuf>,
         /// Further versions in the jar's name, such as 5.16.2
-        #[arg(value_name = "VERSION", value_parser = version)]
+        #[arg(value_name = "VERSION", value_parser = parse_version)]
         versions: Vec<String>,
     },
     /// Remove what `on` has created
@@ -34,12 +36,4 @@ pub(crate) enum CloudHsmCommand {
         #[arg(long, hide = true)]
         conflicting: bool,
     },
-}
-
-fn version(text: &str) -> Result<String, &'static str> {
-    let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-".contains(&byte));
-    if is_plain && text.starts_with(|first: char| first.is_ascii_digit()) {
-        return Ok(text.to_owned());
-    }
-    Err("write a version such as 5.16.2")
 }

@@ -1,4 +1,5 @@
-//! `strongroom cluster ...`.
+//! The arguments of `strongroom cluster`, which activates and deletes clusters, and manages their
+//! certificates.
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -146,7 +147,8 @@ pub(crate) enum MtlsCommand {
     },
 }
 
-/// The number of a trust anchor, in hexadecimal or decimal.
+/// The number that identifies a trust anchor. It's parsed from decimal, or from hexadecimal with a `0x`
+/// prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Reference(pub(crate) u32);
 
@@ -158,6 +160,7 @@ impl FromStr for Reference {
             Some(digits) => u32::from_str_radix(digits, 16),
             None => text.parse(),
         };
+
         number.map(Self).map_err(|_| {
             let message = format!("{text:?} isn't a trust anchor reference: those are numbers such as 0x01");
             Error::new(ReturnCode::ARGUMENTS_BAD, message)

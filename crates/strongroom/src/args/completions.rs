@@ -1,4 +1,4 @@
-//! `strongroom completions`.
+//! The arguments of `strongroom completions`, which provides tab completion for shells.
 
 use clap::Args;
 use clap_complete::Shell;

@@ -1,5 +1,7 @@
-//! `strongroom configure`, with the options of `configure-pkcs11` (AWS CloudHSM User Guide, "AWS CloudHSM Client SDK 5
-//! configuration syntax": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/configure-tool-syntax5.html>).
+//! The arguments of `strongroom configure`, which accepts the options of AWS's `configure-pkcs11`.
+//!
+//! See the AWS CloudHSM User Guide, "AWS CloudHSM Client SDK 5 configuration syntax":
+//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/configure-tool-syntax5.html>
 
 use std::path::PathBuf;
 
@@ -60,7 +62,7 @@ pub(crate) struct Settings {
     /// ID of the cluster; the module rejects nodes of any other
     #[arg(long, value_name = "ID")]
     pub(crate) cluster_id: Option<String>,
-    // Rustdoc would want brackets around the address.
+    // This help is an attribute, because rustdoc warns about a bare URL in a doc comment.
     #[arg(long, value_name = "URL", requires = "cluster_id")]
     #[arg(help = "Address of the AWS API [default: http://127.0.0.1:5556]")]
     pub(crate) endpoint: Option<String>,
@@ -136,13 +138,16 @@ pub(crate) struct LibraryOptions {
 }
 
 impl LibraryOptions {
-    /// Returns, for an option that was given, what users of other libraries than the Java provider do
-    /// instead.
+    /// If an option was given that only the Java provider supports, returns a message that explains what
+    /// users of other libraries can do instead.
     pub(crate) fn java_only_message(&self) -> Option<&'static str> {
         const EXTRACTION: &str = "only the Java provider CloudHSM honors the option for key extraction. Other libraries, such as \
              SunPKCS11, read the value of a key that is extractable and not sensitive";
-        (self.enable_clear_key_extraction_in_software || self.disable_clear_key_extraction_in_software)
-            .then_some(EXTRACTION)
+
+        if self.enable_clear_key_extraction_in_software || self.disable_clear_key_extraction_in_software {
+            return Some(EXTRACTION);
+        }
+        None
     }
 }
 
@@ -161,19 +166,26 @@ pub(crate) struct IneffectiveOptions {
 }
 
 impl IneffectiveOptions {
-    /// Returns why an option that was given has no effect, and what to do. Scripts for AWS's tools must run unchanged, so
-    /// `is_aws_tool` accepts the options that applications can do without.
+    /// If one of these options was given and must be rejected, returns a message that explains why it has no
+    /// effect.
+    ///
+    /// When the program runs as one of AWS's tools, the options are accepted and ignored, because scripts
+    /// written for those tools must run unchanged.
     pub(crate) fn rejection_message(&self, is_aws_tool: bool) -> Option<&'static str> {
         const VALIDATION: &str = "the module always checks a key when an operation begins, which costs no call: leave \
              --disable-validate-key-at-init out";
         const SDK_3: &str = "the key storage provider always opens keys by their label, and reads no key reference files: leave \
              --enable-sdk3-compatibility-mode and --disable-sdk3-compatibility-mode out";
-        let names_sdk_3 = self.enable_sdk3_compatibility_mode || self.disable_sdk3_compatibility_mode;
-        let asked = [
-            (self.disable_validate_key_at_init && !is_aws_tool, VALIDATION),
-            (names_sdk_3 && !is_aws_tool, SDK_3),
-        ];
-        asked.into_iter().find_map(|(is_asked, why)| is_asked.then_some(why))
+
+        if is_aws_tool {
+            None
+        } else if self.disable_validate_key_at_init {
+            Some(VALIDATION)
+        } else if self.enable_sdk3_compatibility_mode || self.disable_sdk3_compatibility_mode {
+            Some(SDK_3)
+        } else {
+            None
+        }
     }
 }
 
@@ -204,7 +216,8 @@ pub(crate) enum LogType {
 /// How often the module starts a new log file.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum LogRotation {
-    // AWS's guide also has `weekly`, which the libraries don't do.
+    // AWS's guide also lists `weekly`. The libraries don't implement weekly rotation, so it's treated as
+    // `never`.
     #[value(alias = "weekly")]
     Never,
     Hourly,

@@ -1,4 +1,4 @@
-//! `strongroom crypto ...`.
+//! The arguments of `strongroom crypto`, which signs data and verifies signatures.
 
 use std::path::PathBuf;
 
@@ -220,9 +220,10 @@ pub(crate) struct Pss {
 }
 
 impl Pss {
-    /// The mask generation function's hash, and the salt's length.
+    /// Returns the hash function of MGF1 and the salt length in bytes. Both default to those of the message's
+    /// hash function, `hash`.
     pub(crate) fn with_defaults(self, hash: Hash) -> (Hash, u32) {
-        let usual = u32::try_from(hash.len()).unwrap_or_default();
-        (self.mgf.map_or(hash, MgfName::hash), self.salt_length.unwrap_or(usual))
+        let digest_len = u32::try_from(hash.len()).unwrap_or_default();
+        (self.mgf.map_or(hash, MgfName::hash), self.salt_length.unwrap_or(digest_len))
     }
 }

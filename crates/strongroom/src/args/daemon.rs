@@ -1,4 +1,4 @@
-//! `strongroom status` and `strongroom serve`.
+//! The arguments of `strongroom status` and `strongroom serve`, which show and run the daemon.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

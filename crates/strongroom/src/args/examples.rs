@@ -1,6 +1,8 @@
-//! An example for each command, shown by its `--help`. A test reads each as a command line.
+//! The examples that `--help` shows for commands without a help text of their own. A test checks that every
+//! example parses.
 
-/// The examples, each with its command. One without `strongroom` at its beginning is for interactive mode.
+/// Pairs of a command and one example for it. An example that doesn't start with `strongroom` is meant for
+/// interactive mode.
 const EXAMPLES: &[(&str, &str)] = &[
     ("down", "strongroom down"),
     ("status", "strongroom status"),
@@ -343,13 +345,15 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("login mfa-token-sign", "login --username bob --role crypto-user mfa-token-sign --token login.json"),
 ];
 
-/// Returns the examples of a command, such as `key list`, for the end of its help.
-pub(super) fn of(path: &str) -> Option<String> {
-    let mine: Vec<&str> =
-        EXAMPLES.iter().filter(|(of, _)| *of == path).map(|(_, example)| *example).collect();
-    let heading = if mine.len() == 1 { "Example" } else { "Examples" };
-    let place = if mine.first()?.starts_with("strongroom") { "" } else { ", in `strongroom interactive`" };
-    Some(format!("{heading}{place}:\n  {}", mine.join("\n  ")))
+/// Returns the examples section for the help of a command such as `key list`, or `None` if it has no
+/// examples.
+pub(super) fn for_command(path: &str) -> Option<String> {
+    let examples: Vec<&str> =
+        EXAMPLES.iter().filter(|(command, _)| *command == path).map(|(_, example)| *example).collect();
+
+    let heading = if examples.len() == 1 { "Example" } else { "Examples" };
+    let mode = if examples.first()?.starts_with("strongroom") { "" } else { ", in `strongroom interactive`" };
+    Some(format!("{heading}{mode}:\n  {}", examples.join("\n  ")))
 }
 
 #[cfg(test)]
@@ -399,7 +403,7 @@ mod tests {
                 line.strip_prefix("strongroom> ").or_else(|| line.strip_prefix("strongroom "))
             });
             for line in typed {
-                // Explanations stand behind the example.
+                // An explanation can follow the example on the same line.
                 let line = line.split(" #").next().unwrap_or(line);
                 let line = line.split_once("   ").map_or(line, |(line, _)| line.trim_end());
                 if !line.contains("<<") && !line.contains('|') {

@@ -1,4 +1,4 @@
-//! `strongroom explore`.
+//! The arguments of `strongroom explore`, which runs a program repeatedly with one injected fault each time.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use strongroom_explore::{FailureKind, Selection, function_pattern};
-use strongroom_faults::MAX_DELAY;
 
 use super::NewCluster;
-use super::run::setting;
+use super::value_parsers::{parse_duration, parse_setting, parse_shard, parse_test_command};
 
 pub(super) const HELP: &str = "\
 Examples:
@@ -47,7 +46,7 @@ pub(crate) struct Explore {
     #[arg(long, value_name = "CMD", conflicts_with_all = ["test", "results"])]
     pub(crate) server: Option<String>,
     /// Time within which the server must recover [default: 10s]
-    #[arg(long, value_name = "TIME", value_parser = time)]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) recovery: Option<Duration>,
     /// What the command must do when a call fails
     #[arg(long, value_name = "RULE", default_value = "clean")]
@@ -70,10 +69,10 @@ pub(crate) struct Explore {
     #[command(flatten)]
     pub(crate) choice: Choice,
     /// Run only a part of the plans, such as 1/4
-    #[arg(long, value_name = "K/N", value_parser = shard)]
+    #[arg(long, value_name = "K/N", value_parser = parse_shard)]
     pub(crate) shard: Option<(usize, usize)>,
     /// Total time limit, such as 90s or 2h [default: 10m]
-    #[arg(long, value_name = "TIME", value_parser = time)]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) budget: Option<Duration>,
     /// Don't spend the rest of the budget on more calls of each group
     #[arg(long, conflicts_with = "thorough")]
@@ -91,13 +90,13 @@ pub(crate) struct Explore {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(crate) jobs: Option<u16>,
     /// Timeout of one run [default: 3 times the baseline, plus 15s]
-    #[arg(long, value_name = "TIME", value_parser = time)]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) timeout: Option<Duration>,
     /// Run in the working directory itself, one run at a time
     #[arg(long)]
     pub(crate) in_place: bool,
     /// Shell command for only the test that made the call: 'pytest {}'
-    #[arg(long, value_name = "CMD", value_parser = test)]
+    #[arg(long, value_name = "CMD", value_parser = parse_test_command)]
     pub(crate) test: Option<String>,
     /// JUnit XML that the command writes; * stands for any text
     #[arg(long, value_name = "FILES")]
@@ -129,7 +128,7 @@ pub(crate) struct Explore {
     #[arg(long)]
     pub(crate) jce: bool,
     /// Set an option of the module in client.toml, such as retry=off
-    #[arg(long, value_name = "NAME=VALUE", value_parser = setting)]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub(crate) client: Vec<(String, strongroom_daemon_home::Setting)>,
     /// Command to run, with its arguments
     #[arg(value_name = "COMMAND", trailing_var_arg = true, required_unless_present_any = ["replay", "failed"])]
@@ -159,6 +158,7 @@ pub(crate) enum Expect {
 }
 
 impl Choice {
+    /// Returns the selection of calls and failures that the options describe, for a command without a server.
     pub(crate) fn selection(&self) -> Selection {
         Selection {
             calls: self.calls.clone(),
@@ -166,29 +166,5 @@ impl Choice {
             thorough: self.thorough,
             has_server: false,
         }
-    }
-}
-
-/// Reads a time. A number without a unit has seconds.
-pub(super) fn time(text: &str) -> Result<Duration, String> {
-    let text = text.to_ascii_lowercase();
-    let time =
-        strongroom_faults::duration(&text).or_else(|| strongroom_faults::duration(&format!("{text}s")));
-    let time = time.filter(|time| !time.is_zero() && *time <= 7 * MAX_DELAY);
-    time.ok_or_else(|| "write a duration such as 90s, 10m or 2h, of at most 7 days".to_owned())
-}
-
-fn shard(text: &str) -> Result<(usize, usize), String> {
-    let numbers =
-        text.split_once('/').and_then(|(k, n)| Some((k.trim().parse().ok()?, n.trim().parse().ok()?)));
-    numbers
-        .filter(|(k, n)| (1..=*n).contains(k))
-        .ok_or_else(|| "write K/N with K from 1 to N, such as 1/4".to_owned())
-}
-
-fn test(text: &str) -> Result<String, String> {
-    match text.contains("{}") {
-        true => Ok(text.to_owned()),
-        false => Err("write {} where the name of the test belongs, as in 'pytest {}'".to_owned()),
     }
 }

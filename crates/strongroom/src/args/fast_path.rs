@@ -1,5 +1,5 @@
-//! Parses the commands that begin and end a test's cluster, without the definitions of all others. Building
-//! those takes longer than the rest of a process's start.
+//! Parses the commands that start and stop a test's cluster, without building clap's definition of all other
+//! commands. Building the full definition takes longer than the rest of the process's startup.
 
 use std::ffi::OsString;
 
@@ -7,18 +7,19 @@ use clap::{ArgMatches, Args, Command};
 
 use super::{FormatOptions, HomeOption, Run, Serve, Up};
 
-/// Returns the matches that the whole definition would give. For other commands, errors and helps, it returns
-/// `None`.
-pub(super) fn matches(words: &[OsString]) -> Option<ArgMatches> {
-    let command = match words.get(1)?.to_str()? {
+/// Returns the same matches as the full definition would. Returns `None` for any other command, for an
+/// invalid command line, and for a request for help, all of which need the full definition.
+pub(super) fn matches(arguments: &[OsString]) -> Option<ArgMatches> {
+    let command = match arguments.get(1)?.to_str()? {
         "run" => Run::augment_args(Command::new("run")),
         "serve" => Serve::augment_args(Command::new("serve")),
         "up" => Up::augment_args(Command::new("up")),
         "down" => HomeOption::augment_args(Command::new("down")),
         _ => return None,
     };
-    let top = FormatOptions::augment_args(HomeOption::augment_args(Command::new("strongroom")));
-    top.subcommand(command).try_get_matches_from(words).ok()
+
+    let root = FormatOptions::augment_args(HomeOption::augment_args(Command::new("strongroom")));
+    root.subcommand(command).try_get_matches_from(arguments).ok()
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! `strongroom fault ...`.
+//! The arguments of `strongroom fault`, which injects faults into nodes and loads fault plans.
 
 use std::path::PathBuf;
 

@@ -1,9 +1,12 @@
-//! Tips for commands that don't exist. Clap only compares letters, and so offers `ksp` for `stop`.
+//! Suggests commands when the user types one that doesn't exist.
+//!
+//! Clap's own tips are based on spelling alone. These also consider the meaning, so that `stop` leads to
+//! `down`.
 
 use clap::Command;
 use clap::error::{ContextKind, ContextValue};
 
-/// Commands that people expect, and those that do the job.
+/// Commands that users may guess, each group with the real commands for the same task.
 const GUESSES: &[(&[&str], &[&str])] = &[
     (&["start", "init", "create", "cluster create", "cluster start", "cluster init"], &["up"]),
     (&["stop", "shutdown", "cluster stop"], &["down"]),
@@ -21,24 +24,29 @@ const GUESSES: &[(&[&str], &[&str])] = &[
     (&["user passwd", "user change-pin", "user unlock"], &["user change-password"]),
 ];
 
-/// Verbs that mean the same.
+/// Groups of verbs that users treat as interchangeable.
 const SYNONYMS: [&[&str]; 3] = [
     &["create", "add", "new"],
     &["delete", "remove", "rm", "del", "destroy"],
     &["list", "ls", "show", "get"],
 ];
 
-/// The most commands in a tip.
+/// The maximum number of commands that a tip lists.
 const MAX_TIPS: usize = 4;
 
-/// Decides by a command's group and name whether it may be meant.
-type Rule<'a> = &'a dyn Fn(&str, &str) -> bool;
+/// A command that exists: `fault node stop` has the parent `fault node` and the name `stop`.
+struct KnownCommand<'a> {
+    parent: String,
+    name: &'a str,
+}
 
-/// Replaces clap's tip in an error about an unknown command. `group` has the commands before that word.
-pub(super) fn with_tip(mut error: clap::Error, top: &Command, group: &str) -> clap::Error {
+/// Replaces clap's tip in an error about an unknown subcommand. `parent` has the subcommands before the
+/// unknown one.
+pub(super) fn with_tip(mut error: clap::Error, root: &Command, parent: &str) -> clap::Error {
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else { return error };
-    let program = if top.is_no_binary_name_set() { "" } else { "strongroom " };
-    let tips: Vec<_> = tips(top, group, word).iter().map(|command| format!("`{program}{command}`")).collect();
+    let program = if root.is_no_binary_name_set() { "" } else { "strongroom " };
+    let tips: Vec<_> =
+        tips(root, parent, word).iter().map(|command| format!("`{program}{command}`")).collect();
 
     error.remove(ContextKind::SuggestedSubcommand);
     if !tips.is_empty() {
@@ -48,59 +56,68 @@ pub(super) fn with_tip(mut error: clap::Error, top: &Command, group: &str) -> cl
     error
 }
 
-/// Returns the commands that somebody may mean by a word.
-fn tips(top: &Command, group: &str, word: &str) -> Vec<String> {
+/// Returns the commands that the user may have meant by the unknown subcommand `word` of `parent`.
+fn tips(root: &Command, parent: &str, word: &str) -> Vec<String> {
     let word = word.to_ascii_lowercase();
-    let verbs = SYNONYMS.into_iter().find(|verbs| verbs.contains(&word.as_str()));
-    let verbs = verbs.map_or_else(|| vec![word.as_str()], <[_]>::to_vec);
+    let verbs = match SYNONYMS.into_iter().find(|verbs| verbs.contains(&word.as_str())) {
+        Some(synonyms) => synonyms.to_vec(),
+        None => vec![word.as_str()],
+    };
 
     for verb in &verbs {
-        let line = format!("{group} {verb}");
+        let line = format!("{parent} {verb}");
         if let Some((_, commands)) = GUESSES.iter().find(|(guesses, _)| guesses.contains(&line.trim_start()))
         {
             return commands.iter().map(ToString::to_string).collect();
         }
     }
 
-    // The first of these that finds something wins: a synonym in the group, a command below another group, a
-    // typo.
-    let all = paths(top);
-    let rules: [Rule<'_>; 3] = [
-        &|parent, name| parent == group && verbs.contains(&name),
-        &|parent, name| {
-            name == word && group.split_whitespace().all(|part| parent.split(' ').any(|own| own == part))
-        },
-        &|parent, name| parent == group && is_typo(&word, name),
-    ];
-    for rule in rules {
-        let found = all.iter().filter(|(parent, name)| rule(parent, name)).take(MAX_TIPS);
-        let found: Vec<_> =
-            found.map(|(parent, name)| format!("{parent} {name}").trim_start().to_owned()).collect();
-        if !found.is_empty() {
-            return found;
+    let known = known_commands(root);
+    let synonyms = select(&known, |command| command.parent == parent && verbs.contains(&command.name));
+    if !synonyms.is_empty() {
+        return synonyms;
+    }
+
+    // The user may have left out a level, as in `node stop` for `fault node stop`.
+    let nested = select(&known, |command| command.name == word && has_all_words(&command.parent, parent));
+    if !nested.is_empty() {
+        return nested;
+    }
+
+    select(&known, |command| command.parent == parent && is_typo(&word, command.name))
+}
+
+/// Returns the full names of the first [`MAX_TIPS`] commands that satisfy `predicate`.
+fn select(commands: &[KnownCommand<'_>], predicate: impl Fn(&KnownCommand<'_>) -> bool) -> Vec<String> {
+    let selected = commands.iter().filter(|command| predicate(command)).take(MAX_TIPS);
+    selected.map(|command| format!("{} {}", command.parent, command.name).trim_start().to_owned()).collect()
+}
+
+/// Returns whether every word of `typed` occurs in `path`.
+fn has_all_words(path: &str, typed: &str) -> bool {
+    typed.split_whitespace().all(|word| path.split(' ').any(|name| name == word))
+}
+
+/// Returns whether `word` is an abbreviation or a misspelling of `name`.
+fn is_typo(word: &str, name: &str) -> bool {
+    let is_abbreviation = word.len() > 1 && name.starts_with(word);
+    let max_edits = if word.len() > 5 { 2 } else { 1 };
+    is_abbreviation || strsim::damerau_levenshtein(word, name) <= max_edits
+}
+
+/// Returns all commands below `root`, at any depth.
+fn known_commands(root: &Command) -> Vec<KnownCommand<'_>> {
+    let mut commands = Vec::new();
+    for subcommand in root.get_subcommands().filter(|subcommand| subcommand.get_name() != "help") {
+        let name = subcommand.get_name();
+        commands.push(KnownCommand { parent: String::new(), name });
+
+        for nested in known_commands(subcommand) {
+            let parent = format!("{name} {}", nested.parent).trim_end().to_owned();
+            commands.push(KnownCommand { parent, name: nested.name });
         }
     }
-    Vec::new()
-}
-
-fn is_typo(word: &str, name: &str) -> bool {
-    let allowed = if word.len() > 5 { 2 } else { 1 };
-    word.len() > 1 && name.starts_with(word) || strsim::damerau_levenshtein(word, name) <= allowed
-}
-
-/// Returns the group and the name of each command.
-fn paths(top: &Command) -> Vec<(String, &str)> {
-    let mut all = Vec::new();
-    for command in top.get_subcommands().filter(|command| command.get_name() != "help") {
-        let name = command.get_name();
-        all.push((String::new(), name));
-        all.extend(
-            paths(command)
-                .into_iter()
-                .map(|(group, inner)| (format!("{name} {group}").trim_end().to_owned(), inner)),
-        );
-    }
-    all
+    commands
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! `strongroom import ...`.
+//! The arguments of `strongroom import`, which creates clusters from the tokens of SoftHSM.
 
 use std::path::PathBuf;
 
@@ -53,12 +53,12 @@ pub(crate) struct ImportSoftHsm {
     pub(crate) nodes: u16,
 }
 
-/// Where the PINs of the tokens come from.
+/// The value of `--pin` or `--so-pin`, which determines where the PINs of SoftHSM's tokens come from.
 #[derive(Clone, Debug)]
 pub(crate) enum PinArg {
-    /// The command line has one for all tokens.
+    /// The command line has a single PIN for all tokens.
     Given(PasswordArg),
-    /// Standard input has one for each token.
+    /// The value is `-`, and standard input has a line with the PIN of each token.
     Stdin,
 }
 

@@ -1,4 +1,5 @@
-//! `strongroom key ...`.
+//! The arguments of `strongroom key`. Those for new keys are in `key_generate.rs`, and those for wrapping in
+//! `key_wrap.rs`.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `strongroom key generate-...` and `key import`.
+//! The arguments of the `strongroom key` subcommands that generate or import keys.
 
 use std::path::PathBuf;
 
@@ -143,7 +143,7 @@ pub(crate) enum Import {
         #[arg(long, value_name = "FILE")]
         path: PathBuf,
         /// Kind of key that the file must have [default: its private key, else its public key]
-        #[arg(long, value_name = "KIND", value_parser = KeyTypeClass::parser_of_halves())]
+        #[arg(long, value_name = "KIND", value_parser = KeyTypeClass::asymmetric_parser())]
         key_type_class: Option<KeyTypeClass>,
         /// Filter for exactly one key, which encrypts the private key
         #[arg(long, value_name = "FILTER", num_args = 1..)]

@@ -1,4 +1,6 @@
-//! The values of `--key-type-class`: those of cloudhsm-cli, and others for the key types that it lacks.
+//! The values of `--key-type-class`, each of which combines a key type with an object class.
+//!
+//! They include all values of cloudhsm-cli, and further ones for the key types that only Strongroom has.
 
 use clap::ValueEnum;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -24,9 +26,10 @@ pub(crate) enum KeyTypeClass {
 }
 
 impl KeyTypeClass {
-    /// Returns a parser whose help offers no secret keys. It accepts them, so that the command can name the
-    /// right one.
-    pub(super) fn parser_of_halves() -> impl TypedValueParser<Value = Self> {
+    /// Returns a parser for a command that takes only public and private keys. The help doesn't list the
+    /// secret key types. They still parse, so that the command can reject them with a message that names the
+    /// right value.
+    pub(super) fn asymmetric_parser() -> impl TypedValueParser<Value = Self> {
         let values = Self::value_variants()
             .iter()
             .filter_map(|kind| Some(kind.to_possible_value()?.hide(kind.class() == ObjectClass::SecretKey)));

@@ -1,4 +1,4 @@
-//! `strongroom key wrap` and `key unwrap`.
+//! The arguments of `strongroom key wrap` and `key unwrap`, which have a subcommand for each mechanism.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `strongroom ksp ...`.
+//! The arguments of `strongroom ksp`, which registers the key storage provider on Windows.
 
 use clap::Subcommand;
 

@@ -1,4 +1,4 @@
-//! `strongroom login`, `logout` and `interactive`.
+//! The arguments of `strongroom login` and `strongroom interactive`.
 
 use std::path::PathBuf;
 

@@ -1,6 +1,6 @@
-//! `strongroom invite`, `join` and `store ...`, for clusters on several machines.
+//! The arguments of `strongroom invite`, `join` and `store`, which share clusters between several machines.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use strongroom_daemon_control::StoreSettings;
@@ -43,18 +43,20 @@ pub(crate) struct StoreCertificates {
 }
 
 impl StoreCertificates {
-    /// Returns the settings with this address of etcd.
+    /// Combines the certificate options with the address of etcd. The paths are made absolute, because the
+    /// daemon has a different working directory.
     pub(crate) fn settings(&self, etcd: &str) -> StoreSettings {
-        let absolute = |path: &Option<PathBuf>| {
-            path.as_ref().map(|path| std::path::absolute(path).unwrap_or_else(|_| path.clone()))
-        };
         StoreSettings {
             etcd: etcd.trim().to_owned(),
-            ca_file: absolute(&self.store_ca),
-            cert_file: absolute(&self.store_cert),
-            key_file: absolute(&self.store_key),
+            ca_file: self.store_ca.as_deref().map(absolute_or_original),
+            cert_file: self.store_cert.as_deref().map(absolute_or_original),
+            key_file: self.store_key.as_deref().map(absolute_or_original),
         }
     }
+}
+
+fn absolute_or_original(path: &Path) -> PathBuf {
+    std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
 }
 
 #[derive(Debug, Args)]

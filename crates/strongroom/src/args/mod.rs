@@ -1,4 +1,6 @@
-//! The command line: a file for each group of commands.
+//! Defines the command line with clap, and parses it. Each group of commands has a file with its arguments.
+//!
+//! The doc comments on clap's types, variants and fields are the help text that users see.
 
 mod access;
 mod audit;
@@ -37,13 +39,12 @@ mod softhsm;
 mod trace;
 mod up;
 mod user;
+mod value_parsers;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::str::FromStr;
 
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
-use strongroom_model::Error;
 
 pub(crate) use access::{Access, ApprovalOption, ClusterSelector, HomeOption};
 pub(crate) use audit::{AuditCommand, Format as AuditFormat, Logs as AuditLogs};
@@ -86,6 +87,9 @@ pub(crate) use user::{
     ChangeMfa, ChangeQuorum, ChangeQuorumTokenSign, ReplicationClusters, ResetPassword, User, UserCommand,
     UserWithPassword,
 };
+use value_parsers::parse;
+
+use crate::output::suggestions;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -108,53 +112,62 @@ Helps and messages cite the manual, which is the directory docs/ of Strongroom's
 #[derive(Debug, Parser)]
 #[command(name = "strongroom", version, after_help = EXAMPLES, arg_required_else_help = true)]
 pub(crate) struct Arguments {
-    // Each command has this option; here it can also come before the command.
+    // Commands declare `--home` themselves. Declaring it here too allows it before the name of the command.
     #[command(flatten)]
     _home: HomeOption,
     #[command(flatten)]
-    _form: FormatOptions,
+    _format: FormatOptions,
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
-/// Returns the definition of the command line, without the helps.
+/// Returns clap's definition of the command line, without the help layout from [`help`].
 pub(crate) fn command() -> clap::Command {
     Arguments::command()
 }
 
-/// Parses a command line, whose first word is the program. An error has a form, too.
-pub(crate) fn parse_command_line(words: &[OsString]) -> (OutputFormat, Result<Command, clap::Error>) {
-    let parse_whole = || command().try_get_matches_from(words).map_err(new_cluster::without_password);
-    let matches = fast_path::matches(words).map_or_else(parse_whole, Ok);
-    let parsed = matches.map_err(|error| with_help_or_tip(error, command, words)).and_then(|matches| {
-        run::check(&matches)?;
-        from_matches(&matches)
-    });
-    parsed.map_or_else(
-        |error| (OutputFormat::from_raw_arguments(words.iter()), Err(error)),
-        |(form, command)| (form, Ok(command)),
-    )
+/// Parses a command line that starts with the program's name. The output format is returned even for an
+/// invalid command line, to print its error.
+pub(crate) fn parse_command_line(arguments: &[OsString]) -> (OutputFormat, Result<Command, clap::Error>) {
+    match try_parse(arguments) {
+        Ok((format, command)) => (format, Ok(command)),
+        Err(error) => (OutputFormat::from_raw_arguments(arguments.iter()), Err(error)),
+    }
 }
 
-/// Returns the form and the command of a line that clap has accepted. From now on, messages suggest commands
-/// for its home directory and cluster.
+fn try_parse(arguments: &[OsString]) -> Result<(OutputFormat, Command), clap::Error> {
+    let matches = match fast_path::matches(arguments) {
+        Some(matches) => matches,
+        None => command()
+            .try_get_matches_from(arguments)
+            .map_err(|error| with_help_or_tip(new_cluster::without_password(error), command, arguments))?,
+    };
+
+    run::reject_home_option(&matches)?;
+    from_matches(&matches)
+}
+
+/// Returns the output format and the command from a line that clap has accepted.
+///
+/// As a side effect, the commands that later messages suggest get this line's home directory and cluster.
 pub(crate) fn from_matches(matches: &ArgMatches) -> Result<(OutputFormat, Command), clap::Error> {
-    crate::output::suggestions::set_target(matches);
+    suggestions::set_target(matches);
+
     let mut command = Command::from_arg_matches(matches)?;
-    audit::forget_default_format(&mut command, matches);
-    Ok((OutputFormat::of(matches)?, command))
+    audit::clear_default_format(&mut command, matches);
+    Ok((OutputFormat::from_matches(matches)?, command))
 }
 
-/// Returns the names of the commands among the words: `user create` for `user create --rloe x`.
+/// Returns the subcommands on a command line that may be invalid: `user create` for `user create --rloe x`.
 pub(crate) fn subcommand_path<'w>(
     mut command: &clap::Command,
     words: impl Iterator<Item = &'w str>,
 ) -> String {
     let mut names = Vec::new();
     for word in words {
-        if let Some(inner) = command.find_subcommand(word) {
-            names.push(inner.get_name());
-            command = inner;
+        if let Some(subcommand) = command.find_subcommand(word) {
+            names.push(subcommand.get_name());
+            command = subcommand;
         }
     }
     names.join(" ")
@@ -287,9 +300,4 @@ pub(crate) enum Command {
     /// Import the tokens of other software
     #[command(subcommand, after_help = import::HELP)]
     Import(ImportCommand),
-}
-
-/// Parses a value. The error is the message without its return code.
-fn parse<T: FromStr<Err = Error>>(text: &str) -> Result<T, String> {
-    text.parse().map_err(|error: Error| error.message)
 }

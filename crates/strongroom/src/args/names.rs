@@ -1,4 +1,5 @@
-//! Names of hashes and parameter sets, as cloudhsm-cli has them.
+//! The option values that name hash functions, mask generation functions and parameter sets, spelled as in
+//! cloudhsm-cli.
 
 use clap::ValueEnum;
 use strongroom_model::{Hash, ck};
@@ -36,7 +37,7 @@ pub(crate) enum MlDsaName {
 }
 
 impl MlDsaName {
-    /// As `CKP_*`.
+    /// Returns the parameter set's value for `CKA_PARAMETER_SET`.
     pub(crate) const fn number(self) -> u64 {
         match self {
             Self::MlDsa44 => ck::CKP_ML_DSA_44,

@@ -1,4 +1,4 @@
-//! The options of a new cluster, for `up`, `run` and `explore`.
+//! The options that describe a new cluster, which `up`, `run` and `explore` share.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -81,7 +81,8 @@ pub(crate) struct NewCluster {
 }
 
 impl NewCluster {
-    /// Returns the profile that the nodes get, if the options name one.
+    /// Returns the profile of the cluster's nodes, or `None` without `--profile`. The nodes of a twin have
+    /// the `standard` profile, because it's the PKCS#11 module that imitates the device.
     pub(crate) fn node_profile(&self) -> Option<Profile> {
         self.profile.as_ref().map(|profile| match profile {
             ProfileArg::BuiltIn(profile) => *profile,
@@ -89,26 +90,28 @@ impl NewCluster {
         })
     }
 
+    /// Returns the path in `--profile`, if the option names a twin's file.
     pub(crate) fn twin_file(&self) -> Option<&Path> {
         if let Some(ProfileArg::Twin(path)) = &self.profile { Some(path) } else { None }
     }
 
-    /// Returns the options of a new cluster. The usual quirks depend on the type of its HSMs.
+    /// Returns the options of the `cloudhsm` profile for a new cluster. The default quirks depend on the HSM
+    /// type.
     pub(crate) fn new_cloudhsm_options(&self) -> CloudHsmOptions {
         self.cloudhsm_options(CloudHsmOptions::of(self.hsm_type.unwrap_or_default(), Mode::default()))
     }
 
-    /// Returns the cluster's options for the profile `cloudhsm`: those that are given, and the others as in `otherwise`.
-    pub(crate) fn cloudhsm_options(&self, otherwise: CloudHsmOptions) -> CloudHsmOptions {
+    /// Returns `defaults`, overridden by `--hsm-type`, `--mode` and `--quirk`.
+    pub(crate) fn cloudhsm_options(&self, defaults: CloudHsmOptions) -> CloudHsmOptions {
         CloudHsmOptions {
-            hsm: self.hsm_type.unwrap_or(otherwise.hsm),
-            mode: self.mode.unwrap_or(otherwise.mode),
-            quirks: otherwise.quirks.switched(&self.quirks),
+            hsm: self.hsm_type.unwrap_or(defaults.hsm),
+            mode: self.mode.unwrap_or(defaults.mode),
+            quirks: defaults.quirks.switched(&self.quirks),
         }
     }
 }
 
-/// A built-in profile, or the file of a twin.
+/// The value of `--profile`: the name of a built-in profile, or the path of a twin's file.
 #[derive(Clone, Debug)]
 pub(crate) enum ProfileArg {
     BuiltIn(Profile),
@@ -136,7 +139,7 @@ impl fmt::Display for ProfileArg {
     }
 }
 
-/// `NAME` or `NAME:PASSWORD`.
+/// A user to create, parsed from `NAME` or `NAME:PASSWORD`.
 #[derive(Clone, Debug)]
 pub(crate) struct NewUser {
     pub(crate) name: UserName,
@@ -155,18 +158,16 @@ impl FromStr for NewUser {
     }
 }
 
-/// Removes the password from the error about a user with a wrong name.
+/// Redacts the password in clap's error about an invalid `NAME:PASSWORD`, which quotes the whole value.
 pub(super) fn without_password(mut error: clap::Error) -> clap::Error {
-    let text = |kind| match error.get(kind) {
-        Some(ContextValue::String(text)) => text.as_str(),
-        _ => "",
-    };
-    let is_user = ["--crypto-user", "--officer "]
-        .iter()
-        .any(|option| text(ContextKind::InvalidArg).starts_with(option));
-    let shown = text(ContextKind::InvalidValue).split_once(':').map(|(name, _)| format!("{name}:..."));
-    if let Some(shown) = shown.filter(|_| is_user) {
-        error.insert(ContextKind::InvalidValue, ContextValue::String(shown));
+    // The trailing space keeps `--officer` from matching `--officer-password`.
+    if let Some(ContextValue::String(option)) = error.get(ContextKind::InvalidArg)
+        && (option.starts_with("--crypto-user") || option.starts_with("--officer "))
+        && let Some(ContextValue::String(value)) = error.get(ContextKind::InvalidValue)
+        && let Some((name, _)) = value.split_once(':')
+    {
+        let redacted = format!("{name}:...");
+        error.insert(ContextKind::InvalidValue, ContextValue::String(redacted));
     }
     error
 }

@@ -1,4 +1,4 @@
-//! `strongroom node ...`, and the options that select a node.
+//! The arguments of `strongroom node`, and the options with which other commands select a cluster or a node.
 
 use clap::{Args, Subcommand};
 

@@ -1,14 +1,14 @@
-//! `--json` and `--human`, which every command has.
+//! The options `--json` and `--human`, which select the output format of every command.
 
 use std::ffi::OsStr;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Args};
 
-/// The form in which the user wants a result.
+/// The format in which a command prints its result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum OutputFormat {
-    /// Text on a terminal, else JSON.
+    /// Text if standard output is a terminal, and JSON otherwise.
     #[default]
     Auto,
     Json,
@@ -26,8 +26,11 @@ pub(crate) struct FormatOptions {
 }
 
 impl OutputFormat {
-    /// Returns the form that a parsed command line asks for. Clap misses a conflict if the name of a command stands between the options.
-    pub(super) fn of(matches: &ArgMatches) -> Result<Self, clap::Error> {
+    /// Returns the format that a parsed command line selects.
+    ///
+    /// The two options exclude each other. That is checked here, because clap's `conflicts_with` doesn't
+    /// apply if the name of a subcommand stands between them.
+    pub(super) fn from_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         match (matches.get_flag("json"), matches.get_flag("human")) {
             (false, false) => Ok(Self::Auto),
             (true, false) => Ok(Self::Json),
@@ -39,15 +42,18 @@ impl OutputFormat {
         }
     }
 
-    /// Returns the form for the error about words that aren't a command line.
-    pub(crate) fn from_raw_arguments(words: impl Iterator<Item = impl AsRef<OsStr>>) -> Self {
-        let mut own = words.take_while(|word| word.as_ref() != "--");
-        let form = own.find_map(|word| match word.as_ref().to_str() {
-            Some("--json") => Some(Self::Json),
-            Some("--human") => Some(Self::Human),
-            _ => None,
-        });
-        form.unwrap_or_default()
+    /// Returns the format that an invalid command line asks for, so that its error can be printed in that
+    /// format. Arguments after `--` are ignored, because they belong to the user's program.
+    pub(crate) fn from_raw_arguments(arguments: impl Iterator<Item = impl AsRef<OsStr>>) -> Self {
+        for argument in arguments {
+            match argument.as_ref().to_str() {
+                Some("--") => break,
+                Some("--json") => return Self::Json,
+                Some("--human") => return Self::Human,
+                _ => {}
+            }
+        }
+        Self::Auto
     }
 }
 

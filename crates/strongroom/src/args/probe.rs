@@ -1,11 +1,12 @@
-//! `strongroom probe`.
+//! The arguments of `strongroom probe`, which records the behavior of a PKCS#11 device to create a twin of
+//! it.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use super::explore::time;
+use super::value_parsers::parse_duration;
 use super::{ProfileArg, parse};
 
 pub(super) const HELP: &str = "\
@@ -46,7 +47,7 @@ pub(crate) struct Probe {
     #[arg(long)]
     pub(crate) quick: bool,
     /// Timeout of one question [default: 5m; 30s for most calls]
-    #[arg(long, value_name = "TIME", value_parser = time)]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) timeout: Option<Duration>,
     /// String for pReserved of C_Initialize, as NSS needs it
     #[arg(long, value_name = "TEXT")]

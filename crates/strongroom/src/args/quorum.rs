@@ -1,4 +1,4 @@
-//! `strongroom quorum ...`.
+//! The arguments of `strongroom quorum`, which requests, approves and configures M-of-N approvals.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -180,10 +180,12 @@ pub(crate) struct SignToken {
     pub(crate) dry_run: bool,
 }
 
-/// The purpose of `generate`: a quorum token, or challenges for the registration of a key.
+/// What a token file is generated for, as `--service` of `quorum token-sign generate` names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
+    /// The file has challenges, with which a user registers an approval key.
     Registration,
+    /// The file has a quorum token for one operation of the service.
     Service(Service),
 }
 

@@ -1,4 +1,7 @@
-//! The quorum value of a new key. cloudhsm-cli refuses a zero that is given, although zero is the default.
+//! Parses the quorum values of a new key, and distinguishes an explicit 0 from the default of 0.
+//!
+//! The help shows 0 as the default, but cloudhsm-cli rejects an explicit 0. To imitate that, commands must
+//! know whether the user has passed the option.
 
 use std::ffi::OsStr;
 
@@ -6,11 +9,11 @@ use clap::builder::TypedValueParser;
 use clap::parser::ValueSource;
 use clap::{Arg, Command, Error, value_parser};
 
-/// A quorum value, or `None` if the option is missing.
+/// The number of approvals that an option sets, or `None` if the user didn't pass the option.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct QuorumValue(pub(crate) Option<u8>);
 
-/// The parser of [`QuorumValue`].
+/// The parser for [`QuorumValue`], which maps clap's default value to `None`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct QuorumValueParser;
 
@@ -21,6 +24,7 @@ impl TypedValueParser for QuorumValueParser {
         value_parser!(u8).parse_ref(command, arg, text).map(|value| QuorumValue(Some(value)))
     }
 
+    // Clap calls this variant of `parse_ref`, which also receives the origin of the value.
     fn parse_ref_(
         &self,
         command: &Command,

@@ -1,4 +1,5 @@
-//! `strongroom root-keys ...`.
+//! The arguments of `strongroom root-keys`, which generates and rotates the keys that encrypt an
+//! installation.
 
 use std::path::PathBuf;
 

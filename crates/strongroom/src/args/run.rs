@@ -1,4 +1,4 @@
-//! `strongroom run`.
+//! The arguments of `strongroom run`, which runs a program with a temporary cluster.
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -12,6 +12,7 @@ use strongroom_daemon_home::Setting;
 use strongroom_text::socket_address;
 
 use super::NewCluster;
+use super::value_parsers::parse_setting;
 
 pub(super) const HELP: &str = "\
 Examples:
@@ -86,7 +87,7 @@ pub(crate) struct Run {
     #[arg(long, value_name = "ADDRESS", value_parser = socket_address, num_args = 0..=1, default_missing_value = "127.0.0.1:0")]
     pub(crate) metrics: Option<SocketAddr>,
     /// Set an option of the module in client.toml, such as retry=off
-    #[arg(long, value_name = "NAME=VALUE", value_parser = setting)]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub(crate) client: Vec<(String, Setting)>,
     /// Hash passwords at full cost, as `up` does; logins are slower
     #[arg(long)]
@@ -99,21 +100,16 @@ pub(crate) struct Run {
     pub(crate) command: Vec<OsString>,
 }
 
-/// Reads an option of client.toml. A value that isn't TOML is a text.
-pub(super) fn setting(text: &str) -> Result<(String, Setting), String> {
-    let (name, value) = text.split_once('=').ok_or("write NAME=VALUE, such as retry=off")?;
-    Ok((name.trim().to_owned(), value.trim().parse().unwrap_or_else(|_| value.into())))
-}
-
-/// Refuses `--home`, which all commands have, for `run` and `explore`. The variable is ignored, since `run` sets it for the command, which can use `run`
-/// itself.
-pub(super) fn check(matches: &ArgMatches) -> Result<(), clap::Error> {
-    let is_named =
-        |run: &ArgMatches| run.value_source("home").is_some_and(|source| source == ValueSource::CommandLine);
-    let Some((name @ ("run" | "explore"), _)) = matches.subcommand().filter(|(_, inner)| is_named(inner))
-    else {
+/// Rejects the global option `--home` for `run` and `explore`, which create a temporary home directory.
+///
+/// `STRONGROOM_HOME` is ignored instead of rejected: `run` sets that variable for the user's command, which
+/// may call `run` again.
+pub(super) fn reject_home_option(matches: &ArgMatches) -> Result<(), clap::Error> {
+    let Some((name @ ("run" | "explore"), subcommand)) = matches.subcommand() else { return Ok(()) };
+    if subcommand.value_source("home") != Some(ValueSource::CommandLine) {
         return Ok(());
-    };
+    }
+
     let message = format!("`{name}` makes a temporary home directory; use `up --home` for one that stays");
     Err(super::command().error(ErrorKind::ArgumentConflict, message))
 }

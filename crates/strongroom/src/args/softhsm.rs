@@ -1,4 +1,4 @@
-//! `strongroom softhsm ...`.
+//! The arguments of `strongroom softhsm`, which replaces SoftHSM's library with Strongroom's module.
 
 use std::ffi::OsString;
 use std::path::PathBuf;

@@ -1,4 +1,5 @@
-//! `strongroom trace ...` and `strongroom console`.
+//! The arguments of `strongroom trace` and `strongroom console`, which show the PKCS#11 calls of
+//! applications.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! `strongroom up`.
+//! The arguments of `strongroom up`, which starts the daemon and creates a cluster.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -37,7 +37,7 @@ Examples:
       behaves like a new CloudHSM cluster: sign its certificate request, initialize it with `cluster initialize`,
       then activate it (docs/guides/cluster-certificates.md)";
 
-/// Where metrics are served when no address is named.
+/// The address at which the daemon serves metrics if `--metrics` has no value.
 pub(crate) const METRICS_ADDRESS: &str = "127.0.0.1:9464";
 
 #[derive(Debug, Args)]

@@ -1,4 +1,4 @@
-//! `strongroom user ...`.
+//! The arguments of `strongroom user`, which manages the users of a cluster.
 
 use std::path::PathBuf;
 

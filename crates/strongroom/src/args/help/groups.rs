@@ -1,11 +1,11 @@
-//! The groups of commands and options in the helps, in their order.
+//! Defines the headings under which the help lists commands and options, and their order.
 
 use clap::{Arg, Command};
 
-/// A heading, and the names under it with spaces between them.
+/// A heading, and the names of the commands or options under it, separated by spaces.
 type Group = (&'static str, &'static str);
 
-/// The commands of `strongroom --help`.
+/// The groups of commands in `strongroom --help`.
 pub(super) const COMMANDS: [Group; 6] = [
     ("Daemon and clusters", "up status module-path console down serve node cluster"),
     ("Testing applications", "run explore fault trace probe softhsm cloudhsm"),
@@ -15,13 +15,14 @@ pub(super) const COMMANDS: [Group; 6] = [
     ("Help", "completions manuals help"),
 ];
 
-/// The heading of the options that are in no group.
-pub(super) const OPTIONS: &str = "Options";
-/// The heading of the last group.
-pub(super) const COMMON: &str = "Common options";
+/// The heading of the options that belong to no group.
+pub(super) const DEFAULT_HEADING: &str = "Options";
+/// The heading of the options that nearly every command has.
+pub(super) const COMMON_HEADING: &str = "Common options";
 
-/// The options that many commands have and few calls need.
-const LAST: [Group; 2] = [("Login", "login-username login-role"), (COMMON, "cluster json human home")];
+/// The groups that end every help, because many commands have these options, but users rarely need them.
+const TRAILING_GROUPS: [Group; 2] =
+    [("Login", "login-username login-role"), (COMMON_HEADING, "cluster json human home")];
 
 const NEW_CLUSTER: &[Group] = &[
     ("Cluster", "cluster token-label seed nodes profile weak-defaults"),
@@ -75,8 +76,9 @@ const NEW_KEY: &[Group] = &[
     ),
 ];
 
-/// Returns the groups of a command, such as `key unwrap aes-gcm`. The command needn't have all of their options.
-fn groups_of(path: &str) -> Vec<Group> {
+/// Returns the option groups for a command such as `key unwrap aes-gcm`. A group can list options that the
+/// command doesn't have.
+fn option_groups(path: &str) -> Vec<Group> {
     match path.split(' ').collect::<Vec<_>>()[..] {
         ["up" | "run"] => NEW_CLUSTER.to_vec(),
         ["explore"] => [EXPLORE, NEW_CLUSTER].concat(),
@@ -90,8 +92,8 @@ fn groups_of(path: &str) -> Vec<Group> {
     }
 }
 
-/// Returns the options that a command accepts like all others, but has no use for.
-fn useless_in(path: &str) -> &'static [&'static str] {
+/// Returns the global options that have no effect on a command, and that its help therefore hides.
+fn irrelevant_options(path: &str) -> &'static [&'static str] {
     match path {
         "run" | "softhsm with" | "completions" | "manuals" | "module-path" | "quit" => {
             &["json", "human", "home"]
@@ -118,23 +120,28 @@ fn useless_in(path: &str) -> &'static [&'static str] {
     }
 }
 
-/// Gives the options of a command their headings and their order. `global` has the options that all commands get.
-pub(super) fn arrange(mut command: Command, path: &str, global: &[Arg]) -> Command {
-    for option in global {
+/// Sets the heading and the order of each option of the command at `path`. The `global_options` are added to
+/// the command first, so that they can be arranged too.
+pub(super) fn arrange(mut command: Command, path: &str, global_options: &[Arg]) -> Command {
+    for option in global_options {
         if command.get_arguments().all(|own| own.get_id() != option.get_id()) {
             command = command.arg(option);
         }
     }
-    let groups = groups_of(path).into_iter().chain(LAST);
+
+    let groups = option_groups(path).into_iter().chain(TRAILING_GROUPS);
     let names = groups.flat_map(|(heading, names)| names.split(' ').map(move |name| (heading, name)));
     for (order, (heading, name)) in names.enumerate() {
-        let is_next = |option: &&Arg| option.get_long() == Some(name) && option.get_help_heading().is_none();
-        let Some(id) = command.get_arguments().find(is_next).map(|option| option.get_id().clone()) else {
-            continue;
-        };
-        // `mut_arg` moves the option to the end, which gives the headings their order.
+        // An option that several groups list stays in the first one.
+        let ungrouped = command
+            .get_arguments()
+            .find(|option| option.get_long() == Some(name) && option.get_help_heading().is_none());
+        let Some(id) = ungrouped.map(|option| option.get_id().clone()) else { continue };
+
+        // `mut_arg` moves the option to the end of clap's list, so the headings end up in the order of the
+        // groups.
         command = command.mut_arg(id, |option| {
-            option.help_heading(heading).display_order(order).hide(useless_in(path).contains(&name))
+            option.help_heading(heading).display_order(order).hide(irrelevant_options(path).contains(&name))
         });
     }
     command

@@ -1,18 +1,61 @@
-//! Breaks the lines of a help between words. All helps are ASCII, so a byte is a column.
+//! Wraps the prose and the examples of help texts. All help texts are ASCII, so one byte is one column.
 
-/// The indentation of an example.
-const EXAMPLE: &str = "  ";
-/// The indentation of the further lines of an example.
-const CONTINUED: &str = "    ";
+/// The indentation of an example's first line.
+const EXAMPLE_INDENT: &str = "  ";
+/// The indentation of an example's continuation lines.
+const CONTINUATION_INDENT: &str = "    ";
 /// The indentation of an explanation below its example.
-const EXPLANATION: &str = "      ";
-/// What stands at least between an example and an explanation beside it.
-const GAP: &str = "   ";
+const EXPLANATION_INDENT: &str = "      ";
+/// The minimum gap between an example and an explanation on the same line.
+const EXPLANATION_GAP: &str = "   ";
 
-/// Fills lines with parts that stay whole. The first line begins with `first`, the others with `indent`.
+/// The role of a line in the source of a help text.
+#[derive(PartialEq, Eq)]
+enum LineKind {
+    Blank,
+    Prose,
+    /// An indented line, which has an example or its explanation.
+    Example,
+}
+
+impl LineKind {
+    fn classify(line: &str) -> Self {
+        if line.is_empty() {
+            Self::Blank
+        } else if line.starts_with(' ') {
+            Self::Example
+        } else {
+            Self::Prose
+        }
+    }
+}
+
+/// Wraps a help text that consists of paragraphs and indented examples.
+///
+/// An example's explanation follows on the same line, or further indented on the next lines. A block of
+/// examples is rearranged only if one of its lines is too long.
+pub(super) fn wrap_text(text: &str, width: usize) -> String {
+    let source: Vec<&str> = text.lines().collect();
+
+    let mut lines = Vec::new();
+    for block in source.chunk_by(|line, next| LineKind::classify(line) == LineKind::classify(next)) {
+        match LineKind::classify(block[0]) {
+            LineKind::Blank => lines.push(String::new()),
+            LineKind::Prose => lines.extend(wrap_prose(&block.join(" "), "", width)),
+            LineKind::Example if block.iter().all(|line| line.len() <= width) => {
+                lines.extend(block.iter().map(|&line| line.to_owned()));
+            }
+            LineKind::Example => lines.extend(wrap_examples(block, width)),
+        }
+    }
+    lines.join("\n")
+}
+
+/// Joins `parts` with spaces into lines of at most `width` columns, without splitting any part. The first
+/// line starts with `first_indent`, and all others with `indent`.
 pub(super) fn fill<'a>(
     parts: impl IntoIterator<Item = &'a str>,
-    first: &str,
+    first_indent: &str,
     indent: &str,
     width: usize,
 ) -> Vec<String> {
@@ -21,72 +64,71 @@ pub(super) fn fill<'a>(
         match lines.last_mut() {
             Some(line) if line.len() + 1 + part.len() <= width => line.extend([" ", part]),
             Some(_) => lines.push(format!("{indent}{part}")),
-            None => lines.push(format!("{first}{part}")),
+            None => lines.push(format!("{first_indent}{part}")),
         }
     }
     lines
 }
 
-/// Fills lines with the words of a text.
-pub(super) fn prose(text: &str, indent: &str, width: usize) -> Vec<String> {
-    fill(text.split_whitespace(), indent, indent, width)
-}
+/// Splits a command line where it can be wrapped: before each option, and before a pipe. An option stays with
+/// its value, and neither a quoted string nor the command after the pipe is split.
+pub(super) fn split_before_options(line: &str) -> Vec<&str> {
+    let mut parts = Vec::new();
+    let mut start = 0;
+    let mut is_quoted = false;
 
-/// Splits a command line before its options and its pipe, so that an option stays with its value, and a quoted text stays whole.
-pub(super) fn before_options(line: &str) -> Vec<&str> {
-    let (mut parts, mut start, mut is_quoted) = (Vec::new(), 0, false);
-    for (at, character) in line.char_indices() {
+    for (offset, character) in line.char_indices() {
         is_quoted ^= character == '\'';
-        let begins_part = matches!(
-            line.as_bytes()[at..],
+
+        // A part starts with `--name`, `-n`, `|`, or the `<--name` of a required group in a usage line.
+        let precedes_part = matches!(
+            line.as_bytes()[offset..],
             [b' ', b'-', b'-' | b'A'..=b'z', ..] | [b' ', b'|', ..] | [b' ', b'<', b'-', ..]
         );
-        if begins_part && !is_quoted && !line[start..].starts_with('|') {
-            parts.push(&line[start..at]);
-            start = at + 1;
+        if precedes_part && !is_quoted && !line[start..].starts_with('|') {
+            parts.push(&line[start..offset]);
+            start = offset + 1;
         }
     }
+
     parts.push(&line[start..]);
     parts
 }
 
-/// Lays out a text of paragraphs and indented examples. An explanation stands beside its example or, further indented, below it.
-pub(super) fn text(text: &str, width: usize) -> String {
-    let lines: Vec<&str> = text.lines().collect();
-    let kind = |line: &str| (line.is_empty(), line.starts_with(' '));
-    let blocks = lines.chunk_by(|one, next| kind(one) == kind(next)).flat_map(|block| match kind(block[0]) {
-        (true, _) => vec![String::new()],
-        (_, false) => prose(&block.join(" "), "", width),
-        _ if block.iter().all(|line| line.len() <= width) => block.iter().map(|&line| line.into()).collect(),
-        _ => examples(block, width),
-    });
-    blocks.collect::<Vec<_>>().join("\n")
+fn wrap_prose(text: &str, indent: &str, width: usize) -> Vec<String> {
+    fill(text.split_whitespace(), indent, indent, width)
 }
 
-/// Puts each explanation below its example.
-fn examples(block: &[&str], width: usize) -> Vec<String> {
+/// Wraps a block of examples, and moves each explanation below its example.
+fn wrap_examples(block: &[&str], width: usize) -> Vec<String> {
     let mut lines = Vec::new();
-    for entry in block.chunk_by(|_, next| next.starts_with(EXPLANATION)) {
-        let first = entry[0].trim_start();
-        let (typed, beside) = first.split_once(GAP).unwrap_or((first, ""));
-        lines.extend(example(typed, width));
-        lines.extend(prose(&format!("{beside} {}", entry[1..].join(" ")), EXPLANATION, width));
+    for entry in block.chunk_by(|_, next| next.starts_with(EXPLANATION_INDENT)) {
+        let first_line = entry[0].trim_start();
+        let (example, inline_explanation) =
+            first_line.split_once(EXPLANATION_GAP).unwrap_or((first_line, ""));
+        let explanation = format!("{inline_explanation} {}", entry[1..].join(" "));
+
+        lines.extend(wrap_example(example, width));
+        lines.extend(wrap_prose(&explanation, EXPLANATION_INDENT, width));
     }
     lines
 }
 
-/// Breaks a command line so that a shell still reads it as one. Interactive mode has no way to continue a line.
-fn example(typed: &str, width: usize) -> Vec<String> {
-    let parts = before_options(typed);
-    let is_for_shell = typed.split(' ').take(2).any(|word| ["strongroom", "openssl"].contains(&word));
-    if EXAMPLE.len() + typed.len() <= width {
-        vec![format!("{EXAMPLE}{typed}")]
-    } else if is_for_shell {
-        vec![fill(parts, EXAMPLE, CONTINUED, width - " \\".len()).join(" \\\n")]
+/// Wraps one example. A shell command gets backslashes, so that it still works when it's pasted. An example
+/// for interactive mode gets none, because that mode has no syntax for continuing a line.
+fn wrap_example(example: &str, width: usize) -> Vec<String> {
+    if EXAMPLE_INDENT.len() + example.len() <= width {
+        return vec![format!("{EXAMPLE_INDENT}{example}")];
+    }
+
+    let parts = split_before_options(example);
+    let is_for_shell = example.split(' ').take(2).any(|word| ["strongroom", "openssl"].contains(&word));
+    if is_for_shell {
+        vec![fill(parts, EXAMPLE_INDENT, CONTINUATION_INDENT, width - " \\".len()).join(" \\\n")]
     } else if parts.len() > 1 {
-        fill(parts, EXAMPLE, CONTINUED, width)
+        fill(parts, EXAMPLE_INDENT, CONTINUATION_INDENT, width)
     } else {
-        fill(typed.split(' '), EXAMPLE, EXAMPLE, width)
+        fill(example.split(' '), EXAMPLE_INDENT, EXAMPLE_INDENT, width)
     }
 }
 
@@ -98,7 +140,7 @@ mod tests {
     fn long_examples_are_broken_so_that_a_shell_reads_the_same() {
         let given = "Two\nexamples:\n  strongroom up     short\n  strongroom run --nodes 3 -- sh -c 'a --b'\n      one\n      two";
         let laid_out = "Two examples:\n  strongroom up\n      short\n  strongroom run --nodes 3 \\\n    -- sh -c 'a --b'\n      one two";
-        assert_eq!(text(given, 30), laid_out);
-        assert_eq!(text(given, 80), given.replacen('\n', " ", 1));
+        assert_eq!(wrap_text(given, 30), laid_out);
+        assert_eq!(wrap_text(given, 80), given.replacen('\n', " ", 1));
     }
 }

@@ -1,4 +1,6 @@
-//! The helps. Clap's own have no groups of commands, and don't break the lines of usages and examples.
+//! Renders the output of `--help`.
+//!
+//! Strongroom formats the help itself, to list commands in groups and to wrap long usage lines and examples.
 
 mod groups;
 mod layout;
@@ -13,15 +15,28 @@ use clap::{Arg, Command};
 
 use super::{examples, guess, subcommand_path};
 
-/// The width of a help, in columns.
+/// The width of the help, in columns.
 const WIDTH: usize = 80;
-/// What `man` leaves of 80 columns beside its margins.
+/// The width of a manual page's text: 80 columns minus the margins that `man` adds.
 const MANUAL_WIDTH: usize = 71;
-/// The longest name that has its explanation beside it.
-const LONGEST_NAME: usize = 28;
+/// The maximum length of a name whose description starts on the same line.
+const MAX_INLINE_NAME_LEN: usize = 28;
 
-/// Returns the help if the words asked for one, else clap's error about them, with a tip. Making the helps
-/// takes about ten times as long as parsing, so it happens only now.
+/// A command or an option in one of the help's lists.
+struct Entry {
+    name: String,
+    /// The paragraphs of the description. Each is a list of words or phrases, between which lines can break.
+    paragraphs: Vec<Vec<String>>,
+}
+
+/// A list of entries under a heading.
+type Section<'a> = (&'a str, Vec<Entry>);
+
+/// Improves an error from clap: a request for help gets Strongroom's layout, and an unknown command gets a
+/// tip.
+///
+/// Rendering the help of all commands takes about ten times as long as parsing, so it's done only here, after
+/// clap has found that help is needed.
 pub(crate) fn with_help_or_tip(
     error: clap::Error,
     definition: impl FnOnce() -> Command,
@@ -29,197 +44,250 @@ pub(crate) fn with_help_or_tip(
 ) -> clap::Error {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            with_helps(definition()).try_get_matches_from(words).err().unwrap_or(error)
+            with_rendered_help(definition()).try_get_matches_from(words).err().unwrap_or(error)
         }
         ErrorKind::InvalidSubcommand => {
-            let top = definition();
             let words: Vec<OsString> = words.into_iter().map(Into::into).collect();
-            let words =
-                words.iter().skip(usize::from(!top.is_no_binary_name_set())).filter_map(|word| word.to_str());
-            let unknown =
-                error.get(ContextKind::InvalidSubcommand).map(ToString::to_string).unwrap_or_default();
-            let group = subcommand_path(&top, words.take_while(|word| *word != unknown));
-            guess::with_tip(error, &top, &group)
+            with_unknown_command_tip(error, &definition(), &words)
         }
         _ => error,
     }
 }
 
-/// Gives a command and all commands in it their helps.
-fn with_helps(command: Command) -> Command {
-    fn attach(command: Command, is_top: bool) -> Command {
-        let mut command = command
-            .mut_subcommands(|inner| if inner.get_name() == "help" { inner } else { attach(inner, false) });
-        let help = render(&mut command, is_top);
-        command.override_help(help)
-    }
-    attach(with_groups(command), true)
-}
-
-/// Builds a command. Its options get their groups, and those that it has no use for are hidden.
+/// Returns the built definition of a command, with its options sorted into groups and the irrelevant ones
+/// hidden.
 pub(crate) fn with_groups(command: Command) -> Command {
     let mut command = arranged(command, WIDTH);
     command.build();
     command
 }
 
-/// Returns the definition of the command line with groups and examples, for the manual pages.
+/// Returns the definition of the command line with option groups and examples, for the manual pages.
 pub(crate) fn for_manuals() -> Command {
     arranged(super::command(), MANUAL_WIDTH)
 }
 
-fn arranged(command: Command, width: usize) -> Command {
-    fn arrange(command: Command, path: &str, global: &[Arg], width: usize) -> Command {
-        let command = command.mut_subcommands(|inner| {
-            let below = format!("{path} {}", inner.get_name());
-            arrange(inner, below.trim_start(), global, width)
+fn with_unknown_command_tip(error: clap::Error, root: &Command, words: &[OsString]) -> clap::Error {
+    let unknown = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string).unwrap_or_default();
+
+    // The lines of interactive mode don't start with the program's name.
+    let first_argument = if root.is_no_binary_name_set() { 0 } else { 1 };
+    let arguments = words.iter().skip(first_argument).filter_map(|word| word.to_str());
+    let parent = subcommand_path(root, arguments.take_while(|word| *word != unknown));
+
+    guess::with_tip(error, root, &parent)
+}
+
+/// Replaces clap's help with Strongroom's own, in a command and all of its subcommands.
+fn with_rendered_help(root: Command) -> Command {
+    fn attach(command: Command, is_root: bool) -> Command {
+        let mut command = command.mut_subcommands(|subcommand| {
+            if subcommand.get_name() == "help" { subcommand } else { attach(subcommand, false) }
         });
-        let after = command.get_after_help().map(ToString::to_string).or_else(|| examples::of(path));
-        let command = groups::arrange(command, path, global);
-        match after {
-            Some(after) => command.after_help(layout::text(&after, width)),
+        let help = render(&mut command, is_root);
+        command.override_help(help)
+    }
+
+    attach(with_groups(root), true)
+}
+
+/// Groups the options of a command and all of its subcommands, and adds their examples, wrapped to `width`.
+fn arranged(root: Command, width: usize) -> Command {
+    fn arrange(command: Command, path: &str, global_options: &[Arg], width: usize) -> Command {
+        let command = command.mut_subcommands(|subcommand| {
+            let subcommand_path = format!("{path} {}", subcommand.get_name());
+            arrange(subcommand, subcommand_path.trim_start(), global_options, width)
+        });
+
+        let after_help =
+            command.get_after_help().map(ToString::to_string).or_else(|| examples::for_command(path));
+        let command = groups::arrange(command, path, global_options);
+        match after_help {
+            Some(after_help) => command.after_help(layout::wrap_text(&after_help, width)),
             None => command,
         }
     }
-    let global: Vec<Arg> = command.get_arguments().filter(|option| option.is_global_set()).cloned().collect();
-    arrange(command, "", &global, width)
+
+    let global_options: Vec<Arg> =
+        root.get_arguments().filter(|option| option.is_global_set()).cloned().collect();
+    arrange(root, "", &global_options, width)
 }
 
-/// Returns the help of a command that is built.
-fn render(command: &mut Command, is_top: bool) -> String {
-    let mut parts = Vec::new();
-    // The top of interactive mode has only commands.
-    let has_options = !command.is_no_binary_name_set();
-    if has_options {
-        let about = command.get_long_about().or(command.get_about()).map(ToString::to_string);
-        parts.extend(about.map(|about| layout::text(&about, WIDTH)));
-        parts.push(usage(command));
+/// Renders the help of one command, whose definition must have been built.
+fn render(command: &mut Command, is_root: bool) -> String {
+    // The top-level help of interactive mode lists only the commands.
+    let is_interactive_root = command.is_no_binary_name_set();
+
+    let mut blocks = Vec::new();
+    if !is_interactive_root {
+        if let Some(about) = command.get_long_about().or(command.get_about()) {
+            blocks.push(layout::wrap_text(&about.to_string(), WIDTH));
+        }
+        blocks.push(render_usage(command));
     }
-    parts.extend(commands(command, is_top));
-    if has_options {
-        parts.extend(options(command));
+    blocks.extend(render_sections(&command_sections(command, is_root)));
+    if !is_interactive_root {
+        blocks.extend(render_sections(&option_sections(command)));
     }
-    parts.extend(command.get_after_help().map(ToString::to_string));
-    parts.join("\n\n")
+    blocks.extend(command.get_after_help().map(ToString::to_string));
+
+    blocks.join("\n\n")
 }
 
-fn usage(command: &mut Command) -> String {
+fn render_usage(command: &mut Command) -> String {
+    // The indentation aligns further usage lines with the first, which follows `Usage: `.
     const INDENT: &str = "       ";
+
     let usage = command.render_usage().to_string();
-    let ways = usage.trim_start_matches("Usage:").lines().flat_map(|way| {
-        layout::fill(layout::before_options(way.trim()), INDENT, &format!("{INDENT}    "), WIDTH)
-    });
-    format!("{} {}", heading("Usage"), ways.collect::<Vec<_>>().join("\n").trim_start())
-}
-
-fn commands(command: &Command, is_top: bool) -> Vec<String> {
-    let row = |inner: &Command| {
-        let about = match inner.get_name() {
-            "help" => "Print the help of a command".to_owned(),
-            _ => inner.get_about().map(ToString::to_string).unwrap_or_default(),
-        };
-        let aliases = inner.get_visible_aliases().map(|alias| format!("[also: {alias}]"));
-        (inner.get_name().to_owned(), vec![words(&about).into_iter().chain(aliases).collect()])
-    };
-    let named =
-        |names: &str| names.split(' ').filter_map(|name| command.find_subcommand(name)).map(row).collect();
-    match is_top {
-        true => lists(&groups::COMMANDS.map(|(heading, names)| (heading, named(names)))),
-        false => lists(&[("Commands", command.get_subcommands().map(row).collect())]),
+    let mut lines = Vec::new();
+    for synopsis in usage.trim_start_matches("Usage:").lines() {
+        let parts = layout::split_before_options(synopsis.trim());
+        lines.extend(layout::fill(parts, INDENT, &format!("{INDENT}    "), WIDTH));
     }
+    format!("{} {}", render_heading("Usage"), lines.join("\n").trim_start())
 }
 
-fn options(command: &Command) -> Vec<String> {
-    let mut all: Vec<(&str, Vec<Row>)> = vec![("Arguments", Vec::new()), (groups::OPTIONS, Vec::new())];
+/// Returns the lists of subcommands. Only the top level has more than one.
+fn command_sections(command: &Command, is_root: bool) -> Vec<Section<'static>> {
+    if !is_root {
+        return vec![("Commands", command.get_subcommands().map(Entry::for_command).collect())];
+    }
+
+    let sections = groups::COMMANDS.iter().map(|(heading, names)| {
+        let subcommands = names.split(' ').filter_map(|name| command.find_subcommand(name));
+        (*heading, subcommands.map(Entry::for_command).collect())
+    });
+    sections.collect()
+}
+
+/// Returns the lists of arguments and options, in the order in which their headings first occur.
+fn option_sections(command: &Command) -> Vec<Section<'_>> {
+    let mut sections = vec![("Arguments", Vec::new()), (groups::DEFAULT_HEADING, Vec::new())];
     for option in command.get_arguments().filter(|option| !option.is_hide_set()) {
         let heading = match option.get_id().as_str() {
             _ if option.is_positional() => "Arguments",
-            "help" | "version" => groups::COMMON,
-            _ => option.get_help_heading().unwrap_or(groups::OPTIONS),
+            "help" | "version" => groups::COMMON_HEADING,
+            _ => option.get_help_heading().unwrap_or(groups::DEFAULT_HEADING),
         };
-        match all.iter_mut().find(|(known, _)| *known == heading) {
-            Some((_, rows)) => rows.push(row_of(option)),
-            None => all.push((heading, vec![row_of(option)])),
+
+        let entry = Entry::for_option(option);
+        match sections.iter_mut().find(|(existing, _)| *existing == heading) {
+            Some((_, entries)) => entries.push(entry),
+            None => sections.push((heading, vec![entry])),
         }
     }
-    lists(&all)
+    sections
 }
 
-/// A name and the paragraphs that explain it. A line can end only between the parts of a paragraph.
-type Row = (String, Vec<Vec<String>>);
+/// Renders the sections that aren't empty. The descriptions in all of them start in the same column.
+fn render_sections(sections: &[Section<'_>]) -> Vec<String> {
+    let name_lengths = sections.iter().flat_map(|(_, entries)| entries).map(|entry| entry.name.len());
+    let name_width = name_lengths.filter(|length| *length <= MAX_INLINE_NAME_LEN).max().unwrap_or_default();
 
-fn row_of(option: &Arg) -> Row {
-    let name = match option.get_short() {
-        Some(short) => format!("-{short}, {option}"),
-        None => option.to_string(),
-    };
-    let help = match option.get_id().as_str() {
-        "help" => "Print this help".to_owned(),
-        _ => option.get_long_help().or(option.get_help()).map(ToString::to_string).unwrap_or_default(),
-    };
-    let help = help.replace("\n\n", ". ");
+    let mut rendered = Vec::new();
+    for (heading, entries) in sections.iter().filter(|(_, entries)| !entries.is_empty()) {
+        let body: String = entries.iter().map(|entry| entry.render(name_width)).collect();
+        rendered.push(render_heading(heading) + &body);
+    }
+    rendered
+}
 
-    // Some explanations end with a remark of their own.
-    let (text, remark) = help.split_at(help.find(" [").unwrap_or(help.len()));
-    let mut first: Vec<String> = text.split(' ').chain([remark.trim_start()]).map(str::to_owned).collect();
-    let mut further = Vec::new();
-    if option.get_action().takes_values() {
-        let defaults = option.get_default_values().iter().filter(|_| !option.is_hide_default_value_set());
-        first.extend(defaults.map(|default| format!("[default: {}]", default.display())));
-        let mut values = option.get_possible_values();
-        values.retain(|value| !value.is_hide_set());
-        if values.iter().any(|value| !help.contains(value.get_name())) {
-            further = values_of(&values);
-        }
+/// Renders a heading in clap's style. Clap strips the styling unless it prints to a terminal.
+fn render_heading(name: &str) -> String {
+    let style = *Styles::styled().get_header();
+    format!("{style}{name}:{style:#}")
+}
+
+impl Entry {
+    fn for_command(command: &Command) -> Self {
+        let about = match command.get_name() {
+            "help" => "Print the help of a command".to_owned(),
+            _ => command.get_about().map(ToString::to_string).unwrap_or_default(),
+        };
+
+        let mut summary = split_words(&about);
+        summary.extend(command.get_visible_aliases().map(|alias| format!("[also: {alias}]")));
+        Self { name: command.get_name().to_owned(), paragraphs: vec![summary] }
     }
 
-    first.extend(option.get_env().map(|name| format!("[environment: {}]", name.display())));
-    first
+    fn for_option(option: &Arg) -> Self {
+        let name = match option.get_short() {
+            Some(short) => format!("-{short}, {option}"),
+            None => option.to_string(),
+        };
+        let help = match option.get_id().as_str() {
+            "help" => "Print this help".to_owned(),
+            _ => option.get_long_help().or(option.get_help()).map(ToString::to_string).unwrap_or_default(),
+        };
+        let help = help.replace("\n\n", ". ");
+
+        // Some help texts end with a remark such as `[default: 2]`, which must stay on one line.
+        let (text, remark) = help.split_at(help.find(" [").unwrap_or(help.len()));
+        let mut summary = split_words(text);
+        summary.push(remark.trim_start().to_owned());
+        summary.extend(generated_remarks(option));
+
+        let mut paragraphs = vec![summary];
+        paragraphs.extend(describe_values(option, &help).iter().map(|paragraph| split_words(paragraph)));
+        Self { name, paragraphs }
+    }
+
+    /// Renders the entry after a line break. If its name is longer than `name_width`, the description starts
+    /// on a line of its own.
+    fn render(&self, name_width: usize) -> String {
+        let indent = " ".repeat(name_width + 4);
+        let mut lines = Vec::new();
+        for paragraph in &self.paragraphs {
+            let parts = paragraph.iter().map(String::as_str).filter(|part| !part.is_empty());
+            lines.extend(layout::fill(parts, &indent, &indent, WIDTH));
+        }
+        let description = lines.join("\n");
+
+        let name = &self.name;
+        let style = *Styles::styled().get_literal();
+        if name.len() > name_width {
+            return format!("\n  {style}{name}{style:#}\n{description}");
+        }
+
+        // The name takes the place of the start of the first line's indentation.
+        format!("\n  {style}{name}{style:#}{}", description.get(name.len() + 2..).unwrap_or_default())
+    }
+}
+
+/// Returns the bracketed remarks about an option's default values, environment variable and aliases.
+fn generated_remarks(option: &Arg) -> Vec<String> {
+    let mut remarks = Vec::new();
+    if option.get_action().takes_values() && !option.is_hide_default_value_set() {
+        remarks.extend(
+            option.get_default_values().iter().map(|value| format!("[default: {}]", value.display())),
+        );
+    }
+    remarks.extend(option.get_env().map(|name| format!("[environment: {}]", name.display())));
+    remarks
         .extend(option.get_visible_aliases().into_iter().flatten().map(|alias| format!("[also: --{alias}]")));
-    (name, [first].into_iter().chain(further.iter().map(|text| words(text))).collect())
+    remarks
 }
 
-/// Returns a paragraph for each value if they have explanations, else one for all.
-fn values_of(values: &[PossibleValue]) -> Vec<String> {
-    let explained = values.iter().map(|value| Some(format!("{}: {}", value.get_name(), value.get_help()?)));
-    explained.collect::<Option<_>>().unwrap_or_else(|| {
-        vec![format!("Values: {}", values.iter().map(PossibleValue::get_name).collect::<Vec<_>>().join(", "))]
+/// Returns the paragraphs that list an option's possible values, unless `help` already mentions all of them.
+fn describe_values(option: &Arg, help: &str) -> Vec<String> {
+    let mut values = option.get_possible_values();
+    values.retain(|value| !value.is_hide_set());
+    if !option.get_action().takes_values() || values.iter().all(|value| help.contains(value.get_name())) {
+        return Vec::new();
+    }
+
+    // Each value gets a paragraph if all values have a description. Otherwise one paragraph lists their
+    // names.
+    let described: Option<Vec<String>> =
+        values.iter().map(|value| Some(format!("{}: {}", value.get_name(), value.get_help()?))).collect();
+    described.unwrap_or_else(|| {
+        let names: Vec<&str> = values.iter().map(PossibleValue::get_name).collect();
+        vec![format!("Values: {}", names.join(", "))]
     })
 }
 
-fn words(text: &str) -> Vec<String> {
+fn split_words(text: &str) -> Vec<String> {
     text.split(' ').map(str::to_owned).collect()
-}
-
-/// Formats the lists that have rows. All explanations begin in the same column.
-fn lists(lists: &[(&str, Vec<Row>)]) -> Vec<String> {
-    let names = lists.iter().flat_map(|(_, rows)| rows).map(|(name, _)| name.len());
-    let longest = names.filter(|length| *length <= LONGEST_NAME).max().unwrap_or_default();
-    let indent = " ".repeat(longest + 4);
-    let style = *Styles::styled().get_literal();
-    let format = |(name, paragraphs): &Row| {
-        let lines = paragraphs.iter().flat_map(|parts| {
-            layout::fill(
-                parts.iter().map(String::as_str).filter(|part| !part.is_empty()),
-                &indent,
-                &indent,
-                WIDTH,
-            )
-        });
-        let text = lines.collect::<Vec<_>>().join("\n");
-        match name.len() <= longest {
-            true => format!("\n  {style}{name}{style:#}{}", text.get(name.len() + 2..).unwrap_or_default()),
-            false => format!("\n  {style}{name}{style:#}\n{text}"),
-        }
-    };
-    let filled = lists.iter().filter(|(_, rows)| !rows.is_empty());
-    filled.map(|(name, rows)| heading(name) + &rows.iter().map(format).collect::<String>()).collect()
-}
-
-/// Returns a heading in clap's style, which clap removes unless it prints to a terminal.
-fn heading(name: &str) -> String {
-    let style = *Styles::styled().get_header();
-    format!("{style}{name}:{style:#}")
 }
 
 #[cfg(test)]
@@ -229,7 +297,7 @@ mod tests {
 
     /// Returns each command with its help, as `--help` prints it.
     fn all() -> Vec<(Command, String)> {
-        let mut waiting = vec![with_helps(args::command())];
+        let mut waiting = vec![with_rendered_help(args::command())];
         let mut all = Vec::new();
         while let Some(mut command) = waiting.pop() {
             waiting.extend(command.get_subcommands().filter(|inner| inner.get_name() != "help").cloned());
@@ -245,7 +313,7 @@ mod tests {
         for (command, help) in all() {
             assert!(help.is_ascii() && help.lines().all(|line| line.len() <= 80), "{help}");
             let options = command.get_arguments().filter(|option| !option.is_hide_set());
-            let names = options.map(|option| row_of(option).0);
+            let names = options.map(|option| Entry::for_option(option).name);
             for name in names.chain(command.get_subcommands().map(|inner| format!("{} ", inner.get_name()))) {
                 assert!(help.contains(&format!("\n  {name}")), "{name} is in no group of:\n{help}");
             }
@@ -270,7 +338,7 @@ mod tests {
             "strongroom fault node cut",
         ] {
             let words = path.split(' ').chain(["--help"]);
-            let help = with_helps(args::command()).try_get_matches_from(words).unwrap_err();
+            let help = with_rendered_help(args::command()).try_get_matches_from(words).unwrap_err();
             insta::assert_snapshot!(path.replace(' ', "_"), help);
         }
     }

@@ -1,4 +1,5 @@
-//! Generates the table of commands in `docs/reference/command-line.md`.
+//! A test that generates the table of commands in `docs/reference/command-line.md`, and fails if the table is
+//! out of date.
 
 #[path = "../../../../../tests/support/generated.rs"]
 mod generated;
@@ -10,7 +11,8 @@ use clap::Command;
 use super::groups::COMMANDS;
 use crate::args;
 
-/// The page that explains a command, if that isn't `docs/reference/command-line.md` itself.
+/// The page that the table links to for each command. Commands that aren't listed are explained in
+/// `docs/reference/command-line.md` itself.
 const PAGES: [(&str, &str); 22] = [
     ("audit", "reference/audit-log.md"),
     ("backup", "guides/backups.md"),
@@ -40,6 +42,7 @@ const PAGES: [(&str, &str); 22] = [
 fn table_of_commands_is_current() {
     let top = args::command();
     let mut table = "| command | purpose | subcommands |\n|---|---|---|\n".to_owned();
+
     let names = COMMANDS.iter().flat_map(|(_, names)| names.split(' '));
     for command in names.filter_map(|name| top.find_subcommand(name)) {
         let name = match PAGES.iter().find(|(name, _)| *name == command.get_name()) {
@@ -49,19 +52,23 @@ fn table_of_commands_is_current() {
         let purpose = command.get_about().expect("each command has a summary");
         writeln!(table, "| {name} | {purpose} | {} |", subcommands(command)).unwrap();
     }
+
     generated::assert_current("reference/command-line.md", &table);
 }
 
-/// Lists the subcommands of a command, each with its own in parentheses.
+/// Lists the visible subcommands of a command in Markdown. Nested subcommands follow their parent in
+/// parentheses.
 fn subcommands(command: &Command) -> String {
-    let visible =
-        command.get_subcommands().filter(|inner| !inner.is_hide_set() && inner.get_name() != "help");
-    let entry = |inner: &Command| {
-        let names = inner.get_name_and_visible_aliases().join("` or `");
-        match subcommands(inner).as_str() {
-            "" => format!("`{names}`"),
-            nested => format!("`{names}` ({nested})"),
-        }
-    };
-    visible.map(entry).collect::<Vec<_>>().join(", ")
+    let visible = command
+        .get_subcommands()
+        .filter(|subcommand| !subcommand.is_hide_set() && subcommand.get_name() != "help");
+    visible.map(describe_subcommand).collect::<Vec<_>>().join(", ")
+}
+
+fn describe_subcommand(command: &Command) -> String {
+    let names = command.get_name_and_visible_aliases().join("` or `");
+    match subcommands(command).as_str() {
+        "" => format!("`{names}`"),
+        nested => format!("`{names}` ({nested})"),
+    }
 }

@@ -26,9 +26,8 @@ pub(crate) enum KeyTypeClass {
 }
 
 impl KeyTypeClass {
-    /// Returns a parser for a command that takes only public and private keys. The help doesn't list the
-    /// secret key types. They still parse, so that the command can reject them with a message that names the
-    /// right value.
+    /// Returns a parser for `key import pem`, which takes only public and private keys. The help doesn't list
+    /// the secret key types. They still parse, so that the command can refer the user to `key import file`.
     pub(super) fn asymmetric_parser() -> impl TypedValueParser<Value = Self> {
         let values = Self::value_variants()
             .iter()

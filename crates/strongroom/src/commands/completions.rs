@@ -45,7 +45,7 @@ fn answer(shell: Shell) -> String {
             Candidates::Words(words) => ("words", words),
             Candidates::Prefixes(words) => ("beginnings", words),
             Candidates::Files => ("files", Vec::new()),
-            Candidates::Directories => ("folders", Vec::new()),
+            Candidates::Folders => ("folders", Vec::new()),
             Candidates::Programs => ("programs", Vec::new()),
         };
     // Zsh and fish quote what they insert. Bash inserts it as it is.

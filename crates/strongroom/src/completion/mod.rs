@@ -26,7 +26,7 @@ pub(crate) enum Candidates {
     /// File names, which the shell or the line editor completes by itself.
     Files,
     /// Directory names, which the shell or the line editor completes by itself.
-    Directories,
+    Folders,
     /// Program names, which the shell or the line editor completes by itself.
     Programs,
 }

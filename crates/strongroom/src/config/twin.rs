@@ -88,7 +88,7 @@ pub(crate) fn describe_all(home: &Home) -> Twins {
     twins.collect()
 }
 
-/// Loads a twin from its entry in [`Twins`]. This fails exactly if the PKCS#11 module would fail to load the
+/// Loads a twin from its entry in [`Twins`]. This fails if the PKCS#11 module would fail to load the
 /// twin.
 pub(crate) fn load_described(description: &Value) -> Result<Twin, CliError> {
     let path = Path::new(description["file"].as_str().unwrap_or_default());

@@ -40,7 +40,7 @@ impl Completer for CommandCompleter {
         let (candidates, suffix) = match completion {
             Candidates::Words(candidates) => (candidates, " "),
             Candidates::Prefixes(candidates) => (candidates, ""),
-            Candidates::Files | Candidates::Directories | Candidates::Programs => {
+            Candidates::Files | Candidates::Folders | Candidates::Programs => {
                 return self.files.complete(line, cursor, context);
             }
         };

@@ -5,15 +5,15 @@
 
 #![forbid(unsafe_code)]
 
-mod answer;
 mod constraints;
 pub mod errors;
 mod model;
+mod next_token;
 pub mod resources;
+mod response;
 mod service;
 pub mod shapes;
-mod tokens;
 
-pub use answer::{Output, answer};
 pub use resources::RECORD_KINDS;
+pub use response::{Output, answer};
 pub use service::{API, OPERATIONS, unserved};

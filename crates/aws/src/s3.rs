@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use strongroom_http::{HeaderMap, HttpRequest, HttpResponse};
 
-use crate::xml::{code, element};
+use crate::protocol::xml::{code, element};
 use crate::{Api, Exception, Timestamp};
 
 /// The names of the API.

@@ -2,7 +2,9 @@
 
 use serde_json::Value;
 
-use crate::{Api, Caller, Exception, Identity, Operation, Protocol, Service, foreign, shown, xml};
+use crate::protocol::xml;
+use crate::server::unsupported as foreign;
+use crate::{Api, Caller, Exception, Identity, Operation, Protocol, Service, shown};
 
 pub(crate) static API: Api = Api {
     name: "sts",

@@ -5,7 +5,7 @@ use strongroom_aws::{Caller, Exception};
 use strongroom_model::BackupInfo;
 
 use super::data_plane::DataPlaneError;
-use super::names::{hex_id, id};
+use super::random_ids::{hex_id, id};
 use super::records::{ClusterRecord, Kind, Owner};
 use super::stored::{Resources, save_cluster};
 use super::tags::checked;

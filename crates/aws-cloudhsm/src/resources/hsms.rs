@@ -9,7 +9,7 @@ use strongroom_model::Quirk;
 use super::ResourceManager;
 use super::clusters::wrong_state;
 use super::config::MAX_HSMS_OF_CLUSTER;
-use super::names::{hex_id, id};
+use super::random_ids::{hex_id, id};
 use super::records::{ClusterRecord, HsmRecord, Owner};
 use super::stored::{Attempt, Resources, save_cluster};
 use super::views::hsm_view;

@@ -12,14 +12,14 @@ mod creation;
 mod data_plane;
 mod hsms;
 mod machines;
-mod names;
 mod network;
 mod pages;
-mod policies;
 mod policy;
+mod random_ids;
 mod reconcile;
 mod records;
 mod restored;
+mod sharing;
 mod stored;
 mod tags;
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use strongroom_aws::Exception;
 
-use super::names::hex_id_of;
+use super::random_ids::hex_id_of;
 use super::records::Owner;
 use super::stored::Resources;
 use crate::errors;

@@ -4,7 +4,7 @@ use strongroom_aws::Exception;
 
 use super::ResourceManager;
 use super::data_plane::PlacedNode;
-use super::names::{hex_id, id};
+use super::random_ids::{hex_id, id};
 use super::records::{ClusterRecord, HsmRecord};
 use super::stored::{Entry, save};
 use crate::shapes::{AvailabilityZone, ClusterState, HsmState};

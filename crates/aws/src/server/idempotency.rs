@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use strongroom_http::{HeaderMap, HttpRequest};
 
-use crate::front::ApiResponse;
+use crate::server::dispatcher::ApiResponse;
 use crate::{Caller, Exception};
 
 /// How long responses are stored. Clients give up after about a minute.

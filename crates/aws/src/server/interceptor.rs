@@ -7,7 +7,7 @@ use serde_json::Value;
 use strongroom_http::{Delay, HttpRequest};
 use strongroom_model::UnusualAnswer;
 
-use crate::idempotency::{invocation_id, is_repeated};
+use crate::server::idempotency::{invocation_id, is_repeated};
 use crate::{Api, Caller, Exception, Operation, Service};
 
 /// The members that name the resource of a call. The first that a request has counts.

@@ -4,7 +4,7 @@ use base64ct::{Base64, Encoding};
 use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
-use crate::violations::{Violation, Violations, exceeded};
+use crate::model::violations::{Violation, Violations, exceeded};
 use crate::{MAX_FILTER_VALUES, MAX_FILTERS, Member, Shape, Text, shown};
 
 /// Checks the members of an input. Removes unknown members and those without a value, and converts texts that

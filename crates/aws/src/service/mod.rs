@@ -1,11 +1,21 @@
 //! The interface between the server and one API.
 
+pub(crate) mod call_counts;
+pub(crate) mod hosted;
+mod operations;
+pub mod paging;
+pub mod stored;
+pub mod tags;
+pub(crate) mod unavailable;
+pub(crate) mod worker;
+
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use strongroom_http::{HttpRequest, HttpResponse};
 
-use crate::interceptor::named_resources;
-use crate::{Access, CallCounts, Caller, Exception, Member, Protocol, check, shown};
+use crate::model::validation as check;
+use crate::server::interceptor::named_resources;
+use crate::{Access, CallCounts, Caller, Exception, Member, Protocol, shown};
 
 /// The names of an API.
 #[derive(Debug)]

@@ -11,11 +11,12 @@ use serde_json::Value;
 use strongroom_http::{HeaderMap, HttpRequest, HttpResponse, Reply};
 use strongroom_model::UnusualAnswer;
 
-use crate::access::Access;
-use crate::idempotency::{Attempt, ResponseCache};
-use crate::interceptor::{ApiCall, Delivery, Interception, Interceptor, resource};
+use crate::auth::access::Access;
+use crate::server::idempotency::{Attempt, ResponseCache};
+use crate::server::interceptor::{ApiCall, Delivery, Interception, Interceptor, resource};
+use crate::server::unsupported as foreign;
 use crate::sts::Sts;
-use crate::{Api, Caller, Exception, Operation, Protocol, Service, foreign};
+use crate::{Api, Caller, Exception, Operation, Protocol, Service};
 
 /// A response.
 #[derive(Debug, Clone)]

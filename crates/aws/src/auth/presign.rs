@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::parameters::{Parameters, SIGNATURE};
+use crate::protocol::parameters::{Parameters, SIGNATURE};
 use crate::signature::{ALGORITHM, Signed, TERMINATOR};
 use crate::{Secret, Timestamp};
 

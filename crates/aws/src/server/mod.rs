@@ -1,5 +1,10 @@
 //! The HTTP server of the APIs.
 
+pub(crate) mod dispatcher;
+pub(crate) mod idempotency;
+pub(crate) mod interceptor;
+pub(crate) mod unsupported;
+
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -7,9 +12,9 @@ use std::sync::Arc;
 use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, HttpResponse, Reply, Server, Tls};
 use thiserror::Error;
 
-use crate::access::Access;
+use crate::auth::access::Access;
 use crate::config::ApiConfig;
-use crate::front::{Front, refused, request_id};
+use crate::server::dispatcher::{Front, refused, request_id};
 use crate::{Exception, Interceptor, Protocol, Service};
 
 pub use strongroom_http::{Limits, MAX_BODY};

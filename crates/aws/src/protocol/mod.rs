@@ -1,5 +1,8 @@
 //! The protocols: AWS JSON 1.1, Smithy RPC v2 with CBOR, and AWS query for STS.
 
+pub(crate) mod parameters;
+pub(crate) mod xml;
+
 use std::borrow::Cow;
 
 use base64ct::{Base64, Encoding};
@@ -10,8 +13,8 @@ use serde::Serialize;
 use serde_json::{Map, Number, Value};
 use strongroom_http::HttpRequest;
 
-use crate::parameters::Parameters;
-use crate::{Api, Exception, Member, Shape, xml};
+use crate::protocol::parameters::Parameters;
+use crate::{Api, Exception, Member, Shape};
 
 /// A wire protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -283,7 +286,7 @@ pub fn echoed(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::check;
+    use crate::model::validation::check;
     use crate::optional;
 
     const INPUT: &[Member] = &[optional("B", Shape::Bytes(1, 9)), optional("T", Shape::Choice(&["YQ=="]))];

@@ -3,9 +3,9 @@
 
 use strongroom_http::{HeaderMap, HttpResponse};
 
-use crate::front::{refused, target};
-use crate::parameters::Parameters;
-use crate::scope::Authorization;
+use crate::auth::authorization::Authorization;
+use crate::protocol::parameters::Parameters;
+use crate::server::dispatcher::{refused, target};
 use crate::{Api, Exception, Protocol, request_id, s3, shown, sts};
 
 /// The services beside S3 that answer in XML, although their requests are no forms.

@@ -1,6 +1,8 @@
 //! The keys of a service in a cluster. KMS, Private CA and the XKS proxy use them as any application would,
 //! and find them by label, among the keys that their crypto user owns.
 
+pub mod key_generation;
+
 use std::sync::Arc;
 
 use parking_lot::Mutex;

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 
 use regex::Regex;
 
-use crate::violations::exceeded;
+use crate::model::violations::exceeded;
 
 /// A constraint on a text: its length and its pattern.
 pub struct Text {

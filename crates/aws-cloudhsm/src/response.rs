@@ -9,7 +9,7 @@ use serde_json::Value;
 use strongroom_aws::{Caller, Exception, Protocol};
 
 use crate::shapes::*;
-use crate::{errors, tokens};
+use crate::{errors, next_token as tokens};
 
 /// What an operation returns.
 pub trait Output {

@@ -2,8 +2,8 @@
 
 use strongroom_http::HttpRequest;
 
-use crate::parameters::Parameters;
-use crate::scope::Authorization;
+use crate::auth::authorization::Authorization;
+use crate::protocol::parameters::Parameters;
 use crate::signature::{Signed, UNSIGNED_PAYLOAD};
 
 /// Returns the correct signature of a request, in hexadecimal.

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use crate::parameters::{Parameters, SIGNATURE};
+use crate::protocol::parameters::{Parameters, SIGNATURE};
 use crate::signature::{ALGORITHM, TERMINATOR};
 
 /// Who signed a request and how, which isn't verified yet.

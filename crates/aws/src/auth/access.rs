@@ -6,11 +6,11 @@ use strongroom_http::HttpRequest;
 use strongroom_model::{AwsService, DateTime};
 use subtle::ConstantTimeEq;
 
+use crate::auth::authorization::Authorization;
+use crate::auth::expected_signature::signature;
 use crate::caller::Origin;
 use crate::config::{ApiConfig, Credential};
-use crate::expected_signature::signature;
-use crate::parameters::Parameters;
-use crate::scope::Authorization;
+use crate::protocol::parameters::Parameters;
 use crate::{AccountId, Api, Caller, Exception, Identity, Region, Timestamp, s3, sts};
 
 /// The greatest difference between a request's time and the daemon's, in seconds.

@@ -1,0 +1,7 @@
+//! Timestamps with their text and wire formats, and the clock from which the services read the time.
+
+mod clock;
+mod timestamp;
+
+pub use clock::{Clock, SystemClock, lasts};
+pub use timestamp::{DAY, Timestamp, wire};

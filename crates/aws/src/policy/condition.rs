@@ -1,4 +1,5 @@
-//! Conditions of statements (AWS IAM User Guide, "IAM JSON policy elements: Condition operators":
+//! Parses and evaluates the conditions of a statement (AWS IAM User Guide, "IAM JSON policy elements:
+//! Condition operators":
 //! <https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_elements_condition_operators.html>).
 
 use std::net::IpAddr;
@@ -6,42 +7,44 @@ use std::net::IpAddr;
 use base64ct::{Base64, Encoding};
 use serde_json::Value;
 
+use super::error::SyntaxError;
 use super::pattern::Pattern;
 use super::{ConditionKey, Facts};
 use crate::Timestamp;
 
-/// A condition on one key.
+/// A test of one condition key.
 #[derive(Debug)]
 pub(super) struct Condition {
-    /// As the policy has it.
+    /// The condition key, spelled as in the policy.
     key: String,
     operator: Operator,
-    /// Whether the condition also holds for requests without the key.
+    /// Whether the operator ends with `IfExists`, so that the condition holds for requests without the key.
     if_exists: bool,
     quantifier: Quantifier,
+    /// The values in the policy, with which the request's values are compared.
     values: Vec<String>,
-    /// Whether values can have variables.
+    /// Whether `${...}` in the values is a policy variable, which depends on the policy's version.
     has_variables: bool,
 }
 
-/// Which values of the request must fit.
+/// Which of the request's values for a key must satisfy the operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Quantifier {
-    /// The only one.
-    One,
-    All,
-    Any,
+    /// The operator has no prefix, and is meant for a key with a single value.
+    Single,
+    ForAllValues,
+    ForAnyValue,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Operator {
-    compare: Compare,
-    /// Whether it holds if no value fits.
+    comparison: Comparison,
+    /// Whether the operator requires that none of the policy's values match, as `StringNotEquals` does.
     is_negated: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Compare {
+enum Comparison {
     Text,
     TextIgnoringCase,
     Pattern,
@@ -51,6 +54,7 @@ enum Compare {
     Date(Order),
     Boolean,
     Address,
+    /// The operator `Null`, which tests whether the key is absent instead of comparing values.
     Absent,
 }
 
@@ -63,48 +67,170 @@ enum Order {
     GreaterOrEqual,
 }
 
-/// Reads the conditions of a statement. All of them must hold.
-pub(super) fn read_all(condition: &Value, has_variables: bool) -> Result<Vec<Condition>, String> {
-    let shape = || "has a Condition that isn't {\"OPERATOR\": {\"KEY\": VALUE}}".to_owned();
+/// Parses the `Condition` element of a statement. The statement applies only if all returned conditions hold.
+pub(super) fn parse_all(element: &Value, has_variables: bool) -> Result<Vec<Condition>, SyntaxError> {
     let mut conditions = Vec::new();
-    for (operator, keys) in condition.as_object().ok_or_else(shape)? {
-        for (key, values) in keys.as_object().ok_or_else(shape)? {
-            conditions.push(read(operator, key, values, has_variables)?);
+    for (operator, keys) in element.as_object().ok_or(SyntaxError::MalformedCondition)? {
+        for (key, values) in keys.as_object().ok_or(SyntaxError::MalformedCondition)? {
+            conditions.push(Condition::parse(operator, key, values, has_variables)?);
         }
     }
     Ok(conditions)
 }
 
-fn read(operator: &str, key: &str, values: &Value, has_variables: bool) -> Result<Condition, String> {
-    let unknown =
-        || format!("has the unknown operator {operator:?} in a Condition: use one such as StringEquals");
-    let (quantifier, name) = match operator.split_once(':') {
-        None => (Quantifier::One, operator),
-        Some(("ForAllValues", name)) => (Quantifier::All, name),
-        Some(("ForAnyValue", name)) => (Quantifier::Any, name),
-        Some(_) => return Err(unknown()),
-    };
-    let (name, if_exists) = name.strip_suffix("IfExists").map_or((name, false), |name| (name, true));
-    let operator = Operator::named(name).ok_or_else(unknown)?;
-    let values = match values {
-        Value::Array(values) => values.iter().map(text).collect::<Option<Vec<_>>>(),
-        value => text(value).map(|value| vec![value]),
-    };
-    let values = values.ok_or_else(|| {
-        format!("has a Condition on {key:?} whose value isn't a string or a list of strings")
-    })?;
-    if let Compare::Date(_) = operator.compare
-        && let Some(wrong) =
-            values.iter().find(|value| !value.contains("${") && Timestamp::read(value).is_none())
-    {
-        return Err(format!(
-            "has the invalid time {wrong:?} in a Condition: write it as 2026-12-31T23:59:59Z"
-        ));
+impl Condition {
+    fn parse(
+        full_operator: &str,
+        key: &str,
+        values: &Value,
+        has_variables: bool,
+    ) -> Result<Self, SyntaxError> {
+        let (quantifier, name) = match full_operator.split_once(':') {
+            None => (Quantifier::Single, full_operator),
+            Some(("ForAllValues", name)) => (Quantifier::ForAllValues, name),
+            Some(("ForAnyValue", name)) => (Quantifier::ForAnyValue, name),
+            Some(_) => return Err(SyntaxError::UnknownOperator(full_operator.to_owned())),
+        };
+        let if_exists = name.ends_with("IfExists");
+        let operator = Operator::from_name(name.strip_suffix("IfExists").unwrap_or(name))
+            .ok_or_else(|| SyntaxError::UnknownOperator(full_operator.to_owned()))?;
+
+        let values: Option<Vec<_>> = match values {
+            Value::Array(values) => values.iter().map(scalar_to_string).collect(),
+            value => scalar_to_string(value).map(|value| vec![value]),
+        };
+        let values = values.ok_or_else(|| SyntaxError::InvalidConditionValue(key.to_owned()))?;
+
+        // A time with a policy variable can be checked only when a request is evaluated.
+        if let Comparison::Date(_) = operator.comparison
+            && let Some(invalid) =
+                values.iter().find(|value| !value.contains("${") && Timestamp::read(value).is_none())
+        {
+            return Err(SyntaxError::InvalidTime(invalid.clone()));
+        }
+
+        Ok(Self { key: key.to_owned(), operator, if_exists, quantifier, values, has_variables })
     }
-    Ok(Condition { key: key.to_owned(), operator, if_exists, quantifier, values, has_variables })
+
+    /// Describes the key that the condition tests. `statement` is the name of the condition's statement.
+    pub(super) fn key<'a>(&'a self, statement: &'a str) -> ConditionKey<'a> {
+        ConditionKey { name: &self.key, statement, is_for_all: self.quantifier == Quantifier::ForAllValues }
+    }
+
+    pub(super) fn holds(&self, context: Facts<'_>) -> bool {
+        let actual = request_values(context, &self.key);
+        if self.operator.comparison == Comparison::Absent {
+            let must_be_absent = self.values.iter().any(|value| value.eq_ignore_ascii_case("true"));
+            return actual.is_none() == must_be_absent;
+        }
+
+        let expected = self.patterns(context);
+        let Some(actual) = actual else {
+            return match self.quantifier {
+                Quantifier::Single => self.if_exists || self.operator.is_negated,
+                Quantifier::ForAllValues => true,
+                Quantifier::ForAnyValue => self.if_exists,
+            };
+        };
+
+        if self.quantifier == Quantifier::ForAllValues {
+            actual.iter().all(|value| self.operator.accepts(value, &expected))
+        } else {
+            actual.iter().any(|value| self.operator.accepts(value, &expected))
+        }
+    }
+
+    /// Returns the policy's values with their variables substituted. A value whose variable is missing from
+    /// the request matches nothing, and is left out.
+    fn patterns(&self, context: Facts<'_>) -> Vec<Pattern> {
+        if !self.has_variables {
+            return self.values.iter().map(|value| Pattern::new(value)).collect();
+        }
+
+        self.values
+            .iter()
+            .filter_map(|value| {
+                Pattern::with_variables(value, |name| request_values(context, name)?.into_iter().next())
+            })
+            .collect()
+    }
 }
 
-fn text(value: &Value) -> Option<String> {
+impl Operator {
+    fn from_name(name: &str) -> Option<Self> {
+        let (comparison, is_negated) = match name {
+            "StringEquals" => (Comparison::Text, false),
+            "StringNotEquals" => (Comparison::Text, true),
+            "StringEqualsIgnoreCase" => (Comparison::TextIgnoringCase, false),
+            "StringNotEqualsIgnoreCase" => (Comparison::TextIgnoringCase, true),
+            "StringLike" => (Comparison::Pattern, false),
+            "StringNotLike" => (Comparison::Pattern, true),
+            "ArnLike" | "ArnEquals" => (Comparison::Arn, false),
+            "ArnNotLike" | "ArnNotEquals" => (Comparison::Arn, true),
+            "BinaryEquals" => (Comparison::Bytes, false),
+            "NumericEquals" => (Comparison::Number(Order::Equal), false),
+            "NumericNotEquals" => (Comparison::Number(Order::Equal), true),
+            "NumericLessThan" => (Comparison::Number(Order::Less), false),
+            "NumericLessThanEquals" => (Comparison::Number(Order::LessOrEqual), false),
+            "NumericGreaterThan" => (Comparison::Number(Order::Greater), false),
+            "NumericGreaterThanEquals" => (Comparison::Number(Order::GreaterOrEqual), false),
+            "DateEquals" => (Comparison::Date(Order::Equal), false),
+            "DateNotEquals" => (Comparison::Date(Order::Equal), true),
+            "DateLessThan" => (Comparison::Date(Order::Less), false),
+            "DateLessThanEquals" => (Comparison::Date(Order::LessOrEqual), false),
+            "DateGreaterThan" => (Comparison::Date(Order::Greater), false),
+            "DateGreaterThanEquals" => (Comparison::Date(Order::GreaterOrEqual), false),
+            "Bool" => (Comparison::Boolean, false),
+            "IpAddress" => (Comparison::Address, false),
+            "NotIpAddress" => (Comparison::Address, true),
+            "Null" => (Comparison::Absent, false),
+            _ => return None,
+        };
+        Some(Self { comparison, is_negated })
+    }
+
+    /// Returns whether one value of the request satisfies the operator, given the policy's values.
+    fn accepts(self, actual: &str, expected: &[Pattern]) -> bool {
+        expected.iter().any(|pattern| self.comparison.holds(actual, pattern)) != self.is_negated
+    }
+}
+
+impl Comparison {
+    fn holds(self, actual: &str, expected: &Pattern) -> bool {
+        match self {
+            Self::Pattern => expected.matches(actual),
+            Self::Arn => expected.matches_arn(actual),
+            Self::Text => actual == expected.text(),
+            Self::TextIgnoringCase | Self::Boolean => actual.eq_ignore_ascii_case(&expected.text()),
+            Self::Bytes => Base64::decode_vec(&expected.text()).is_ok_and(|bytes| bytes == actual.as_bytes()),
+            Self::Number(order) => order.holds(actual.parse::<f64>().ok(), expected.text().parse().ok()),
+            Self::Date(order) => order.holds(Timestamp::read(actual), Timestamp::read(&expected.text())),
+            Self::Address => is_in_network(actual, &expected.text()),
+            Self::Absent => false,
+        }
+    }
+}
+
+impl Order {
+    /// Compares two parsed values. The result is `false` if either value couldn't be parsed.
+    fn holds<T: PartialOrd>(self, actual: Option<T>, expected: Option<T>) -> bool {
+        let Some((actual, expected)) = actual.zip(expected) else { return false };
+        match self {
+            Self::Equal => actual == expected,
+            Self::Less => actual < expected,
+            Self::LessOrEqual => actual <= expected,
+            Self::Greater => actual > expected,
+            Self::GreaterOrEqual => actual >= expected,
+        }
+    }
+}
+
+/// Returns the request's values for a condition key in any letter case, or `None` if there are no values.
+fn request_values(context: Facts<'_>, key: &str) -> Option<Vec<String>> {
+    context(&key.to_ascii_lowercase()).filter(|values| !values.is_empty())
+}
+
+fn scalar_to_string(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
         Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
@@ -112,124 +238,26 @@ fn text(value: &Value) -> Option<String> {
     }
 }
 
-impl Operator {
-    fn named(name: &str) -> Option<Self> {
-        let (compare, is_negated) = match name {
-            "StringEquals" => (Compare::Text, false),
-            "StringNotEquals" => (Compare::Text, true),
-            "StringEqualsIgnoreCase" => (Compare::TextIgnoringCase, false),
-            "StringNotEqualsIgnoreCase" => (Compare::TextIgnoringCase, true),
-            "StringLike" => (Compare::Pattern, false),
-            "StringNotLike" => (Compare::Pattern, true),
-            "ArnLike" | "ArnEquals" => (Compare::Arn, false),
-            "ArnNotLike" | "ArnNotEquals" => (Compare::Arn, true),
-            "BinaryEquals" => (Compare::Bytes, false),
-            "NumericEquals" => (Compare::Number(Order::Equal), false),
-            "NumericNotEquals" => (Compare::Number(Order::Equal), true),
-            "NumericLessThan" => (Compare::Number(Order::Less), false),
-            "NumericLessThanEquals" => (Compare::Number(Order::LessOrEqual), false),
-            "NumericGreaterThan" => (Compare::Number(Order::Greater), false),
-            "NumericGreaterThanEquals" => (Compare::Number(Order::GreaterOrEqual), false),
-            "DateEquals" => (Compare::Date(Order::Equal), false),
-            "DateNotEquals" => (Compare::Date(Order::Equal), true),
-            "DateLessThan" => (Compare::Date(Order::Less), false),
-            "DateLessThanEquals" => (Compare::Date(Order::LessOrEqual), false),
-            "DateGreaterThan" => (Compare::Date(Order::Greater), false),
-            "DateGreaterThanEquals" => (Compare::Date(Order::GreaterOrEqual), false),
-            "Bool" => (Compare::Boolean, false),
-            "IpAddress" => (Compare::Address, false),
-            "NotIpAddress" => (Compare::Address, true),
-            "Null" => (Compare::Absent, false),
-            _ => return None,
-        };
-        Some(Self { compare, is_negated })
-    }
+/// Returns whether an IP address is in a network such as `10.0.0.0/8`. A network without a prefix length is a
+/// single address.
+fn is_in_network(address: &str, network: &str) -> bool {
+    let (base, prefix_len) = match network.split_once('/') {
+        Some((base, prefix_len)) => (base, Some(prefix_len)),
+        None => (network, None),
+    };
 
-    /// Returns whether one value of the request fits the condition's values.
-    fn fits(self, found: &str, values: &[Pattern]) -> bool {
-        values.iter().any(|value| self.compare.holds(found, value)) != self.is_negated
-    }
-}
-
-impl Compare {
-    fn holds(self, found: &str, pattern: &Pattern) -> bool {
-        let value = match self {
-            Self::Pattern => return pattern.matches(found),
-            Self::Arn => return pattern.matches_arn(found),
-            _ => pattern.text(),
-        };
-        match self {
-            Self::Text => found == value,
-            Self::TextIgnoringCase | Self::Boolean => found.eq_ignore_ascii_case(&value),
-            Self::Bytes => Base64::decode_vec(&value).is_ok_and(|bytes| bytes == found.as_bytes()),
-            Self::Number(order) => match (found.parse::<f64>(), value.parse::<f64>()) {
-                (Ok(found), Ok(value)) => order.holds(&found, &value),
-                _ => false,
-            },
-            Self::Date(order) => match (Timestamp::read(found), Timestamp::read(&value)) {
-                (Some(found), Some(value)) => order.holds(&found, &value),
-                _ => false,
-            },
-            Self::Address => is_in(found, &value),
-            Self::Pattern | Self::Arn | Self::Absent => false,
+    let (differing_bits, width) = match (address.parse(), base.parse()) {
+        (Ok(IpAddr::V4(address)), Ok(IpAddr::V4(base))) => {
+            (u128::from(address.to_bits() ^ base.to_bits()), 32)
         }
-    }
-}
-
-impl Order {
-    fn holds<T: PartialOrd>(self, found: &T, value: &T) -> bool {
-        match self {
-            Self::Equal => found == value,
-            Self::Less => found < value,
-            Self::LessOrEqual => found <= value,
-            Self::Greater => found > value,
-            Self::GreaterOrEqual => found >= value,
-        }
-    }
-}
-
-impl Condition {
-    /// Returns what the condition is about. `statement` names its statement.
-    pub(super) fn key<'a>(&'a self, statement: &'a str) -> ConditionKey<'a> {
-        ConditionKey { name: &self.key, statement, is_for_all: self.quantifier == Quantifier::All }
-    }
-
-    pub(super) fn holds(&self, facts: Facts<'_>) -> bool {
-        let values_of = |key: &str| facts(&key.to_ascii_lowercase()).filter(|values| !values.is_empty());
-        let found = values_of(&self.key);
-        if self.operator.compare == Compare::Absent {
-            let wants_absent = self.values.iter().any(|value| value.eq_ignore_ascii_case("true"));
-            return found.is_none() == wants_absent;
-        }
-        let value_of = |name: &str| values_of(name)?.into_iter().next();
-        // A value with a variable that the request doesn't have equals nothing.
-        let values: Vec<_> = match self.has_variables {
-            true => self.values.iter().filter_map(|value| Pattern::with_variables(value, value_of)).collect(),
-            false => self.values.iter().map(|value| Pattern::new(value)).collect(),
-        };
-        match (found, self.quantifier) {
-            (None, Quantifier::Any) => self.if_exists,
-            (None, Quantifier::All) => true,
-            (None, Quantifier::One) => self.if_exists || self.operator.is_negated,
-            (Some(found), Quantifier::All) => found.iter().all(|found| self.operator.fits(found, &values)),
-            (Some(found), _) => found.iter().any(|found| self.operator.fits(found, &values)),
-        }
-    }
-}
-
-/// Returns whether an address is in a range such as `10.0.0.0/8`.
-fn is_in(address: &str, range: &str) -> bool {
-    let (start, bits) = range.split_once('/').map_or((range, None), |(start, bits)| (start, Some(bits)));
-    let (Ok(address), Ok(start)) = (address.parse::<IpAddr>(), start.parse::<IpAddr>()) else { return false };
-    let (address, start, width) = match (address, start) {
-        (IpAddr::V4(address), IpAddr::V4(start)) => {
-            (u128::from(u32::from(address)), u128::from(u32::from(start)), 32)
-        }
-        (IpAddr::V6(address), IpAddr::V6(start)) => (u128::from(address), u128::from(start), 128),
+        (Ok(IpAddr::V6(address)), Ok(IpAddr::V6(base))) => (address.to_bits() ^ base.to_bits(), 128),
         _ => return false,
     };
-    match bits.map_or(Ok(width), str::parse::<u32>) {
-        Ok(bits) if bits <= width => (address ^ start).checked_shr(width - bits).unwrap_or(0) == 0,
+
+    match prefix_len.map_or(Ok(width), str::parse::<u32>) {
+        Ok(prefix_len) if prefix_len <= width => {
+            differing_bits.checked_shr(width - prefix_len).unwrap_or(0) == 0
+        }
         _ => false,
     }
 }

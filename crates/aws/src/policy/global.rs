@@ -5,28 +5,29 @@ use std::collections::BTreeMap;
 
 use crate::{AccountId, Caller, Identity, Timestamp};
 
-/// What conditions of any service can be about: a call, and its resource.
+/// The data behind the global condition keys (`aws:...`): a call, and the resource that it accesses.
 #[derive(Clone, Copy, Debug)]
 pub struct GlobalFacts<'a> {
-    /// Who calls.
+    /// Who makes the call.
     pub caller: &'a Caller,
     /// The time of the call.
     pub now: Timestamp,
-    /// The account of the resource.
+    /// The account that owns the resource.
     pub owner: &'a AccountId,
     /// The tags of the resource.
     pub tags: &'a BTreeMap<String, String>,
 }
 
 impl GlobalFacts<'_> {
-    /// Returns the values of a condition key, whose name is in lower case. Keys about services of AWS,
-    /// organisations and networks have none.
+    /// Returns the values of a condition key, which must be in lower case. Returns `None` for unsupported
+    /// keys, such as those that describe calling AWS services, organizations and VPCs.
     pub fn get(&self, name: &str) -> Option<Vec<String>> {
-        let caller = self.caller;
-        if let Some(key) = name.strip_prefix("aws:resourcetag/") {
-            let named = self.tags.iter().filter(|(known, _)| known.to_lowercase() == key.to_lowercase());
-            return Some(named.map(|(_, value)| value.clone()).collect());
+        if let Some(tag_key) = name.strip_prefix("aws:resourcetag/") {
+            let tags = self.tags.iter().filter(|(key, _)| key.to_lowercase() == tag_key.to_lowercase());
+            return Some(tags.map(|(_, value)| value.clone()).collect());
         }
+
+        let caller = self.caller;
         let value = match name {
             "aws:currenttime" => self.now.to_text(),
             "aws:epochtime" => self.now.whole_seconds().to_string(),
@@ -44,8 +45,9 @@ impl GlobalFacts<'_> {
                 _ => return None,
             },
             "aws:principalisawsservice" | "aws:viaawsservice" => "false".to_owned(),
-            // AWS accepts no calls without TLS, so a policy that denies those must not deny all calls to this
-            // daemon.
+            // AWS accepts only TLS, so a policy that denies insecure calls has no effect there. Every call
+            // counts as secure here too, or such a policy would deny all calls to a daemon that serves plain
+            // HTTP.
             "aws:securetransport" => "true".to_owned(),
             _ => return None,
         };

@@ -1,9 +1,9 @@
-//! The layout in which AWS KMS returns a policy, whatever the caller's was.
+//! Pretty-prints a policy as AWS KMS does when it returns one, regardless of the caller's formatting.
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
-/// The order of the members of a policy and of a statement.
-const ORDER: [&str; 12] = [
+/// The order in which the elements of a policy and of a statement are printed.
+const ELEMENT_ORDER: [&str; 12] = [
     "Version",
     "Id",
     "Statement",
@@ -18,39 +18,44 @@ const ORDER: [&str; 12] = [
     "Condition",
 ];
 
-/// Returns a valid policy in AWS's layout.
+/// Returns a policy in AWS's layout. Text that isn't JSON is returned unchanged.
 pub fn formatted(policy: &str) -> String {
-    serde_json::from_str(policy).map_or_else(|_| policy.to_owned(), |policy| layout(&policy, ""))
+    serde_json::from_str(policy).map_or_else(|_| policy.to_owned(), |policy| format_value(&policy, ""))
 }
 
-fn layout(value: &Value, indent: &str) -> String {
+fn format_value(value: &Value, indent: &str) -> String {
     match value {
         Value::Array(items) if items.is_empty() => "[ ]".to_owned(),
         Value::Array(items) => {
-            let items: Vec<_> = items.iter().map(|item| layout(item, indent)).collect();
+            let items: Vec<_> = items.iter().map(|item| format_value(item, indent)).collect();
             format!("[ {} ]", items.join(", "))
         }
         Value::Object(members) if members.is_empty() => "{ }".to_owned(),
-        Value::Object(members) => {
-            let mut members: Vec<_> = members.iter().collect();
-            members.sort_by_key(|(name, _)| ORDER.iter().position(|known| known == name));
-
-            let inner = format!("{indent}  ");
-            let line = |(name, value): (&String, _)| {
-                format!("{inner}{} : {}", scalar(&name.as_str().into()), layout(value, &inner))
-            };
-            format!("{{\n{}\n{indent}}}", members.into_iter().map(line).collect::<Vec<_>>().join(",\n"))
-        }
-        _ => scalar(value),
+        Value::Object(members) => format_object(members, indent),
+        _ => format_scalar(value),
     }
 }
 
-/// Escapes all beyond Latin-1, so that `PutKeyPolicy` accepts the text again.
-fn scalar(value: &Value) -> String {
+fn format_object(members: &Map<String, Value>, indent: &str) -> String {
+    let mut members: Vec<_> = members.iter().collect();
+    members.sort_by_key(|(name, _)| ELEMENT_ORDER.iter().position(|element| element == name));
+
+    let inner_indent = format!("{indent}  ");
+    let mut lines = Vec::new();
+    for (name, value) in members {
+        let name = format_scalar(&name.as_str().into());
+        lines.push(format!("{inner_indent}{name} : {}", format_value(value, &inner_indent)));
+    }
+
+    format!("{{\n{}\n{indent}}}", lines.join(",\n"))
+}
+
+/// Formats a JSON scalar. Characters outside Latin-1 are escaped, so that `PutKeyPolicy` accepts the result.
+fn format_scalar(value: &Value) -> String {
     let mut text = String::new();
     for unit in value.to_string().encode_utf16() {
         match u8::try_from(unit) {
-            Ok(latin) => text.push(char::from(latin)),
+            Ok(latin1) => text.push(char::from(latin1)),
             Err(_) => text.push_str(&format!("\\u{unit:04x}")),
         }
     }

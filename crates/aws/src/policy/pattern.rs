@@ -1,108 +1,132 @@
-//! Texts with wildcards and variables (AWS IAM User Guide, "IAM policy elements: Variables and tags":
+//! Matches strings against patterns with wildcards and policy variables (AWS IAM User Guide, "IAM policy
+//! elements: Variables and tags":
 //! <https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_variables.html>).
 
-/// A text in which `*` stands for any characters and `?` for one.
+/// The number of colon-separated fields in an ARN. The last field can itself contain colons.
+const ARN_FIELDS: usize = 6;
+
+/// A pattern in which `*` matches any sequence of characters, and `?` matches one character.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Pattern(Vec<Part>);
+pub(super) struct Pattern(Vec<Token>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Part {
-    Character(char),
-    One,
-    Any,
+enum Token {
+    Literal(char),
+    AnyCharacter,
+    AnySequence,
 }
 
 impl Pattern {
     pub(super) fn new(text: &str) -> Self {
-        let part = |character| match character {
-            '*' => Part::Any,
-            '?' => Part::One,
-            other => Part::Character(other),
-        };
-        Self(text.chars().map(part).collect())
+        Self(text.chars().map(Token::from_char).collect())
     }
 
-    /// Replaces variables such as `${aws:username}` by their values, whose wildcards stand for themselves.
-    /// `${aws:username, 'nobody'}` has a value for requests without one, and `${*}` is a star. Returns `None`
-    /// if a variable has no value.
+    /// Parses a pattern, and substitutes variables such as `${aws:username}`. Wildcards in a variable's value
+    /// are literal characters. Returns `None` if a variable is malformed or has no value.
     pub(super) fn with_variables(text: &str, value_of: impl Fn(&str) -> Option<String>) -> Option<Self> {
-        let mut pattern = Self(Vec::new());
+        let mut tokens = Vec::new();
         let mut rest = text;
-        while let Some((before, variable)) = rest.split_once("${") {
-            let (name, after) = variable.split_once('}')?;
-            let value = match name.split_once(',') {
-                _ if matches!(name, "*" | "?" | "$") => name.to_owned(),
-                None => value_of(name)?,
-                Some((name, default)) => {
-                    let default = default.trim().strip_prefix('\'')?.strip_suffix('\'')?;
-                    value_of(name).unwrap_or_else(|| default.to_owned())
-                }
-            };
-            pattern.0.extend(Self::new(before).0);
-            pattern.0.extend(value.chars().map(Part::Character));
+        while let Some((before, opened)) = rest.split_once("${") {
+            let (variable, after) = opened.split_once('}')?;
+            let value = resolve_variable(variable, &value_of)?;
+
+            tokens.extend(before.chars().map(Token::from_char));
+            tokens.extend(value.chars().map(Token::Literal));
             rest = after;
         }
-        pattern.0.extend(Self::new(rest).0);
-        Some(pattern)
+
+        tokens.extend(rest.chars().map(Token::from_char));
+        Some(Self(tokens))
     }
 
-    /// Returns the text, for comparisons in which wildcards stand for themselves.
+    /// Returns the pattern as a string, for operators that treat `*` and `?` as ordinary characters.
     pub(super) fn text(&self) -> String {
-        let character = |part: &Part| match part {
-            Part::Character(character) => *character,
-            Part::One => '?',
-            Part::Any => '*',
-        };
-        self.0.iter().map(character).collect()
+        self.0.iter().copied().map(Token::to_char).collect()
     }
 
     pub(super) fn matches(&self, text: &str) -> bool {
-        matches_parts(&self.0, text)
+        matches_tokens(&self.0, text)
     }
 
-    /// Compares ARNs. In each of the six parts between colons, a star stands only for characters of that
-    /// part.
+    /// Matches an ARN field by field, so that a wildcard can't span the colon between two fields. A pattern
+    /// with too few fields, such as `*`, is matched against the whole ARN.
     pub(super) fn matches_arn(&self, arn: &str) -> bool {
-        let patterns: Vec<_> = self.0.splitn(6, |part| *part == Part::Character(':')).collect();
-        if patterns.len() < 6 {
+        let patterns: Vec<_> = self.0.splitn(ARN_FIELDS, |token| *token == Token::Literal(':')).collect();
+        if patterns.len() < ARN_FIELDS {
             return self.matches(arn);
         }
-        let parts: Vec<_> = arn.splitn(6, ':').collect();
-        parts.len() == 6
-            && patterns.into_iter().zip(parts).all(|(pattern, part)| matches_parts(pattern, part))
+
+        let fields: Vec<_> = arn.splitn(ARN_FIELDS, ':').collect();
+        fields.len() == ARN_FIELDS
+            && patterns.into_iter().zip(fields).all(|(pattern, field)| matches_tokens(pattern, field))
     }
 }
 
-/// Returns whether a text matches a pattern, in which `*` stands for any characters and `?` for one.
+impl Token {
+    fn from_char(character: char) -> Self {
+        match character {
+            '*' => Self::AnySequence,
+            '?' => Self::AnyCharacter,
+            _ => Self::Literal(character),
+        }
+    }
+
+    fn to_char(self) -> char {
+        match self {
+            Self::Literal(character) => character,
+            Self::AnyCharacter => '?',
+            Self::AnySequence => '*',
+        }
+    }
+}
+
+/// Returns whether `text` matches a pattern in which `*` matches any sequence and `?` matches one character.
 pub fn matches(pattern: &str, text: &str) -> bool {
     Pattern::new(pattern).matches(text)
 }
 
-fn matches_parts(pattern: &[Part], text: &str) -> bool {
+/// Returns the value of the expression between `${` and `}`.
+///
+/// `aws:username, 'nobody'` supplies a default for requests without the key. The expressions `*`, `?` and `$`
+/// stand for those characters themselves.
+fn resolve_variable(expression: &str, value_of: impl Fn(&str) -> Option<String>) -> Option<String> {
+    if matches!(expression, "*" | "?" | "$") {
+        return Some(expression.to_owned());
+    }
+
+    let Some((name, default)) = expression.split_once(',') else { return value_of(expression) };
+    let default = default.trim().strip_prefix('\'')?.strip_suffix('\'')?;
+    Some(value_of(name).unwrap_or_else(|| default.to_owned()))
+}
+
+fn matches_tokens(pattern: &[Token], text: &str) -> bool {
     let text: Vec<char> = text.chars().collect();
-    let (mut at, mut of_text) = (0, 0);
-    // The position after the last star, and that in the text from which the star stands for one character
-    // more.
-    let mut retry = None;
-    while of_text < text.len() {
-        match pattern.get(at) {
-            Some(Part::Any) => {
-                at += 1;
-                retry = Some((at, of_text));
+    let mut pattern_index = 0;
+    let mut text_index = 0;
+    // The pattern index after the latest `*`, and the text index at which that star's match currently ends.
+    let mut backtrack = None;
+
+    while text_index < text.len() {
+        match pattern.get(pattern_index) {
+            Some(Token::AnySequence) => {
+                pattern_index += 1;
+                backtrack = Some((pattern_index, text_index));
             }
-            Some(part) if *part == Part::One || *part == Part::Character(text[of_text]) => {
-                at += 1;
-                of_text += 1;
+            Some(&token) if token == Token::AnyCharacter || token == Token::Literal(text[text_index]) => {
+                pattern_index += 1;
+                text_index += 1;
             }
             _ => {
-                let Some((after_star, from)) = retry else { return false };
-                at = after_star;
-                of_text = from + 1;
-                retry = Some((after_star, of_text));
+                // On a mismatch, let the latest `*` consume one more character, and resume after the star.
+                let Some((after_star, star_end)) = backtrack else { return false };
+                pattern_index = after_star;
+                text_index = star_end + 1;
+                backtrack = Some((after_star, text_index));
             }
         }
     }
-    pattern[at..].iter().all(|part| *part == Part::Any)
+
+    pattern[pattern_index..].iter().all(|token| *token == Token::AnySequence)
 }
 
 #[cfg(test)]

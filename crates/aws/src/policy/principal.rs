@@ -1,55 +1,58 @@
-//! The principals of policies and grants: whom they are about.
+//! Principals: the accounts, users and roles to which a policy statement or a KMS grant applies.
 
 use serde_json::Value;
 
+use super::error::SyntaxError;
 use crate::{AccountId, Caller, Identity, Region, shown};
 
-/// Whom a statement or a grant is about.
+/// A principal in a policy statement or a KMS grant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Principal {
-    /// Everybody.
+    /// Every caller, written as `*`.
     All,
     /// Every user and role of an account.
     Account(AccountId),
-    /// A user or a role of an account, such as `user/ann`.
+    /// One user or role of an account, such as `user/ann`.
     Identity(AccountId, String),
-    /// The ARN of an account, a user or a role in another partition of AWS. Partitions share nothing, so none
-    /// of them calls this API.
+    /// The ARN of an account, user or role in another AWS partition. Partitions are isolated from each other,
+    /// so such a principal never matches a caller.
     Foreign(String),
-    /// An ARN with `*` or `?`, and the principal that it names if these are ordinary characters. AWS refuses
-    /// such an ARN in a new policy, but a stored policy can have one.
+    /// An ARN that contains `*` or `?`, and the principal that the ARN names when read literally. AWS rejects
+    /// such an ARN in a new policy, but a stored policy can contain one.
     Wildcard(String, Box<Self>),
-    /// A service of AWS or an identity provider. None of them calls this API.
+    /// An AWS service or an identity provider. Neither ever calls the daemon's APIs.
     Other,
 }
 
 impl Principal {
-    /// Parses `*`, an account's number, or an ARN of IAM or STS, as a region has them. The session of a role
-    /// counts as the role.
+    /// Parses `*`, an account ID, or an IAM or STS ARN, relative to the partition of `region`. The ARN of a
+    /// role session stands for the role.
     pub fn read(text: &str, region: &Region) -> Option<Self> {
         if text == "*" {
             return Some(Self::All);
         }
-        let own = region.partition();
+
+        let own_partition = region.partition();
         let (partition, account, name) = match text.splitn(6, ':').collect::<Vec<_>>()[..] {
-            [account] => (own, account, "root"),
+            [account] => (own_partition, account, "root"),
             ["arn", partition, "iam" | "sts", "", account, name] => (partition, account, name),
             _ => return None,
         };
+
         let account = account.parse().ok()?;
         let principal = match name.split_once('/') {
-            None if name == "root" => Some(Self::Account(account)),
+            None if name == "root" => Self::Account(account),
             Some(("assumed-role", session)) => {
                 let role = session.split('/').next()?;
-                Some(Self::Identity(account, format!("role/{role}")))
+                Self::Identity(account, format!("role/{role}"))
             }
             Some(("user" | "role" | "federated-user", rest)) if !rest.is_empty() => {
-                Some(Self::Identity(account, name.to_owned()))
+                Self::Identity(account, name.to_owned())
             }
-            _ => None,
-        }?;
+            _ => return None,
+        };
 
-        if partition != own {
+        if partition != own_partition {
             return Some(Self::Foreign(text.to_owned()));
         }
         if name.contains(['*', '?']) {
@@ -58,7 +61,30 @@ impl Principal {
         Some(principal)
     }
 
-    /// Returns the account, if there is one.
+    /// Parses the `Principal` or `NotPrincipal` element of a statement.
+    pub(super) fn read_all(element: &Value, region: &Region) -> Result<Vec<Self>, SyntaxError> {
+        let by_kind = match element {
+            Value::String(text) if text == "*" => return Ok(vec![Self::All]),
+            Value::Object(by_kind) if !by_kind.is_empty() => by_kind,
+            _ => return Err(SyntaxError::InvalidPrincipal(element.clone())),
+        };
+
+        let mut principals = Vec::new();
+        for (kind, values) in by_kind {
+            let values = values.as_array().map_or(std::slice::from_ref(values), Vec::as_slice);
+            for value in values {
+                let principal = match (kind.as_str(), value.as_str()) {
+                    ("AWS", Some(text)) => Self::read(text, region),
+                    ("Service" | "Federated" | "CanonicalUser", Some(_)) => Some(Self::Other),
+                    _ => None,
+                };
+                principals.push(principal.ok_or_else(|| SyntaxError::InvalidPrincipal(value.clone()))?);
+            }
+        }
+        Ok(principals)
+    }
+
+    /// Returns the principal's account, if the principal belongs to one account of this partition.
     pub fn account(&self) -> Option<&AccountId> {
         match self {
             Self::Account(account) | Self::Identity(account, _) => Some(account),
@@ -67,7 +93,7 @@ impl Principal {
         }
     }
 
-    /// Returns why AWS refuses the principal in a region.
+    /// Explains why AWS would reject the principal in `region`. Returns `None` if the principal is valid.
     pub fn violation(&self, region: &Region) -> Option<String> {
         match self {
             Self::Foreign(arn) => Some(format!(
@@ -84,15 +110,17 @@ impl Principal {
         }
     }
 
-    /// Returns whether a caller is among them. A caller without a name has what is allowed to any user or
-    /// role of its account, and nothing that is denied to single ones applies to it.
+    /// Returns whether the principal covers a caller. `allows` is whether the statement's effect is `Allow`.
+    ///
+    /// The effect matters for a caller without an identity. Such a caller gets every permission that any user
+    /// or role of its account is granted, and isn't affected by denials for individual users or roles.
     pub fn includes(&self, caller: &Caller, allows: bool) -> bool {
         match self {
             Self::All => true,
             Self::Account(account) => *account == caller.account,
             Self::Identity(account, name) => {
                 *account == caller.account
-                    && caller.identity.as_ref().map_or(allows, |identity| is_same(identity, name))
+                    && caller.identity.as_ref().map_or(allows, |identity| is_named_by(identity, name))
             }
             Self::Wildcard(_, literal) => literal.includes(caller, allows),
             Self::Foreign(_) | Self::Other => false,
@@ -100,43 +128,12 @@ impl Principal {
     }
 }
 
-/// Returns whether both are the same user or role. The session of a role has no path.
-fn is_same(identity: &Identity, name: &str) -> bool {
-    let last = |name: &str| name.rsplit('/').next().map(str::to_owned);
-    identity.as_str() == name
-        || (name.starts_with("role/")
-            && name.matches('/').count() == 1
-            && identity.as_str().starts_with("role/")
-            && last(identity.as_str()) == last(name))
-}
-
-/// Reads the principals of a statement.
-pub(super) fn read_all(principal: &Value, region: &Region) -> Result<Vec<Principal>, String> {
-    let wrong = |what: &Value| {
-        format!(
-            "contains a statement with one or more invalid principals. Instead of {what}, use \"*\", or \
-             {{\"AWS\": ...}} with account numbers or the ARNs of users and roles"
-        )
-    };
-    let kinds = match principal {
-        Value::String(text) if text == "*" => return Ok(vec![Principal::All]),
-        Value::Object(kinds) if !kinds.is_empty() => kinds,
-        other => return Err(wrong(other)),
-    };
-    let mut principals = Vec::new();
-    for (kind, texts) in kinds {
-        let texts = match texts {
-            Value::Array(texts) => texts.as_slice(),
-            text => std::slice::from_ref(text),
-        };
-        for text in texts {
-            let principal = match (kind.as_str(), text.as_str()) {
-                ("AWS", Some(text)) => Principal::read(text, region),
-                ("Service" | "Federated" | "CanonicalUser", Some(_)) => Some(Principal::Other),
-                _ => None,
-            };
-            principals.push(principal.ok_or_else(|| wrong(text))?);
-        }
+/// Returns whether a principal's `name`, such as `role/app`, refers to `identity`.
+fn is_named_by(identity: &Identity, name: &str) -> bool {
+    if identity.as_str() == name {
+        return true;
     }
-    Ok(principals)
+
+    // The ARN of a role session omits the role's path, so `role/app` also refers to `role/team/app`.
+    name.strip_prefix("role/").is_some_and(|role| identity.parts() == ("role", role))
 }

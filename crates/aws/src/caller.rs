@@ -1,4 +1,4 @@
-//! The caller of an operation.
+//! The caller of an operation: its account, its IAM user or role, and where the request came from.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -10,39 +10,43 @@ use strongroom_model::UnusualAnswer;
 
 use crate::Region;
 
-/// The characters of unique ids.
-const ID_CHARACTERS: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
+/// The Base32 alphabet, which AWS uses for unique IDs and access keys.
+pub(crate) const BASE32: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
+/// The number of Base32 digits that follow the prefix of a unique ID.
+const UNIQUE_ID_DIGITS: usize = 17;
+/// The maximum length of a user's or role's name, including its path.
+const MAX_NAME_LEN: usize = 512;
 
-/// The caller, and the region of a call. Everything belongs to one account and one region.
+/// Who makes a call, and in which region. Every resource belongs to one account and one region.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Caller {
     /// The account of the access key.
     pub account: AccountId,
     /// The region in the signature's scope.
     pub region: Region,
-    /// The user or the role, if the configuration names one for the access key.
+    /// The IAM user or role, if the configuration assigns one to the access key.
     pub identity: Option<Identity>,
-    /// The id of this call in logs and in the response's `x-amzn-RequestId`.
+    /// The ID of the call, which appears in logs and in the response header `x-amzn-RequestId`.
     pub request_id: String,
     /// Where the call came from.
     pub origin: Origin,
-    /// The signature that a fault plan wants for this call.
+    /// The unusual kind of signature, if any, that a fault plan requires a signing operation to return.
     pub chosen_signature: Option<UnusualAnswer>,
 }
 
-/// Where a call came from, for records.
+/// Where a call came from, as recorded in the trail and tested by policy conditions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Origin {
-    /// The client's address.
+    /// The client's IP address.
     pub address: Option<IpAddr>,
-    /// The header `User-Agent`.
+    /// The value of the `User-Agent` header.
     pub agent: String,
-    /// The id of the access key.
+    /// The access key ID in the request's signature, or an empty string if the request is unsigned.
     pub access_key: String,
 }
 
 impl Caller {
-    /// Creates a caller without a name.
+    /// Creates a caller that acts as the account itself, not as one of its users or roles.
     pub fn new(account: AccountId, region: Region, request_id: impl Into<String>) -> Self {
         Self {
             account,
@@ -54,13 +58,13 @@ impl Caller {
         }
     }
 
-    /// Returns the ARN of the user or the role, or that of the account.
+    /// Returns the ARN of the caller's user or role, or the account's root ARN if the caller has neither.
     pub fn arn(&self) -> String {
         let name = self.identity.as_ref().map_or("root", Identity::as_str);
         format!("arn:{}:iam::{}:{name}", self.region.partition(), self.account)
     }
 
-    /// Returns the kind of the caller, as the condition key `aws:PrincipalType` has it.
+    /// Returns the caller's value for the condition key `aws:PrincipalType`.
     pub fn kind(&self) -> &'static str {
         match self.identity.as_ref().map(Identity::parts) {
             None => "Account",
@@ -69,13 +73,19 @@ impl Caller {
         }
     }
 
-    /// Returns the unique id of the caller, as the condition key `aws:userid` has it: the account, or an id
-    /// that follows from the ARN. That of a role has the name of the session, which is the role's.
+    /// Returns the caller's value for the condition key `aws:userid`.
+    ///
+    /// An account is identified by its number, and a user or role by an ID that is derived from its ARN. A
+    /// role's ID ends with the session name, for which Strongroom uses the name of the role.
     pub fn unique_id(&self) -> String {
         let Some(identity) = &self.identity else { return self.account.to_string() };
+
         let digest = Sha256::digest(self.arn());
-        let id: String =
-            digest.iter().take(17).map(|byte| char::from(ID_CHARACTERS[usize::from(byte % 32)])).collect();
+        let id: String = digest[..UNIQUE_ID_DIGITS]
+            .iter()
+            .map(|byte| char::from(BASE32.as_bytes()[usize::from(byte % 32)]))
+            .collect();
+
         match identity.parts() {
             ("role", name) => format!("AROA{id}:{name}"),
             _ => format!("AIDA{id}"),
@@ -83,13 +93,13 @@ impl Caller {
     }
 }
 
-/// The name of a user or a role: `user/NAME` or `role/NAME`.
+/// The name of an IAM user or role: `user/NAME` or `role/NAME`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Identity(String);
 
 impl Identity {
-    /// Returns the name with its kind, as it stands in ARNs.
+    /// Returns the identity as it appears at the end of an ARN, such as `user/team/ann`.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -106,24 +116,27 @@ impl TryFrom<String> for Identity {
 
     fn try_from(text: String) -> Result<Self, String> {
         let name = text.strip_prefix("user/").or_else(|| text.strip_prefix("role/"));
-        let is_of_names =
-            |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+=,.@_-/".contains(&byte));
-        match name {
-            Some(name) if !name.is_empty() && name.len() <= 512 && is_of_names(name) => Ok(Self(text)),
-            _ => Err(format!(
+        if !name.is_some_and(is_valid_name) {
+            return Err(format!(
                 "{text:?} isn't the name of a user or a role: use one such as user/ann or role/app"
-            )),
+            ));
         }
+        Ok(Self(text))
     }
 }
 
-/// An account's number: twelve digits.
+fn is_valid_name(name: &str) -> bool {
+    (1..=MAX_NAME_LEN).contains(&name.len())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+=,.@_-/".contains(&byte))
+}
+
+/// The ID of an AWS account, which has twelve digits.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct AccountId(String);
 
 impl AccountId {
-    /// Returns the number as text.
+    /// Returns the twelve digits, including leading zeros.
     pub fn as_str(&self) -> &str {
         &self.0
     }

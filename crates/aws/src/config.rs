@@ -1,4 +1,4 @@
-//! The part of the section `[aws]` that configures access to the API.
+//! The settings in the `[aws]` section of the daemon's configuration that control access to the AWS APIs.
 
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -9,37 +9,37 @@ use zeroize::Zeroizing;
 
 use crate::{AccountId, Identity, Region};
 
-/// The default port of the API.
+/// The port on which the AWS APIs listen by default.
 pub const DEFAULT_PORT: u16 = 5556;
 
-/// The address of the API, and who can call it.
+/// Where the AWS APIs listen, and who can call them.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ApiConfig {
-    /// The address, by default `127.0.0.1:5556`. An address outside of the loopback range requires
+    /// The listening address, by default `127.0.0.1:5556`. An address outside the loopback range requires
     /// credentials.
     #[serde(deserialize_with = "strongroom_text::deserialize_socket_address")]
     pub listen: SocketAddr,
-    /// The region of calls without one.
+    /// The region for calls that don't specify a region.
     pub region: Region,
-    /// The account of callers without one.
+    /// The account for callers whose credentials don't specify an account.
     pub account: AccountId,
-    /// The accepted credentials. If this is empty, everybody who reaches the port can call, for any account.
+    /// The accepted credentials. If the list is empty, any client that reaches the port can act as any
+    /// account.
     pub credentials: Vec<Credential>,
-    /// The host names that unsigned calls can use, in addition to `localhost`. The certificate for HTTPS
-    /// has them, too.
+    /// The host names that unsigned calls can use, in addition to `localhost`. The HTTPS certificate also
+    /// contains these names.
     pub host_names: Vec<String>,
-    /// Whether the daemon also serves HTTPS at the address.
+    /// Whether the daemon accepts HTTPS in addition to HTTP at the listening address.
     pub https: bool,
 }
 
 impl Default for ApiConfig {
     fn default() -> Self {
-        let text = |text: &str| text.to_owned();
         Self {
             listen: SocketAddr::from((Ipv4Addr::LOCALHOST, DEFAULT_PORT)),
-            region: Region::try_from(text("us-east-1")).expect("a region"),
-            account: AccountId::try_from(text("123456789012")).expect("an account"),
+            region: "us-east-1".parse().expect("the default region is valid"),
+            account: "123456789012".parse().expect("the default account is valid"),
             credentials: Vec::new(),
             host_names: Vec::new(),
             https: false,
@@ -47,68 +47,96 @@ impl Default for ApiConfig {
     }
 }
 
+/// An invalid setting in the `[aws]` section.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ConfigError {
+    /// The address is outside the loopback range, and no credentials are configured.
+    #[error(
+        "the AWS API can delete keys, so it listens on {0} only with credentials: add [[aws.credentials]] with \
+         access_key and secret_key, or listen on 127.0.0.1. In a container for tests, use --aws-env-credentials"
+    )]
+    CredentialsRequired(SocketAddr),
+    /// HTTPS is on, and this entry of `host_names` can't appear in a certificate.
+    #[error(
+        "host_names in the section [aws] has {0:?}, which the certificate for HTTPS can't name: write only a \
+         host name in ASCII or an IP address, such as kms.example or 10.0.1.5"
+    )]
+    InvalidHostName(String),
+    /// Two credentials have this access key.
+    #[error("the section [aws] has the access key {0:?} twice: remove one")]
+    DuplicateAccessKey(String),
+    /// This access key is empty, or has a character that is neither a letter nor a digit.
+    #[error("the access key {0:?} in the section [aws] must consist of letters and digits")]
+    InvalidAccessKey(String),
+    /// The secret key that belongs to this access key is empty.
+    #[error("the secret key of the access key {0:?} in the section [aws] is empty: set one")]
+    EmptySecretKey(String),
+}
+
 impl ApiConfig {
     /// Returns a message if the section has an error.
     pub fn problem(&self) -> Option<String> {
+        self.validate().err().map(|error| error.to_string())
+    }
+
+    /// Checks the rules that deserialization can't enforce, and returns the first violation.
+    pub(crate) fn validate(&self) -> Result<(), ConfigError> {
         if !self.listen.ip().is_loopback() && self.credentials.is_empty() {
-            return Some(format!(
-                "the AWS API can delete keys, so it listens on {} only with credentials: add \
-                 [[aws.credentials]] with access_key and secret_key, or listen on 127.0.0.1. In a container \
-                 for tests, use --aws-env-credentials",
-                self.listen
-            ));
+            return Err(ConfigError::CredentialsRequired(self.listen));
         }
-        let is_invalid = |name: &&String| name.ends_with('.') || ServerName::try_from(name.as_str()).is_err();
         if self.https
-            && let Some(name) = self.host_names.iter().find(is_invalid)
+            && let Some(name) = self.host_names.iter().find(|name| !is_valid_in_certificate(name))
         {
-            return Some(format!(
-                "host_names in the section [aws] has {name:?}, which the certificate for HTTPS can't name: \
-                 write only a host name in ASCII or an IP address, such as kms.example or 10.0.1.5"
-            ));
+            return Err(ConfigError::InvalidHostName(name.clone()));
         }
+
         let mut keys: Vec<_> = self.credentials.iter().map(|credential| &credential.access_key).collect();
         keys.sort_unstable();
-        if let Some(twice) = keys.windows(2).find(|pair| pair[0] == pair[1]) {
-            return Some(format!("the section [aws] has the access key {:?} twice: remove one", twice[0]));
+        if let Some(pair) = keys.windows(2).find(|pair| pair[0] == pair[1]) {
+            return Err(ConfigError::DuplicateAccessKey(pair[0].clone()));
         }
-        let broken = |key: &str| key.is_empty() || !key.bytes().all(|byte| byte.is_ascii_alphanumeric());
-        if let Some(key) = keys.iter().find(|key| broken(key)) {
-            return Some(format!(
-                "the access key {key:?} in the section [aws] must consist of letters and digits"
-            ));
+        if let Some(key) = keys.into_iter().find(|key| !is_valid_access_key(key)) {
+            return Err(ConfigError::InvalidAccessKey(key.clone()));
         }
-        let empty = self.credentials.iter().find(|credential| credential.secret_key.expose().is_empty())?;
-        Some(format!(
-            "the secret key of the access key {:?} in the section [aws] is empty: set one",
-            empty.access_key
-        ))
+
+        match self.credentials.iter().find(|credential| credential.secret_key.expose().is_empty()) {
+            Some(credential) => Err(ConfigError::EmptySecretKey(credential.access_key.clone())),
+            None => Ok(()),
+        }
     }
 }
 
-/// An access key and its secret.
+fn is_valid_in_certificate(host_name: &str) -> bool {
+    !host_name.ends_with('.') && ServerName::try_from(host_name).is_ok()
+}
+
+fn is_valid_access_key(key: &str) -> bool {
+    !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_alphanumeric())
+}
+
+/// An access key that the APIs accept, and the caller that the key identifies.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Credential {
-    /// The access key's id.
+    /// The access key ID.
     pub access_key: String,
-    /// The secret key.
+    /// The secret access key, with which the caller signs requests.
     pub secret_key: Secret,
     /// The session token, if the credentials are temporary.
     pub session_token: Option<Secret>,
-    /// Its account. By default [`ApiConfig::account`].
+    /// The account of the caller. The default is [`ApiConfig::account`].
     pub account: Option<AccountId>,
-    /// The user or the role that key policies and grants name, such as `user/ann`. Without it the caller has
-    /// the permissions of every user and role of the account.
+    /// The user or role by which key policies and grants refer to the caller, such as `user/ann`. A caller
+    /// without an identity has the permissions of every user and role of its account.
     pub identity: Option<Identity>,
 }
 
-/// A secret text. It's wiped from memory, and never printed.
+/// A secret string, which is wiped from memory when dropped and hidden from `Debug` output.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(Zeroizing<String>);
 
 impl Secret {
-    /// Returns the text, to compute a signature.
+    /// Returns the secret, for computing or checking a signature.
     pub fn expose(&self) -> &str {
         &self.0
     }
@@ -121,8 +149,8 @@ impl From<String> for Secret {
 }
 
 impl<'de> Deserialize<'de> for Secret {
-    fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        String::deserialize(from).map(Self::from)
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer).map(Self::from)
     }
 }
 

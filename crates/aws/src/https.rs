@@ -1,4 +1,4 @@
-//! TLS for the HTTP clients of buckets, of XKS proxies and of the AWS APIs.
+//! TLS settings for the HTTP clients that connect to S3 buckets, XKS proxies and the AWS APIs.
 
 use std::path::Path;
 
@@ -7,38 +7,41 @@ use strongroom_os::places::SYSTEM_CA_FILE;
 use strongroom_tls::TlsError;
 use ureq::tls::{Certificate, RootCerts, TlsConfig, TlsProvider};
 
-/// A file with authorities that can't be used.
+/// A file of CA certificates that can't be loaded.
 #[derive(Debug, thiserror::Error)]
 #[error("{member}: {error}")]
 pub struct CaFileError {
-    /// The member of the configuration that names the file.
+    /// The name of the setting that specifies the file.
     pub member: &'static str,
     /// What is wrong with the file.
     pub error: TlsError,
 }
 
-/// A cause of a failed handshake that the user can correct.
+/// A cause of a failed TLS handshake that the user can correct.
 #[derive(Clone, Copy, Debug)]
 pub enum HandshakeFailure {
-    /// The certificate doesn't name the host.
+    /// The server's certificate isn't valid for the host name.
     Name,
-    /// The certificate isn't trusted.
+    /// The server's certificate isn't trusted.
     Trust,
-    /// The server's answer isn't TLS.
+    /// The server's response isn't a TLS message.
     NoTls,
 }
 
-/// Trusts the authorities in a file, or else those that the system trusts. `member` names the file in the
-/// configuration.
-pub fn tls(ca_file: Option<&Path>, member: &'static str) -> Result<TlsConfig, CaFileError> {
+/// Returns a TLS configuration that trusts the CAs in `ca_file`, or by default the CAs that the system
+/// trusts. `setting` is the name under which an error mentions the file.
+pub fn tls(ca_file: Option<&Path>, setting: &'static str) -> Result<TlsConfig, CaFileError> {
     let roots = match ca_file.or(SYSTEM_CA_FILE.map(Path::new)) {
         None => RootCerts::PlatformVerifier,
         Some(file) => {
-            let found = strongroom_tls::trust_store(file).map_err(|error| CaFileError { member, error })?;
-            let all: Vec<_> = found.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
-            RootCerts::new_with_certs(&all)
+            let trusted =
+                strongroom_tls::trust_store(file).map_err(|error| CaFileError { member: setting, error })?;
+            let certificates: Vec<_> =
+                trusted.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
+            RootCerts::new_with_certs(&certificates)
         }
     };
+
     Ok(TlsConfig::builder()
         .provider(TlsProvider::Rustls)
         .unversioned_rustls_crypto_provider(strongroom_tls::provider())
@@ -46,13 +49,14 @@ pub fn tls(ca_file: Option<&Path>, member: &'static str) -> Result<TlsConfig, Ca
         .build())
 }
 
-/// Returns why a request's handshake failed, or `None` for other errors.
+/// Returns why a request's TLS handshake failed, or `None` if the error has another cause.
 pub fn handshake_failure(error: &ureq::Error) -> Option<HandshakeFailure> {
     let error = match error {
         ureq::Error::Io(error) => error.get_ref()?.downcast_ref::<rustls::Error>()?,
         ureq::Error::Rustls(error) => error,
         _ => return None,
     };
+
     match error {
         rustls::Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => {
             Some(HandshakeFailure::Name)

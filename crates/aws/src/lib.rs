@@ -1,11 +1,10 @@
-//! What the APIs of AWS have in common: their protocols, signatures, access control, and the checks of
-//! requests.
+//! What the AWS APIs have in common: wire protocols, signatures, access control and request validation.
 //!
-//! Each API is a [`Service`]. An [`ApiServer`] checks a request against the service's model before it calls
-//! the service: types, lengths, patterns and required members. The service checks the rest.
+//! Each API is a [`Service`]. An [`ApiServer`] validates a request against the service's model (types,
+//! lengths, patterns and required members) before it calls the service, which makes all other checks.
 //!
 //! A new service lists its operations with [`operations!`], and implements [`HostedService`] for the daemon.
-//! It uses [`tags`], [`paging`], [`stored`] for its records, and [`hsm`] for its keys.
+//! Shared building blocks are [`tags`], [`paging`], [`stored`] for records, and [`hsm`] for keys.
 
 #![forbid(unsafe_code)]
 
@@ -18,6 +17,7 @@ pub mod https;
 mod model;
 pub mod policy;
 mod protocol;
+mod quoting;
 mod region;
 pub mod s3;
 mod server;
@@ -34,11 +34,12 @@ pub use exception::Exception;
 pub use hsm::key_generation;
 pub use model::shape::{MAX_FILTER_VALUES, MAX_FILTERS, Member, Shape, optional, required};
 pub use model::text::{MAX_TEXT, Text};
+pub use protocol::Protocol;
 pub use protocol::parameters::{percent_decoded, percent_encoded};
-pub use protocol::{Protocol, echoed, shown};
+pub use quoting::{echoed, shown};
 pub use region::Region;
-pub use server::dispatcher::{request_id, uuid};
 pub use server::interceptor::{ApiCall, CallResult, Delivery, Interception, Interceptor};
+pub use server::response::{request_id, uuid};
 pub use server::{ApiServer, Limits, MAX_BODY, StartError};
 pub use service::call_counts::{CallCount, CallCounts, FailingCalls};
 pub use service::hosted::{HostedService, KeyMaterial, KeyStoreLogin, MaterialVersion};

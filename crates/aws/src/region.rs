@@ -1,4 +1,4 @@
-//! Regions, and the partitions of AWS that they belong to.
+//! AWS regions, and the partitions that they belong to.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Text;
 
-/// The partitions beside `aws`, and how the names of their regions begin (<https://github.com/boto/botocore>,
+/// The prefix of the region names in each partition other than `aws` (<https://github.com/boto/botocore>,
 /// botocore/data/partitions.json).
 const PARTITIONS: &[(&str, &str)] = &[
     ("cn-", "aws-cn"),
@@ -30,30 +30,26 @@ static REGION: Text = Text::like(
 pub struct Region(String);
 
 impl Region {
-    /// The constraint on the text.
+    /// The pattern that a region's name must match, for use in API models.
     pub const TEXT: &'static Text = &REGION;
 
-    /// Returns the text.
+    /// Returns the region's name, such as `us-east-1`.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// Returns the part of AWS with the region, as it stands in ARNs. Nothing is shared between partitions.
+    /// Returns the region's partition as it appears in ARNs, such as `aws-cn`. Partitions share no resources.
     pub fn partition(&self) -> &'static str {
-        let other = PARTITIONS.iter().find(|(start, _)| self.0.starts_with(start));
-        other.map_or("aws", |(_, partition)| partition)
+        let entry = PARTITIONS.iter().find(|(prefix, _)| self.0.starts_with(prefix));
+        entry.map_or("aws", |(_, partition)| partition)
     }
 
-    /// Returns whether it's one of the configured regions. If there are none, all regions exist.
+    /// Returns whether the region is among the configured `regions`. An empty list allows every region.
     pub fn is_among(&self, regions: &[Self]) -> bool {
         regions.is_empty() || regions.contains(self)
     }
 
-    /// Checks that it's one of the configured regions, if there are any.
-    ///
-    /// # Errors
-    ///
-    /// The message for the caller.
+    /// Like [`Self::is_among`], but returns an error whose text is a message for the caller.
     pub fn check_among(&self, regions: &[Self]) -> Result<(), String> {
         if self.is_among(regions) {
             return Ok(());

@@ -1,14 +1,15 @@
-//! S3's operations `GetObject` and `HeadObject`, for the files that other services write into buckets on AWS.
+//! The S3 operations `GetObject` and `HeadObject`, which serve the files that real AWS services would write
+//! to a bucket, such as CRLs and audit reports.
 
 use std::ops::Range;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use strongroom_http::{HeaderMap, HttpRequest, HttpResponse};
 
-use crate::protocol::xml::{code, element};
+use crate::protocol::xml::{element, error_code};
 use crate::{Api, Exception, Timestamp};
 
-/// The names of the API.
+/// The names that identify S3 and its exceptions on the wire.
 pub static API: Api = Api {
     name: "s3",
     target: "AmazonS3",
@@ -20,55 +21,66 @@ pub static API: Api = Api {
     message_member: "Message",
 };
 
-/// The name in the scope of signatures.
+/// The service name of S3 in the scope of a signature.
 pub(crate) const SCOPE: &str = "s3";
 
-/// An object in a bucket.
+/// An S3 object, with the metadata that conditional requests need.
 #[derive(Clone, Copy, Debug)]
 pub struct Object<'a> {
-    /// Its bytes.
+    /// The bytes of the whole object.
     pub content: &'a [u8],
-    /// Its media type.
+    /// The value of the `Content-Type` header.
     pub content_type: &'static str,
-    /// A text that changes with its bytes.
+    /// A string that changes whenever the content changes. It serves as the object's ETag.
     pub version: &'a str,
-    /// When it was written.
+    /// When this version was written.
     pub modified: Timestamp,
-    /// Whether no other version was written in that second, so that the date is a strong validator (RFC 9110
-    /// section 8.8.2.2).
+    /// Whether no other version was written in the same second. Only then is the modification date a strong
+    /// validator (RFC 9110 section 8.8.2.2).
     pub has_unique_date: bool,
 }
 
 impl Object<'_> {
-    /// Returns the response with the object. For `GET` and `HEAD`, it evaluates the preconditions and the
-    /// header `Range` (RFC 9110 section 13.2.2). The server omits the body for `HEAD`.
+    /// Returns the response that delivers the object. For `GET` and `HEAD`, the preconditions and the `Range`
+    /// header are evaluated (RFC 9110 section 13.2.2). The HTTP server omits the body for `HEAD`.
     pub fn respond(&self, request: &HttpRequest<'_>) -> HttpResponse {
-        let (len, none) = (self.content.len(), HeaderMap::new());
-        let conditions = if matches!(request.method, "GET" | "HEAD") { request.headers } else { &none };
+        let no_headers = HeaderMap::new();
+        let conditions = if matches!(request.method, "GET" | "HEAD") { request.headers } else { &no_headers };
         if self.fails_precondition(conditions) {
             let message = "The object isn't the version that If-Match or If-Unmodified-Since names. Retry without that header.";
             return refusal(&Exception::new(412, "PreconditionFailed", message));
         }
+
         let mut headers = vec![("etag", self.etag()), ("last-modified", http_date(self.modified))];
         if self.is_not_modified(conditions) {
             return HttpResponse { status: 304, headers, body: Vec::new() };
         }
+
         headers.extend([
             ("accept-ranges", "bytes".to_owned()),
             ("content-type", self.content_type.to_owned()),
             ("x-content-type-options", "nosniff".to_owned()),
         ]);
-        let asked = conditions.get("range").filter(|_| self.meets_if_range(conditions));
-        let asked = asked.and_then(|header| range(header.to_str().ok()?, len));
-        let Some(asked) = asked else {
+        let Some(range) = self.requested_range(conditions) else {
             return HttpResponse { status: 200, headers, body: self.content.to_vec() };
         };
-        if asked.is_empty() {
+
+        let len = self.content.len();
+        if range.is_empty() {
             let message = format!("The header Range asks for no part of the object, which has {len} bytes.");
             return refusal(&Exception::new(416, "InvalidRange", message));
         }
-        headers.push(("content-range", format!("bytes {}-{}/{len}", asked.start, asked.end - 1)));
-        HttpResponse { status: 206, headers, body: self.content[asked].to_vec() }
+        headers.push(("content-range", format!("bytes {}-{}/{len}", range.start, range.end - 1)));
+        HttpResponse { status: 206, headers, body: self.content[range].to_vec() }
+    }
+
+    /// Returns the byte range to send, or `None` if the response must contain the whole object.
+    fn requested_range(&self, headers: &HeaderMap) -> Option<Range<usize>> {
+        let header = headers.get("range")?;
+        if !self.meets_if_range(headers) {
+            return None;
+        }
+        parse_range(header.to_str().ok()?, self.content.len())
     }
 
     fn etag(&self) -> String {
@@ -76,51 +88,55 @@ impl Object<'_> {
     }
 
     fn fails_precondition(&self, headers: &HeaderMap) -> bool {
-        match entity_tags(headers, "if-match") {
-            Some(mut tags) => !tags.any(|tag| self.matches(tag)),
-            None => {
-                date(headers, "if-unmodified-since").is_some_and(|date| date < system_time(self.modified))
-            }
+        if let Some(mut tags) = entity_tags(headers, "if-match") {
+            return !tags.any(|tag| self.matches_etag(tag));
         }
+
+        header_date(headers, "if-unmodified-since").is_some_and(|date| date < system_time(self.modified))
     }
 
     fn is_not_modified(&self, headers: &HeaderMap) -> bool {
-        match entity_tags(headers, "if-none-match") {
-            Some(mut tags) => tags.any(|tag| self.matches(tag.trim_start_matches("W/"))),
-            // A date in the future comes from a wrong clock, and would hide all changes until then.
-            None => date(headers, "if-modified-since").is_some_and(|date| {
-                self.is_dated(date) || (system_time(self.modified) < date && date <= SystemTime::now())
-            }),
+        if let Some(mut tags) = entity_tags(headers, "if-none-match") {
+            return tags.any(|tag| self.matches_etag(tag.trim_start_matches("W/")));
         }
+
+        // A date in the future comes from a client with a wrong clock. Honoring that date would hide all
+        // changes from the client until the date is reached.
+        header_date(headers, "if-modified-since").is_some_and(|date| {
+            self.matches_date(date) || (system_time(self.modified) < date && date <= SystemTime::now())
+        })
     }
 
     fn meets_if_range(&self, headers: &HeaderMap) -> bool {
         headers.get("if-range").is_none_or(|tag| tag.as_bytes() == self.etag().as_bytes())
-            || date(headers, "if-range").is_some_and(|date| self.is_dated(date))
+            || header_date(headers, "if-range").is_some_and(|date| self.matches_date(date))
     }
 
-    /// Compares an entity tag. It can lack its quotation marks, which a shell removes.
-    fn matches(&self, tag: &str) -> bool {
+    /// Returns whether an entity tag identifies this version. The tag's quotation marks are optional, because
+    /// a shell removes them from a command line.
+    fn matches_etag(&self, tag: &str) -> bool {
         tag == "*" || tag.trim_matches('"') == self.version
     }
 
-    fn is_dated(&self, date: SystemTime) -> bool {
+    /// Returns whether a modification date identifies this version and no other.
+    fn matches_date(&self, date: SystemTime) -> bool {
         self.has_unique_date && date == system_time(self.modified)
     }
 }
 
-/// Returns a time in the format of HTTP's headers.
+/// Formats a time for an HTTP header such as `Last-Modified`.
 pub fn http_date(time: Timestamp) -> String {
     httpdate::fmt_http_date(system_time(time))
 }
 
-/// Returns the response for a call that failed.
+/// Returns S3's XML error response for an exception.
 pub fn refusal(exception: &Exception) -> HttpResponse {
     let code = match exception.name {
         "UnrecognizedClientException" => "InvalidAccessKeyId",
-        other => code(other),
+        name => error_code(name),
     };
     let parts = [element("Code", code), element("Message", &exception.message)].concat();
+
     HttpResponse {
         status: if exception.name == API.denied { 403 } else { exception.status },
         headers: vec![("content-type", "application/xml".to_owned())],
@@ -128,30 +144,33 @@ pub fn refusal(exception: &Exception) -> HttpResponse {
     }
 }
 
-/// Returns a time without the fraction of its second, which HTTP's dates lack.
+/// Converts a timestamp to whole seconds, which is the precision of HTTP dates.
 fn system_time(time: Timestamp) -> SystemTime {
     UNIX_EPOCH + Duration::from_secs(u64::try_from(time.whole_seconds()).unwrap_or(0))
 }
 
-/// Returns the date in a header; `None` if it's absent or invalid.
-fn date(headers: &HeaderMap, name: &str) -> Option<SystemTime> {
+/// Returns the date in a header, or `None` if the header is absent or invalid.
+fn header_date(headers: &HeaderMap, name: &str) -> Option<SystemTime> {
     httpdate::parse_http_date(headers.get(name)?.to_str().ok()?).ok()
 }
 
-/// Returns the entity tags in all lines of a header; `None` if it's absent.
+/// Returns the entity tags in all lines of a header, or `None` if the header is absent.
 fn entity_tags<'a>(headers: &'a HeaderMap, name: &'static str) -> Option<impl Iterator<Item = &'a str>> {
+    if !headers.contains_key(name) {
+        return None;
+    }
+
     let lines = headers.get_all(name).into_iter().filter_map(|line| line.to_str().ok());
-    headers.contains_key(name).then(|| lines.flat_map(|line| line.split(',')).map(str::trim))
+    Some(lines.flat_map(|line| line.split(',')).map(str::trim))
 }
 
-/// Returns the bytes that a header `Range` asks for (RFC 9110 section 14.1.2); `None` if a server ignores it.
-fn range(header: &str, len: usize) -> Option<Range<usize>> {
-    let (first, last) = header.strip_prefix("bytes=")?.split_once('-')?;
-    let number = |text: &str| text.parse::<usize>().ok();
-    Some(match (first, last) {
-        ("", suffix) => len.saturating_sub(number(suffix)?)..len,
-        (first, "") => number(first)?..len,
-        (first, last) => number(first)?..number(last)?.saturating_add(1).min(len),
+/// Parses a `Range` header for an object of `len` bytes (RFC 9110 section 14.1.2). Returns `None` for a
+/// header that the server ignores, and an empty range for a header that can't be satisfied.
+fn parse_range(header: &str, len: usize) -> Option<Range<usize>> {
+    Some(match header.strip_prefix("bytes=")?.split_once('-')? {
+        ("", suffix_len) => len.saturating_sub(suffix_len.parse().ok()?)..len,
+        (first, "") => first.parse().ok()?..len,
+        (first, last) => first.parse().ok()?..last.parse::<usize>().ok()?.saturating_add(1).min(len),
     })
 }
 
@@ -170,10 +189,10 @@ mod tests {
             ("bytes=0-1,4-5", None),
             ("lines=0-1", None),
         ] {
-            assert_eq!(range(header, 10), expected, "{header}");
+            assert_eq!(parse_range(header, 10), expected, "{header}");
         }
         for header in ["bytes=10-", "bytes=20-30", "bytes=5-2", "bytes=-0"] {
-            assert!(range(header, 10).is_some_and(|range| range.is_empty()), "{header}");
+            assert!(parse_range(header, 10).is_some_and(|range| range.is_empty()), "{header}");
         }
     }
 }

@@ -1,9 +1,9 @@
-//! STS's operation `GetCallerIdentity`, which many tools call first, to learn the account.
+//! The STS operation `GetCallerIdentity`, which many tools call first to learn their account.
 
 use serde_json::Value;
 
+use crate::exception::other_emulator_hint;
 use crate::protocol::xml;
-use crate::server::unsupported as foreign;
 use crate::{Api, Caller, Exception, Identity, Operation, Protocol, Service, shown};
 
 pub(crate) static API: Api = Api {
@@ -17,12 +17,12 @@ pub(crate) static API: Api = Api {
     message_member: "Message",
 };
 
-/// The name in the scope of signatures.
+/// The service name of STS in the scope of a signature.
 pub(crate) const SCOPE: &str = "sts";
 
 const GET_CALLER_IDENTITY: Operation = Operation { name: "GetCallerIdentity", input: &[], changes: false };
 
-/// The security token service, as far as it's here.
+/// The AWS Security Token Service, of which only `GetCallerIdentity` is implemented.
 pub(crate) struct Sts;
 
 impl Service for Sts {
@@ -40,7 +40,7 @@ impl Service for Sts {
              that of Private CA. {}",
             shown(name),
             GET_CALLER_IDENTITY.name,
-            foreign::advice("AWS_ENDPOINT_URL_STS")
+            other_emulator_hint("AWS_ENDPOINT_URL_STS")
         ))
     }
 
@@ -51,14 +51,15 @@ impl Service for Sts {
         _input: Value,
         _protocol: Protocol,
     ) -> Result<Vec<u8>, Exception> {
-        let (arn, id) = (session_arn(caller), caller.unique_id());
-        let members = [("Arn", arn.as_str()), ("UserId", &id), ("Account", caller.account.as_str())];
-        Ok(xml::answer(operation.name, &members, &caller.request_id))
+        let arn = session_arn(caller);
+        let user_id = caller.unique_id();
+        let members = [("Arn", arn.as_str()), ("UserId", &user_id), ("Account", caller.account.as_str())];
+        Ok(xml::response(operation.name, &members, &caller.request_id))
     }
 }
 
-/// Returns the ARN that STS tells a caller. For a role, it's that of a session, which has the role's name as
-/// in [`Caller::unique_id`].
+/// Returns the ARN that STS reports for a caller. A role gets the ARN of a session that is named after the
+/// role, as in [`Caller::unique_id`].
 fn session_arn(caller: &Caller) -> String {
     match caller.identity.as_ref().map(Identity::parts) {
         Some(("role", name)) => {

@@ -1,15 +1,17 @@
-//! What AWS signature version 4 adds to a request: the header `Authorization`, or parameters of a presigned
-//! URL.
+//! Parses the fields that Signature Version 4 adds to a request, in the `Authorization` header or in the
+//! query of a presigned URL.
 
 use std::fmt;
 
-use crate::protocol::parameters::{Parameters, SIGNATURE};
-use crate::signature::{ALGORITHM, TERMINATOR};
+use thiserror::Error;
 
-/// Who signed a request and how, which isn't verified yet.
+use super::signature::{ALGORITHM, TERMINATOR};
+use crate::protocol::parameters::{Parameters, SIGNATURE};
+
+/// A request's claim about who signed it, and with which scope. Parsing doesn't verify the claim.
 pub(crate) struct Authorization<'a> {
     pub(crate) access_key: &'a str,
-    /// The day of the signing key, `YYYYMMDD`.
+    /// The day of the signing key, as `YYYYMMDD`.
     pub(crate) day: &'a str,
     pub(crate) region: &'a str,
     pub(crate) service: &'a str,
@@ -17,45 +19,53 @@ pub(crate) struct Authorization<'a> {
     pub(crate) signed_headers: Vec<&'a str>,
     /// The signature in hexadecimal.
     pub(crate) signature: &'a str,
-    /// The query of a presigned URL.
+    /// The query, if the request is a presigned URL.
     pub(crate) presigned: Option<&'a Parameters>,
 }
 
+/// A syntax error in an `Authorization` header or a presigned URL. The text completes a sentence whose
+/// subject is the header or the URL.
+#[derive(Debug, Error)]
+pub(crate) enum AuthorizationError {
+    #[error("doesn't begin with {ALGORITHM}")]
+    UnknownAlgorithm,
+    #[error("has no {0}")]
+    MissingField(&'static str),
+    #[error("has a Credential that isn't KEY/DAY/REGION/SERVICE/{TERMINATOR}")]
+    MalformedCredential,
+}
+
 impl<'a> Authorization<'a> {
-    /// Parses the header.
-    ///
-    /// # Errors
-    ///
-    /// What is wrong with the header, in words that follow its name.
-    pub(crate) fn parse(header: &'a str) -> Result<Self, String> {
-        let fields =
-            header.strip_prefix(ALGORITHM).ok_or_else(|| format!("doesn't begin with {ALGORITHM}"))?;
-        let field = |name: &str| {
-            fields
-                .split(',')
-                .find_map(|field| field.trim().strip_prefix(name)?.strip_prefix('='))
-                .ok_or_else(|| format!("has no {name}"))
-        };
-        Self::of(field("Credential")?, field("SignedHeaders")?, field("Signature")?)
+    /// Parses the value of an `Authorization` header.
+    pub(crate) fn parse(header: &'a str) -> Result<Self, AuthorizationError> {
+        let fields = header.strip_prefix(ALGORITHM).ok_or(AuthorizationError::UnknownAlgorithm)?;
+
+        let credential = header_field(fields, "Credential")?;
+        let signed_headers = header_field(fields, "SignedHeaders")?;
+        let signature = header_field(fields, "Signature")?;
+        Self::from_fields(credential, signed_headers, signature)
     }
 
-    /// Reads the query of a presigned URL. Returns `None` if it has no signature.
-    ///
-    /// # Errors
-    ///
-    /// As [`Authorization::parse`].
-    pub(crate) fn presigned(query: &'a Parameters) -> Option<Result<Self, String>> {
+    /// Parses the query of a presigned URL. Returns `None` if the query has no signature.
+    pub(crate) fn presigned(query: &'a Parameters) -> Option<Result<Self, AuthorizationError>> {
         let signature = query.get(SIGNATURE)?;
-        let part = |name| query.get(name).unwrap_or_default();
-        let read = Self::of(part("X-Amz-Credential"), part("X-Amz-SignedHeaders"), signature);
-        Some(read.map(|read| Self { presigned: Some(query), ..read }))
+        let credential = query.get("X-Amz-Credential").unwrap_or_default();
+        let signed_headers = query.get("X-Amz-SignedHeaders").unwrap_or_default();
+
+        let parsed = Self::from_fields(credential, signed_headers, signature);
+        Some(parsed.map(|authorization| Self { presigned: Some(query), ..authorization }))
     }
 
-    fn of(credential: &'a str, signed_headers: &'a str, signature: &'a str) -> Result<Self, String> {
-        let [access_key, day, region, service, TERMINATOR] = credential.split('/').collect::<Vec<_>>()[..]
-        else {
-            return Err(format!("has a Credential that isn't KEY/DAY/REGION/SERVICE/{TERMINATOR}"));
+    fn from_fields(
+        credential: &'a str,
+        signed_headers: &'a str,
+        signature: &'a str,
+    ) -> Result<Self, AuthorizationError> {
+        let parts: Vec<_> = credential.split('/').collect();
+        let [access_key, day, region, service, TERMINATOR] = parts[..] else {
+            return Err(AuthorizationError::MalformedCredential);
         };
+
         Ok(Self {
             access_key,
             day,
@@ -66,6 +76,14 @@ impl<'a> Authorization<'a> {
             presigned: None,
         })
     }
+}
+
+/// Returns the value of a field in a comma-separated list of `Name=value` pairs.
+fn header_field<'a>(fields: &'a str, name: &'static str) -> Result<&'a str, AuthorizationError> {
+    fields
+        .split(',')
+        .find_map(|field| field.trim().strip_prefix(name)?.strip_prefix('='))
+        .ok_or(AuthorizationError::MissingField(name))
 }
 
 impl fmt::Debug for Authorization<'_> {

@@ -1,44 +1,49 @@
-//! Computes the signature that a request should have.
+//! Computes the signature that a received request must have.
 
-use strongroom_http::HttpRequest;
+use strongroom_http::{HeaderMap, HttpRequest};
 
-use crate::auth::authorization::Authorization;
+use super::authorization::Authorization;
+use super::signature::{Signed, UNSIGNED_PAYLOAD};
 use crate::protocol::parameters::Parameters;
-use crate::signature::{Signed, UNSIGNED_PAYLOAD};
 
-/// Returns the correct signature of a request, in hexadecimal.
-///
-/// `instant` is `X-Amz-Date`.
-pub(crate) fn signature(
+/// Returns the correct signature of a request, in hexadecimal. `amz_date` is the value of `X-Amz-Date`.
+pub(super) fn expected_signature(
     request: &HttpRequest<'_>,
     authorization: &Authorization<'_>,
-    instant: &str,
+    amz_date: &str,
     secret: &str,
 ) -> String {
-    let value = |name: &&str| {
-        let values = request.headers.get_all(*name).iter().map(|value| tidy(value.as_bytes()));
-        values.collect::<Vec<_>>().join(",")
-    };
-    let headers: Vec<_> = authorization.signed_headers.iter().map(|name| (*name, value(name))).collect();
+    let headers: Vec<_> = authorization
+        .signed_headers
+        .iter()
+        .map(|&name| (name, canonical_header(request.headers, name)))
+        .collect();
     let signed = Signed {
         method: request.method,
         path: request.path,
-        query: &Parameters::read(request.query.unwrap_or_default().as_bytes()).canonical(),
+        query: &Parameters::from_query(request.query).canonical(),
         headers: &headers,
         body: request.body,
     };
     let scope = [authorization.day, authorization.region, authorization.service];
 
-    // Clients of S3 needn't sign the body. Only downloads are served, so no unsigned byte is ever accepted.
-    let is_unsigned = value(&"x-amz-content-sha256") == UNSIGNED_PAYLOAD;
+    // S3 lets clients leave the body unsigned. The daemon only serves downloads, so it requires such a body
+    // to be empty, and never accepts an unsigned byte.
+    let is_unsigned = canonical_header(request.headers, "x-amz-content-sha256") == UNSIGNED_PAYLOAD;
     if is_unsigned && authorization.service == "s3" && request.body.is_empty() {
-        return signed.signature_with(UNSIGNED_PAYLOAD, secret, scope, instant);
+        return signed.signature_with_hash(UNSIGNED_PAYLOAD, secret, scope, amz_date);
     }
-    signed.signature(secret, scope, instant)
+
+    signed.signature(secret, scope, amz_date)
 }
 
-/// Replaces repeated spaces in a header's value by single ones.
-fn tidy(value: &[u8]) -> String {
+/// Returns all values of a header in the form that is signed: joined by commas, with whitespace collapsed.
+fn canonical_header(headers: &HeaderMap, name: &str) -> String {
+    let values = headers.get_all(name).iter().map(|value| collapse_whitespace(value.as_bytes()));
+    values.collect::<Vec<_>>().join(",")
+}
+
+fn collapse_whitespace(value: &[u8]) -> String {
     String::from_utf8_lossy(value).split_ascii_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -68,7 +73,7 @@ mod tests {
         let authorization = Authorization::parse(&header).unwrap();
         let peer = std::net::Ipv4Addr::LOCALHOST.into();
         let request = HttpRequest { peer, method, path, query, headers: &headers, body };
-        signature(&request, &authorization, &instant, SECRET) == authorization.signature
+        expected_signature(&request, &authorization, &instant, SECRET) == authorization.signature
     }
 
     /// The example in AWS's documentation of signatures.
@@ -102,10 +107,11 @@ mod tests {
         let peer = std::net::Ipv4Addr::LOCALHOST.into();
         let request =
             HttpRequest { peer, method: "GET", path: "/", query: Some(text), headers: &headers, body: b"" };
-        let query = Parameters::read(text.as_bytes());
+        let query = Parameters::parse(text.as_bytes());
         let authorization = Authorization::presigned(&query).expect("a signature").expect("a credential");
-        let expected =
-            |request: &HttpRequest<'_>| signature(request, &authorization, "20261122T034059Z", SECRET);
+        let expected = |request: &HttpRequest<'_>| {
+            expected_signature(request, &authorization, "20261122T034059Z", SECRET)
+        };
         assert_eq!(expected(&request), authorization.signature);
         let other = text.replace("GetCallerIdentity", "AssumeRole");
         assert_ne!(expected(&HttpRequest { query: Some(&other), ..request }), authorization.signature);

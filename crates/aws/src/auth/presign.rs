@@ -2,33 +2,33 @@
 
 use std::time::Duration;
 
+use super::signature::{ALGORITHM, Signed, TERMINATOR, UNSIGNED_PAYLOAD};
 use crate::protocol::parameters::{Parameters, SIGNATURE};
-use crate::signature::{ALGORITHM, Signed, TERMINATOR};
 use crate::{Secret, Timestamp};
 
-/// An access key, with a session token if it's temporary.
+/// The AWS credentials with which a client signs its requests.
 #[derive(Clone, Debug)]
 pub struct Credentials {
     /// The access key ID.
     pub key: String,
     /// The secret access key.
     pub secret: Secret,
-    /// The session token.
+    /// The session token, if the credentials are temporary.
     pub token: Option<Secret>,
 }
 
-/// A request to S3. The signature doesn't cover its body.
+/// A request to S3 that is to be presigned. The signature doesn't cover the request's body.
 #[derive(Clone, Copy, Debug)]
 pub struct Presign<'a> {
-    /// The method.
+    /// The HTTP method, such as `GET`.
     pub method: &'a str,
-    /// The value of the header `Host`.
+    /// The value of the `Host` header.
     pub host: &'a str,
     /// The path, percent-encoded.
     pub path: &'a str,
-    /// The parameters of the operation, not encoded.
+    /// The query parameters of the S3 operation, without percent-encoding.
     pub query: &'a [(&'a str, &'a str)],
-    /// Further headers to sign, with names in lower case.
+    /// The headers to sign in addition to `Host`, with names in lower case.
     pub headers: &'a [(&'a str, &'a str)],
     /// The region of the bucket.
     pub region: &'a str,
@@ -37,10 +37,12 @@ pub struct Presign<'a> {
 }
 
 impl Presign<'_> {
-    /// Returns the query of the URL, with the signature.
+    /// Returns the complete query of the presigned URL, including the signature.
     pub fn signed_query(&self, credentials: &Credentials, now: Timestamp) -> String {
-        let instant = now.to_instant();
-        let scope = [&instant[.."20130524".len()], self.region, "s3"];
+        let amz_date = now.to_instant();
+        let day = &amz_date[.."YYYYMMDD".len()];
+        let scope = [day, self.region, "s3"];
+
         let headers = self.headers.iter().copied().chain([("host", self.host)]);
         let mut headers: Vec<_> = headers.map(|(name, value)| (name, value.to_owned())).collect();
         headers.sort_unstable();
@@ -50,21 +52,17 @@ impl Presign<'_> {
         let authentication = [
             ("X-Amz-Algorithm", ALGORITHM),
             ("X-Amz-Credential", &credential),
-            ("X-Amz-Date", &instant),
+            ("X-Amz-Date", &amz_date),
             ("X-Amz-Expires", &self.lifetime.as_secs().to_string()),
             ("X-Amz-SignedHeaders", &signed.names()),
         ];
         let token = credentials.token.as_ref().map(|token| ("X-Amz-Security-Token", token.expose()));
-        let all = authentication.iter().chain(&token).chain(self.query);
-        let query = Parameters(all.map(|&(name, value)| (name.into(), value.into())).collect()).canonical();
+        let pairs = authentication.iter().chain(&token).chain(self.query);
+        let query = Parameters(pairs.map(|&(name, value)| (name.into(), value.into())).collect()).canonical();
 
         let signed = Signed { query: &query, ..signed };
-        let signature = signed.signature_with(
-            crate::signature::UNSIGNED_PAYLOAD,
-            credentials.secret.expose(),
-            scope,
-            &instant,
-        );
+        let secret = credentials.secret.expose();
+        let signature = signed.signature_with_hash(UNSIGNED_PAYLOAD, secret, scope, &amz_date);
         format!("{query}&{SIGNATURE}={signature}")
     }
 }

@@ -1,4 +1,4 @@
-//! The mechanisms and attributes that generate the key pairs of KMS and Private CA.
+//! The PKCS#11 mechanisms and public key attributes with which KMS and Private CA generate key pairs.
 
 use strongroom_model::{AttributeType as A, Attributes, MechanismType};
 
@@ -9,23 +9,23 @@ pub const P384: &[u8] = &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x22];
 /// The OID of the curve P-521, in DER.
 pub const P521: &[u8] = &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x23];
 
-/// Generates an RSA key with the exponent 65537.
+/// Returns the mechanism and attributes for an RSA key with the public exponent 65537.
 pub fn rsa(bits: u64) -> (MechanismType, Attributes) {
-    let size = Attributes::new().with(A::MODULUS_BITS, bits);
-    (MechanismType::RSA_PKCS_KEY_PAIR_GEN, size.with(A::PUBLIC_EXPONENT, &[1, 0, 1][..]))
+    let attributes = Attributes::new().with(A::MODULUS_BITS, bits).with(A::PUBLIC_EXPONENT, &[1, 0, 1][..]);
+    (MechanismType::RSA_PKCS_KEY_PAIR_GEN, attributes)
 }
 
-/// Generates a key on the curve with this OID.
+/// Returns the mechanism and attributes for an EC key. `curve` is the curve's OID in DER, such as [`P256`].
 pub fn ec(curve: &[u8]) -> (MechanismType, Attributes) {
     (MechanismType::EC_KEY_PAIR_GEN, Attributes::new().with(A::EC_PARAMS, curve))
 }
 
-/// Generates an ML-DSA key with a parameter set of PKCS#11.
+/// Returns the mechanism and attributes for an ML-DSA key. `parameter_set` is a `CKP_ML_DSA_*` value.
 pub fn ml_dsa(parameter_set: u64) -> (MechanismType, Attributes) {
     (MechanismType::ML_DSA_KEY_PAIR_GEN, Attributes::new().with(A::PARAMETER_SET, parameter_set))
 }
 
-/// Generates an ML-KEM key with a parameter set of PKCS#11.
+/// Returns the mechanism and attributes for an ML-KEM key. `parameter_set` is a `CKP_ML_KEM_*` value.
 pub fn ml_kem(parameter_set: u64) -> (MechanismType, Attributes) {
     (MechanismType::ML_KEM_KEY_PAIR_GEN, Attributes::new().with(A::PARAMETER_SET, parameter_set))
 }

@@ -1,5 +1,7 @@
-//! The keys of a service in a cluster. KMS, Private CA and the XKS proxy use them as any application would,
-//! and find them by label, among the keys that their crypto user owns.
+//! A service's access to its keys in a cluster.
+//!
+//! KMS, Private CA and the XKS proxy are ordinary clients of a cluster. Each logs in as a crypto user, and
+//! finds its keys by label among the keys that this user owns.
 
 pub mod key_generation;
 
@@ -15,37 +17,38 @@ use strongroom_model::{
 };
 use strongroom_wire::{Availability, Login, Operation, Request, Response, UnexpectedResponse};
 
-/// How long a call waits for an answer, in milliseconds. Clients of AWS give up after a minute.
+/// How long a call waits for a node's response, in milliseconds. AWS SDKs time out after a minute.
 const CALL_TIMEOUT_MS: u64 = 5000;
-/// How long a call waits for a cluster that has gone, in milliseconds.
-const RECONNECT_MS: u64 = 1000;
+/// How long a call tries to reconnect to an unreachable cluster, in milliseconds.
+const RECONNECT_TIMEOUT_MS: u64 = 1000;
 
-/// A service's connection to a cluster, as a crypto user. Dropping it logs out.
+/// A service's connection to a cluster, as a crypto user. Dropping the connection logs the user out.
 pub struct Hsm(CryptoUser);
 
-/// Opens an [`Hsm`] when a service first needs it, and again when the user's password has changed. So a
-/// service whose password was refused recovers as soon as an officer has set the right one.
+/// Opens an [`Hsm`] on first use, and again after the user's password has changed. A service whose password
+/// was rejected therefore recovers as soon as an officer has set the right password.
 pub struct LazyHsm {
     connect: Box<dyn Fn() -> std::result::Result<Hsm, String> + Send + Sync>,
     user_epoch: Box<dyn Fn() -> Option<u64> + Send + Sync>,
     is_missing: Box<dyn Fn() -> bool + Send + Sync>,
-    /// The connection, and the user's epoch before its login.
+    /// The open connection, and the user's login epoch from before the connection logged in.
     current: Mutex<Option<(Arc<Hsm>, Option<u64>)>>,
 }
 
-/// How a service finds a key in a cluster: handles change when a cluster is restored from a backup.
+/// The attributes by which a service finds a key. A handle wouldn't do, because handles change when a cluster
+/// is restored from a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct KeyName {
-    /// `CKA_CLASS`.
+    /// The key's `CKA_CLASS`, which distinguishes the halves of a key pair.
     pub class: ObjectClass,
-    /// `CKA_LABEL`.
+    /// The key's `CKA_LABEL`.
     pub label: String,
-    /// `CKA_ID`, in hexadecimal. If it's empty, the label identifies the key.
+    /// The key's `CKA_ID`, in hexadecimal. If the ID is empty, the label identifies the key.
     pub id: String,
 }
 
 impl KeyName {
-    /// Returns the name of another half of the same key.
+    /// Returns the same name with another class, for example to find the public half of a private key.
     pub fn as_class(&self, class: ObjectClass) -> Self {
         Self { class, ..self.clone() }
     }
@@ -62,8 +65,8 @@ impl KeyName {
         KeyQuery { template: self.attributes(), identifier, ..KeyQuery::default() }
     }
 
-    /// Converts the error of a call with this key.
-    fn error(&self, error: CallError) -> Error {
+    /// Converts the error of a call that used this key. Lookup errors get a message with the key's label.
+    fn call_error(&self, error: CallError) -> Error {
         match error {
             CallError::NoKey => {
                 Error::new(ReturnCode::KEY_HANDLE_INVALID, format!("the cluster has no key {}", self.label))
@@ -76,7 +79,7 @@ impl KeyName {
         }
     }
 
-    /// Returns the template of a token key with this name, and these usages.
+    /// Returns the template for a token key with this name, in which the attributes in `usages` are true.
     pub fn template(&self, class: ObjectClass, usages: &[A]) -> Attributes {
         let template = self.as_class(class).attributes().with(A::TOKEN, true);
         usages.iter().fold(template, |template, usage| template.with(*usage, true))
@@ -84,8 +87,10 @@ impl KeyName {
 }
 
 impl LazyHsm {
-    /// `connect` returns a connection that hasn't logged in, or why there is none. `user_epoch` returns the
-    /// login epoch of its user, or `None` if the cluster or the user doesn't exist.
+    /// Creates a lazy connection from two callbacks.
+    ///
+    /// `connect` returns a connection that hasn't logged in yet. `user_epoch` returns the login epoch of the
+    /// crypto user, or `None` if the cluster or the user doesn't exist.
     pub fn new(
         connect: impl Fn() -> std::result::Result<Hsm, String> + Send + Sync + 'static,
         user_epoch: impl Fn() -> Option<u64> + Send + Sync + 'static,
@@ -98,30 +103,33 @@ impl LazyHsm {
         }
     }
 
-    /// Sets the function behind [`Self::is_missing`].
+    /// Sets the callback that [`Self::is_missing`] calls.
     #[must_use]
     pub fn missing_if(self, is_missing: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         Self { is_missing: Box::new(is_missing), ..self }
     }
 
-    /// Returns whether the cluster's files are gone, although nobody has deleted it.
+    /// Returns whether the cluster's files are gone although the cluster was never deleted.
     pub fn is_missing(&self) -> bool {
         (self.is_missing)()
     }
 
-    /// Returns the connection, or the error of `connect`.
+    /// Returns the current connection, or opens a new one if there is none or the login epoch has changed.
     pub fn get(&self) -> std::result::Result<Arc<Hsm>, String> {
         let mut current = self.current.lock();
-        // Without an epoch the cluster may be lost, and `connect` would create an empty one in place of its
-        // backup.
+
+        // A missing epoch can mean that the cluster is lost. Keep the old connection in that case, because
+        // `connect` would create an empty cluster where the lost one has to be restored from a backup.
         if let Some((hsm, epoch)) = &*current
-            && (self.user_epoch)().is_none_or(|now| Some(now) == *epoch)
+            && (self.user_epoch)().is_none_or(|latest| Some(latest) == *epoch)
         {
             return Ok(Arc::clone(hsm));
         }
+
         let hsm = Arc::new((self.connect)()?);
         let outdated = current.replace((Arc::clone(&hsm), (self.user_epoch)()));
-        // Other calls don't wait for the logout.
+
+        // Dropping the outdated connection logs out. Unlock first, so that other calls don't wait for that.
         drop(current);
         drop(outdated);
         Ok(hsm)
@@ -129,11 +137,11 @@ impl LazyHsm {
 }
 
 impl Hsm {
-    /// Prepares a connection. The first call connects and logs in.
+    /// Prepares a connection without any I/O. The first call connects and logs in.
     pub fn new(config: ClusterConfig, user: UserName, password: Blob) -> Self {
         let config = ClusterConfig {
             call_timeout_ms: CALL_TIMEOUT_MS,
-            reconnect_ms: RECONNECT_MS,
+            reconnect_ms: RECONNECT_TIMEOUT_MS,
             availability: Availability::OneNode,
             ..config
         };
@@ -141,17 +149,17 @@ impl Hsm {
         Self(CryptoUser::new(Client::new(config), Some(login), UserOptions::default()))
     }
 
-    /// Logs in, unless there is a login.
+    /// Logs the crypto user in, unless the user is already logged in.
     pub fn log_in(&self) -> Result<()> {
         Ok(self.0.ensure_login()?)
     }
 
-    /// Changes the user's password.
+    /// Changes the crypto user's password.
     pub fn change_password(&self, new: Blob) -> Result<()> {
         Ok(self.0.change_password(new)?)
     }
 
-    /// Checks that the cluster can carry out calls: encrypts something with a session key, and decrypts it.
+    /// Checks that the cluster works, by encrypting and decrypting data with a temporary session key.
     pub fn self_test(&self) -> Result<()> {
         let template = Attributes::new()
             .with(A::CLASS, ObjectClass::SecretKey.to_ck())
@@ -163,93 +171,104 @@ impl Hsm {
         let request =
             Request::GenerateKey { mechanism: Mechanism::plain(MechanismType::AES_KEY_GEN), template };
         let key = self.send(Route::Any, &request)?.into_object()?.handle;
-        let send = |request| Ok::<_, Error>(self.send(Route::Of(key), &request)?.into_bytes()?);
-        let data = Blob::from(&[0; 32][..]);
-        let outcome = send(Request::Encrypt(Operation { key, mechanism: gcm(&[]), data: data.clone() }))
-            .and_then(|data| send(Request::Decrypt(Operation { key, mechanism: gcm(&[]), data })));
+
+        let plaintext = Blob::from(&[0; 32][..]);
+        let decrypted = self.encrypt_and_decrypt(key, plaintext.clone());
         self.discard(key);
-        if outcome? == data { Ok(()) } else { Err(UnexpectedResponse.into()) }
+
+        if decrypted? == plaintext { Ok(()) } else { Err(UnexpectedResponse.into()) }
     }
 
-    /// Sends a request.
+    fn encrypt_and_decrypt(&self, key: Handle, plaintext: Blob) -> Result<Blob> {
+        let encrypt = Request::Encrypt(Operation { key, mechanism: gcm(&[]), data: plaintext });
+        let ciphertext = self.send(Route::Of(key), &encrypt)?.into_bytes()?;
+
+        let decrypt = Request::Decrypt(Operation { key, mechanism: gcm(&[]), data: ciphertext });
+        Ok(self.send(Route::Of(key), &decrypt)?.into_bytes()?)
+    }
+
+    /// Sends a request to the node that `route` selects.
     pub fn send(&self, route: Route, request: &Request) -> Result<Response> {
         Ok(self.0.send(None, request, SendOptions { route, ..SendOptions::default() })?)
     }
 
-    /// Sends the request that `make` returns for a key's handle.
-    pub fn with_key(&self, key: &KeyName, make: impl Fn(Handle) -> Request) -> Result<Response> {
-        self.0.send_with_key(None, &key.query(), make).map_err(|error| key.error(error))
+    /// Finds a key, and sends the request that `build_request` returns for the key's handle.
+    pub fn with_key(&self, key: &KeyName, build_request: impl Fn(Handle) -> Request) -> Result<Response> {
+        self.0.send_with_key(None, &key.query(), build_request).map_err(|error| key.call_error(error))
     }
 
-    /// Finds a key.
+    /// Finds the key with this name. Fails if no key or more than one key matches.
     pub fn find(&self, key: &KeyName) -> Result<ObjectInfo> {
-        self.0.find(&key.query()).map_err(|error| key.error(error))
+        self.0.find(&key.query()).map_err(|error| key.call_error(error))
     }
 
-    /// Deletes a key and its other half, if they exist.
+    /// Deletes the secret key, or both halves of the key pair, with this name. A missing key isn't an error.
     pub fn delete(&self, key: &KeyName) -> Result<()> {
         for class in [ObjectClass::SecretKey, ObjectClass::PrivateKey, ObjectClass::PublicKey] {
-            match self.with_key(&key.as_class(class), |handle| Request::Destroy { handle }) {
-                Err(error) if !error.is_missing_object() => return Err(error),
-                _ => {}
+            let result = self.with_key(&key.as_class(class), |handle| Request::Destroy { handle });
+            if let Err(error) = result
+                && !error.is_missing_object()
+            {
+                return Err(error);
             }
         }
         Ok(())
     }
 
-    /// Deletes a session key. If that fails, the key ends with the session.
+    /// Deletes a session key. A failure is ignored, because the key disappears with its session anyway.
     pub fn discard(&self, handle: Handle) {
         let _ = self.send(Route::Of(handle), &Request::Destroy { handle });
     }
 
-    /// Generates a key pair whose private key can't leave the cluster. `size` has the attributes that the
-    /// mechanism needs.
+    /// Generates a key pair whose private key can't leave the cluster. `parameters` are the public key
+    /// attributes that the mechanism requires, such as the curve or the modulus size.
     pub fn generate_pair(
         &self,
         key: &KeyName,
         mechanism: Mechanism,
-        size: Attributes,
+        parameters: Attributes,
         public_usages: &[A],
         private_usages: &[A],
     ) -> Result<()> {
         let mut public = key.template(ObjectClass::PublicKey, public_usages);
-        for (attribute, value) in size {
+        for (attribute, value) in parameters {
             public.set(attribute, value);
         }
         let private = key
             .template(ObjectClass::PrivateKey, private_usages)
             .with(A::SENSITIVE, true)
             .with(A::EXTRACTABLE, false);
+
         self.0.generate_key_pair(mechanism, public, private)?;
         Ok(())
     }
 
-    /// Returns the public half of a key, as SubjectPublicKeyInfo in DER.
+    /// Returns the public half of a key, as a DER-encoded SubjectPublicKeyInfo.
     pub fn public_key(&self, key: &KeyName) -> Result<Blob> {
         self.attribute(self.find(key)?.handle, A::PUBLIC_HALF)
     }
 
-    /// Signs a message, or its digest.
+    /// Signs `data`, which is the digest of a message if `digested` is set, and the message itself otherwise.
     pub fn sign(&self, key: &KeyName, mechanism: &Mechanism, data: &[u8], digested: bool) -> Result<Blob> {
-        self.0.sign(&key.query(), mechanism, data, digested).map_err(|error| key.error(error))
+        self.0.sign(&key.query(), mechanism, data, digested).map_err(|error| key.call_error(error))
     }
 
-    /// Encrypts data.
+    /// Encrypts data with the named key.
     pub fn encrypt(&self, key: &KeyName, mechanism: &Mechanism, data: &[u8]) -> Result<Blob> {
-        self.0.encrypt(&key.query(), mechanism, data).map_err(|error| key.error(error))
+        self.0.encrypt(&key.query(), mechanism, data).map_err(|error| key.call_error(error))
     }
 
-    /// Decrypts data.
+    /// Decrypts data with the named key.
     pub fn decrypt(&self, key: &KeyName, mechanism: &Mechanism, data: &[u8]) -> Result<Blob> {
-        self.0.decrypt(&key.query(), mechanism, data).map_err(|error| key.error(error))
+        self.0.decrypt(&key.query(), mechanism, data).map_err(|error| key.call_error(error))
     }
 
-    /// Returns random bytes.
+    /// Returns `len` bytes from the cluster's random number generator.
     pub fn random(&self, len: u32) -> Result<Blob> {
         Ok(self.send(Route::Any, &Request::Random { len })?.into_bytes()?)
     }
 
-    /// Encrypts data with AES-GCM. The cluster generates the IV, which begins the result.
+    /// Encrypts data with AES-GCM. The cluster generates the IV, and the result starts with that IV.
     pub fn seal(&self, key: &KeyName, aad: &[u8], data: &[u8]) -> Result<Blob> {
         self.encrypt(key, &gcm(aad), data)
     }
@@ -259,14 +278,14 @@ impl Hsm {
         self.decrypt(key, &gcm(aad), sealed)
     }
 
-    /// Returns the value of an attribute of a session key, and deletes the key.
+    /// Reads an attribute of a session key, and then deletes the key, even if reading failed.
     pub fn take(&self, object: &ObjectInfo, attribute: A) -> Result<Blob> {
         let value = self.attribute(object.handle, attribute);
         self.discard(object.handle);
         value
     }
 
-    /// Returns the value of an attribute.
+    /// Reads one attribute of an object.
     pub fn attribute(&self, handle: Handle, attribute: A) -> Result<Blob> {
         Ok(self.0.attribute(handle, attribute)?)
     }
@@ -274,7 +293,7 @@ impl Hsm {
 
 impl Drop for Hsm {
     fn drop(&mut self) {
-        // This fails only if the cluster has refused the password, and then there is no login.
+        // Logging out fails only if the cluster has rejected the password, in which case there is no login.
         let _ = self.0.log_out();
     }
 }
@@ -284,7 +303,7 @@ fn gcm(aad: &[u8]) -> Mechanism {
     Mechanism { kind: MechanismType::AES_GCM, params }
 }
 
-/// Returns whether an error means that no node carried out the request.
+/// Returns whether an error means that no node executed the request.
 pub fn is_unreachable(error: &Error) -> bool {
     matches!(
         error.code,

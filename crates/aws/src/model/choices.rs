@@ -1,6 +1,6 @@
-//! Enumerations of a model.
+//! A macro for the string enumerations of an API's model.
 
-/// Defines enumerations with their text on the wire.
+/// Defines enums whose variants are encoded as the given strings, in requests, responses and stored records.
 #[macro_export]
 macro_rules! choices {
     ($($(#[$meta:meta])* $name:ident { $($(#[$doc:meta])* $variant:ident = $text:literal,)+ })+) => {$(
@@ -9,12 +9,12 @@ macro_rules! choices {
         pub enum $name { $($(#[$doc])* #[serde(rename = $text)] $variant,)+ }
 
         impl $name {
-            /// All values.
+            /// All variants, in the order of their declaration.
             pub const ALL: &'static [$name] = &[$($name::$variant,)+];
-            /// All values as text.
+            /// The strings of all variants, for `Shape::Choice`.
             pub const TEXTS: &'static [&'static str] = &[$($text,)+];
 
-            /// Returns the value as text.
+            /// Returns the string that represents the variant on the wire.
             pub const fn as_str(self) -> &'static str {
                 match self { $($name::$variant => $text,)+ }
             }

@@ -1,30 +1,30 @@
-//! The constraints of a model on texts.
+//! The length limits and patterns that an API's model sets for strings.
 
 use std::fmt;
 use std::sync::OnceLock;
 
 use regex::Regex;
 
-use crate::model::violations::exceeded;
+use super::violations::exceeded_bound;
 
-/// A constraint on a text: its length and its pattern.
+/// The maximum length, in characters, of strings for which the model sets no limit.
+pub const MAX_TEXT: usize = 20_000;
+
+/// A constraint on the length and the pattern of a string.
 pub struct Text {
-    /// The least length, in characters.
+    /// The minimum length, in characters.
     min: usize,
-    /// The greatest length, in characters.
+    /// The maximum length, in characters.
     max: usize,
-    /// The model's pattern for the whole text.
+    /// The regular expression that the whole string must match.
     pattern: Option<&'static str>,
-    /// A description of the pattern for error messages.
-    like: &'static str,
+    /// A description of the pattern, which follows "must be" in error messages.
+    description: &'static str,
     is_secret: bool,
     compiled: OnceLock<Regex>,
 }
 
-/// The greatest length of texts without a limit in the model, in characters.
-pub const MAX_TEXT: usize = 20_000;
-
-/// Defines constraints on texts, and a test that their patterns compile.
+/// Defines a static [`Text`] for each entry, and a test that all their patterns compile.
 #[macro_export]
 macro_rules! texts {
     ($($(#[$doc:meta])* $name:ident = $text:expr;)+) => {
@@ -38,29 +38,35 @@ macro_rules! texts {
 }
 
 impl Text {
-    /// Creates a constraint. `like` describes the pattern for error messages.
-    pub const fn new(min: usize, max: usize, pattern: Option<&'static str>, like: &'static str) -> Self {
-        Self { min, max, pattern, like, is_secret: false, compiled: OnceLock::new() }
+    /// Creates a constraint on length and pattern. `description` follows "must be" in error messages.
+    pub const fn new(
+        min: usize,
+        max: usize,
+        pattern: Option<&'static str>,
+        description: &'static str,
+    ) -> Self {
+        Self { min, max, pattern, description, is_secret: false, compiled: OnceLock::new() }
     }
 
-    /// Creates a constraint on the pattern only.
-    pub const fn like(pattern: &'static str, like: &'static str) -> Self {
-        Self::new(0, MAX_TEXT, Some(pattern), like)
+    /// Creates a constraint on the pattern, for a string of up to [`MAX_TEXT`] characters.
+    pub const fn like(pattern: &'static str, description: &'static str) -> Self {
+        Self::new(0, MAX_TEXT, Some(pattern), description)
     }
 
-    /// Marks the text as secret, so that messages don't quote it.
+    /// Marks the string as secret, so that error messages and trail records don't contain it.
     #[must_use]
     pub const fn secret(mut self) -> Self {
         self.is_secret = true;
         self
     }
 
-    /// Returns whether messages must not quote the text.
+    /// Returns whether error messages and trail records must omit the string.
     pub const fn is_secret(&self) -> bool {
         self.is_secret
     }
 
-    /// Returns what is wrong with a text, in words that follow its name: "must be ...".
+    /// Describes how a string violates the constraint, as a phrase that starts with "must". Returns `None` if
+    /// the string is valid.
     pub fn violation(&self, text: &str) -> Option<String> {
         let length = text.chars().count();
         if length < self.min {
@@ -69,21 +75,25 @@ impl Text {
         if length > self.max {
             return Some(format!("must have at most {} characters, but has {length}", self.max));
         }
-        (!self.compiled()?.is_match(text)).then(|| format!("must be {}", self.like))
+
+        if !self.compiled()?.is_match(text) {
+            return Some(format!("must be {}", self.description));
+        }
+        None
     }
 
-    /// Returns the constraint that a text with a [`Self::violation`] fails, in AWS's words.
+    /// Returns AWS's wording of the violated constraint, for a string that has a [`Self::violation`].
     pub(crate) fn failed_constraint(&self, text: &str) -> String {
-        exceeded("length", text.chars().count(), self.min, self.max).unwrap_or_else(|| {
+        exceeded_bound("length", text.chars().count(), self.min, self.max).unwrap_or_else(|| {
             format!("satisfy regular expression pattern: {}", self.pattern.unwrap_or_default())
         })
     }
 
-    /// Returns the compiled pattern, if there is one.
+    /// Returns the pattern as a regular expression, which is compiled on first use.
     ///
     /// # Panics
     ///
-    /// If it's invalid. The patterns are constants, and a test compiles each of them.
+    /// Panics if the pattern is invalid. The patterns are constants, and a test compiles each of them.
     pub fn compiled(&self) -> Option<&Regex> {
         let pattern = self.pattern?;
         Some(self.compiled.get_or_init(|| {

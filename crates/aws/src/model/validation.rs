@@ -1,189 +1,202 @@
-//! Checks a request against the API's model. The errors say what each wrong member must be.
+//! Validates the input of an operation against the API's model, and collects a violation for each invalid
+//! member.
 
 use base64ct::{Base64, Encoding};
 use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
-use crate::model::violations::{Violation, Violations, exceeded};
+use super::violations::{Violation, Violations, exceeded_bound};
 use crate::{MAX_FILTER_VALUES, MAX_FILTERS, Member, Shape, Text, shown};
 
-/// Checks the members of an input. Removes unknown members and those without a value, and converts texts that
-/// stand for booleans, so that the rest can be decoded as the operation's input.
+/// Validates an input, and normalizes it so that it can be deserialized into the operation's input type.
 ///
-/// # Errors
-///
-/// Each wrong member.
-pub(crate) fn check(members: &[Member], document: &mut Value) -> Result<(), Violations> {
+/// Normalizing removes unknown and null members, and converts [`Shape::TextOfBoolean`] strings to booleans.
+pub(crate) fn validate(members: &[Member], input: &mut Value) -> Result<(), Violations> {
     let mut violations = Violations::default();
-    structure(members, document, "", &mut violations);
-    violations.end()
+    check_structure(members, input, "", &mut violations);
+    violations.into_result()
 }
 
-fn value(shape: &Shape, value: &mut Value, path: &str, violations: &mut Violations) {
-    match shape {
-        Shape::Structure(members) => structure(members, value, path, violations),
-        Shape::List(of, least, most) => list(of, *least, *most, value, path, violations),
-        Shape::Filters(names) => filters(names, value, path, violations),
-        Shape::Map(of) => map(of, value, path, violations),
-        single => {
-            if let Some(problem) = single_value(single, value) {
-                violations.add(path, problem);
-            }
-        }
-    }
-}
+fn check_value(shape: &Shape, value: &mut Value, path: &str, violations: &mut Violations) {
+    let scalar_violation = match *shape {
+        Shape::Structure(members) => return check_structure(members, value, path, violations),
+        Shape::List(item, min, max) => return check_list(item, min, max, value, path, violations),
+        Shape::Filters(filters) => return check_filters(filters, value, path, violations),
+        Shape::Map(constraint) => return check_map(constraint, value, path, violations),
 
-fn single_value(shape: &Shape, value: &mut Value) -> Option<Violation> {
-    let text = value.as_str();
-    match shape {
-        Shape::Text(like) => match text {
-            Some(text) => text_violation(like, text),
-            None => Some(Violation::new("must be a string")),
-        },
-        Shape::Choice(texts) => match text {
-            Some(text) if texts.contains(&text) => None,
-            Some(text) => {
-                let all = texts.join(", ");
-                let violation = Violation::new(format!("must be one of {all}, and is {}", shown(text)));
-                Some(violation.of(format!("satisfy enum value set: [{all}]"), Some(text)))
-            }
-            None => Some(Violation::new(format!("must be a string, one of {}", texts.join(", ")))),
-        },
-        Shape::TextOfBoolean => match text.map(str::to_ascii_lowercase).as_deref() {
-            Some(word @ ("true" | "false")) => {
-                *value = Value::Bool(word == "true");
-                None
-            }
-            _ => Some(Violation::new("must be a string, true or false")),
-        },
-        Shape::TextOfNumber(least, most) => {
-            let digits =
-                text.filter(|text| text.len() <= 3 && text.bytes().all(|byte| byte.is_ascii_digit()));
-            match digits.and_then(|digits| digits.parse().ok()) {
-                Some(number) if (*least..=*most).contains(&number) => None,
-                _ => Some(Violation::new(format!(
-                    "must be a string of digits, a number from {least} to {most}"
-                ))),
-            }
-        }
-        Shape::Number(least, most) => single_value(&Shape::Long(i64::from(*least), i64::from(*most)), value),
-        Shape::Long(least, most) => {
-            let violation = || Violation::new(format!("must be a whole number from {least} to {most}"));
-            let Some(number) = value.as_i64() else { return Some(violation()) };
-            exceeded("value", number, *least, *most)
-                .map(|bound| violation().of(bound, Some(&number.to_string())))
-        }
-        Shape::Time => match value.as_f64() {
-            Some(seconds) if seconds.is_finite() => None,
-            _ => Some(Violation::new("must be a time, in seconds since 1970")),
-        },
-        Shape::Bytes(least, most) => match text.map(|text| Base64::decode_vec(text).map(Zeroizing::new)) {
-            Some(Ok(bytes)) => length_violation(bytes.len(), *least, *most, "bytes"),
-            Some(Err(_)) => Some(Violation::undecodable("must be bytes in Base64")),
-            None => Some(Violation::new("must be bytes in Base64")),
-        },
+        Shape::Text(constraint) => text_violation(constraint, value),
+        Shape::Choice(choices) => choice_violation(choices, value),
+        Shape::TextOfBoolean => convert_to_boolean(value).err(),
+        Shape::TextOfNumber(min, max) => digits_violation(value, min, max),
+        Shape::Number(min, max) => integer_violation(value, min.into(), max.into()),
+        Shape::Long(min, max) => integer_violation(value, min, max),
+        Shape::Bytes(min, max) => blob_violation(value, min, max),
+        Shape::Time if value.as_f64().is_some_and(f64::is_finite) => None,
+        Shape::Time => Some(Violation::new("must be a time, in seconds since 1970")),
         Shape::Boolean if value.is_boolean() => None,
         Shape::Boolean => Some(Violation::new("must be true or false, without quotes")),
-        Shape::List(..) | Shape::Structure(_) | Shape::Filters(_) | Shape::Map(_) => None,
-    }
-}
-
-fn text_violation(like: &Text, text: &str) -> Option<Violation> {
-    let problem = like.violation(text)?;
-    let constraint = like.failed_constraint(text);
-    if like.is_secret() {
-        return Some(Violation::new(problem).of(constraint, None));
-    }
-    Some(Violation::new(format!("{problem}, and is {}", shown(text))).of(constraint, Some(text)))
-}
-
-fn length_violation(len: usize, least: usize, most: usize, unit: &str) -> Option<Violation> {
-    let bound = exceeded("length", len, least, most)?;
-    Some(Violation::new(format!("must have {least} to {most} {unit}, and has {len}")).of(bound, None))
-}
-
-fn map(of: &Text, value_of: &mut Value, path: &str, violations: &mut Violations) {
-    let Value::Object(found) = value_of else {
-        violations.add(path, Violation::new("must be a map from strings to strings"));
-        return;
     };
-    for (name, value) in found {
-        match value.as_str() {
-            None => violations.add(&format!("{path}.{}", shown(name)), Violation::new("must be a string")),
-            Some(text) => {
-                if let Some(violation) = of.violation(name).or_else(|| of.violation(text)) {
-                    violations.add(&format!("{path}.{}", shown(name)), Violation::new(violation));
-                }
-            }
-        }
+
+    if let Some(violation) = scalar_violation {
+        violations.add(path, violation);
     }
 }
 
-fn structure(members: &[Member], value_of: &mut Value, path: &str, violations: &mut Violations) {
-    let Value::Object(found) = value_of else {
+fn check_structure(members: &[Member], value: &mut Value, path: &str, violations: &mut Violations) {
+    let Value::Object(object) = value else {
         violations.add(path, Violation::new("must be a structure"));
         return;
     };
-    let mut kept = Map::new();
+
+    let mut normalized = Map::new();
     for member in members {
         let path = if path.is_empty() { member.name.to_owned() } else { format!("{path}.{}", member.name) };
-        match found.remove(member.name) {
+        match object.remove(member.name) {
             Some(mut content) if !content.is_null() => {
-                value(&member.shape, &mut content, &path, violations);
-                kept.insert(member.name.to_owned(), content);
+                check_value(&member.shape, &mut content, &path, violations);
+                normalized.insert(member.name.to_owned(), content);
             }
             _ if member.required => violations.add(&path, Violation::missing()),
             _ => {}
         }
     }
-    *found = kept;
+    *object = normalized;
 }
 
-fn list(
-    of: &Shape,
-    least: usize,
-    most: usize,
-    value_of: &mut Value,
+fn check_list(
+    item_shape: &Shape,
+    min: usize,
+    max: usize,
+    value: &mut Value,
     path: &str,
     violations: &mut Violations,
 ) {
-    let Value::Array(items) = value_of else {
+    let Value::Array(items) = value else {
         violations.add(path, Violation::new("must be a list"));
         return;
     };
-    if let Some(violation) = length_violation(items.len(), least, most, "entries") {
+    if let Some(violation) = length_violation(items.len(), min, max, "entries") {
         violations.add(path, violation);
         return;
     }
+
     for (index, item) in items.iter_mut().enumerate() {
-        value(of, item, &format!("{path}[{index}]"), violations);
+        check_value(item_shape, item, &format!("{path}[{index}]"), violations);
     }
 }
 
-fn filters(names: &[(&str, Shape)], value_of: &mut Value, path: &str, violations: &mut Violations) {
-    let Value::Object(found) = value_of else {
+fn check_map(constraint: &Text, value: &Value, path: &str, violations: &mut Violations) {
+    let Value::Object(entries) = value else {
+        violations.add(path, Violation::new("must be a map from strings to strings"));
+        return;
+    };
+
+    for (key, value) in entries {
+        let problem = match value.as_str() {
+            Some(text) => constraint.violation(key).or_else(|| constraint.violation(text)),
+            None => Some("must be a string".to_owned()),
+        };
+        if let Some(problem) = problem {
+            violations.add(&format!("{path}.{}", shown(key)), Violation::new(problem));
+        }
+    }
+}
+
+fn check_filters(allowed: &[(&str, Shape)], value: &mut Value, path: &str, violations: &mut Violations) {
+    let Value::Object(filters) = value else {
         violations.add(path, Violation::new("must be a map from filter names to lists of strings"));
         return;
     };
-    if found.len() > MAX_FILTERS {
-        violations.add(
-            path,
-            Violation::new(format!("must have at most {MAX_FILTERS} names, and has {}", found.len())),
-        );
+    if filters.len() > MAX_FILTERS {
+        let problem = format!("must have at most {MAX_FILTERS} names, and has {}", filters.len());
+        violations.add(path, Violation::new(problem));
         return;
     }
-    found.retain(|_, values| !values.is_null());
-    for (name, values) in found {
-        match names.iter().find(|(known, _)| known == name) {
-            // A filter without values could mean all or nothing.
-            Some((_, of)) => list(of, 1, MAX_FILTER_VALUES, values, &format!("{path}.{name}"), violations),
-            None => {
-                let known: Vec<_> = names.iter().map(|(known, _)| *known).collect();
-                violations.add(
-                    path,
-                    Violation::new(format!("has no filter {}, only {}", shown(name), known.join(", "))),
-                );
-            }
-        }
+
+    filters.retain(|_, values| !values.is_null());
+    for (name, values) in filters {
+        let Some((_, shape)) = allowed.iter().find(|(known, _)| known == name) else {
+            let names: Vec<_> = allowed.iter().map(|(known, _)| *known).collect();
+            let problem = format!("has no filter {}, only {}", shown(name), names.join(", "));
+            violations.add(path, Violation::new(problem));
+            continue;
+        };
+
+        // A filter needs at least one value, because an empty list could mean "everything" or "nothing".
+        check_list(shape, 1, MAX_FILTER_VALUES, values, &format!("{path}.{name}"), violations);
     }
+}
+
+fn text_violation(constraint: &Text, value: &Value) -> Option<Violation> {
+    let Some(text) = value.as_str() else { return Some(Violation::new("must be a string")) };
+    let problem = constraint.violation(text)?;
+    let failed = constraint.failed_constraint(text);
+
+    if constraint.is_secret() {
+        return Some(Violation::new(problem).with_constraint(failed, None));
+    }
+    Some(Violation::new(format!("{problem}, and is {}", shown(text))).with_constraint(failed, Some(text)))
+}
+
+fn choice_violation(choices: &[&str], value: &Value) -> Option<Violation> {
+    let Some(text) = value.as_str() else {
+        return Some(Violation::new(format!("must be a string, one of {}", choices.join(", "))));
+    };
+    if choices.contains(&text) {
+        return None;
+    }
+
+    let choices = choices.join(", ");
+    let violation = Violation::new(format!("must be one of {choices}, and is {}", shown(text)));
+    Some(violation.with_constraint(format!("satisfy enum value set: [{choices}]"), Some(text)))
+}
+
+/// Replaces the string `true` or `false`, in any letter case, with the boolean that it spells.
+fn convert_to_boolean(value: &mut Value) -> Result<(), Violation> {
+    *value = match value.as_str().map(str::to_ascii_lowercase).as_deref() {
+        Some("true") => Value::Bool(true),
+        Some("false") => Value::Bool(false),
+        _ => return Err(Violation::new("must be a string, true or false")),
+    };
+    Ok(())
+}
+
+fn digits_violation(value: &Value, min: u32, max: u32) -> Option<Violation> {
+    if let Some(text) = value.as_str()
+        && text.len() <= 3
+        && text.bytes().all(|byte| byte.is_ascii_digit())
+        && text.parse().is_ok_and(|number| (min..=max).contains(&number))
+    {
+        return None;
+    }
+
+    Some(Violation::new(format!("must be a string of digits, a number from {min} to {max}")))
+}
+
+fn integer_violation(value: &Value, min: i64, max: i64) -> Option<Violation> {
+    let number = value.as_i64();
+    if number.is_some_and(|number| (min..=max).contains(&number)) {
+        return None;
+    }
+
+    let violation = Violation::new(format!("must be a whole number from {min} to {max}"));
+    let Some(number) = number else { return Some(violation) };
+    let bound = exceeded_bound("value", number, min, max)?;
+    Some(violation.with_constraint(bound, Some(&number.to_string())))
+}
+
+fn blob_violation(value: &Value, min: usize, max: usize) -> Option<Violation> {
+    const NOT_BASE64: &str = "must be bytes in Base64";
+
+    let Some(text) = value.as_str() else { return Some(Violation::new(NOT_BASE64)) };
+    match Base64::decode_vec(text).map(Zeroizing::new) {
+        Ok(bytes) => length_violation(bytes.len(), min, max, "bytes"),
+        Err(_) => Some(Violation::undecodable(NOT_BASE64)),
+    }
+}
+
+fn length_violation(len: usize, min: usize, max: usize, unit: &str) -> Option<Violation> {
+    let bound = exceeded_bound("length", len, min, max)?;
+    let violation = Violation::new(format!("must have {min} to {max} {unit}, and has {len}"));
+    Some(violation.with_constraint(bound, None))
 }

@@ -1,116 +1,128 @@
-//! The error for a request that the model doesn't allow: AWS's sentence, which programs and tests compare,
-//! and then what each wrong member must be.
+//! Builds the exception for a request that violates the API's model.
+//!
+//! The message starts with AWS's own wording, which programs and tests compare. Strongroom's explanation of
+//! each invalid member follows.
 
 use std::fmt::Display;
 
-use crate::trail::small_initial;
+use super::shape::lower_camel_case;
 use crate::{Api, Exception, echoed};
 
-/// The greatest number of problems in one response.
-const MAX_PROBLEMS: usize = 10;
-/// How many of them also get AWS's sentence, which is long.
-const MAX_SENTENCES: usize = 3;
+/// The maximum number of violations that one response explains.
+const MAX_VIOLATIONS: usize = 10;
+/// The maximum number of violations that a response also reports in AWS's wording, which is long.
+const MAX_AWS_MESSAGES: usize = 3;
 
-/// What is wrong with one member.
-pub(crate) struct Violation {
-    /// Words that follow its name: "must be ...".
+/// What is wrong with one member of a request.
+pub(super) struct Violation {
+    /// The phrase that follows the member's name in the explanation, such as "must be a string".
     problem: String,
     kind: Kind,
 }
 
+/// How AWS reports a violation.
 enum Kind {
-    /// `value` is the start of AWS's sentence, and `constraint` follows its "Member must".
+    /// AWS reports "`value` at 'path' failed to satisfy constraint: Member must `constraint`".
     Constraint { value: String, constraint: String },
-    /// AWS fails before it checks constraints.
+    /// AWS fails to decode the request, before it checks any constraint.
     Undecodable,
-    /// AWS's words aren't known.
+    /// AWS's wording is unknown, so the response has only Strongroom's explanation.
     Other,
 }
 
 impl Violation {
-    pub(crate) fn new(problem: impl Into<String>) -> Self {
+    pub(super) fn new(problem: impl Into<String>) -> Self {
         Self { problem: problem.into(), kind: Kind::Other }
     }
 
-    pub(crate) fn undecodable(problem: &str) -> Self {
+    pub(super) fn undecodable(problem: &str) -> Self {
         Self { kind: Kind::Undecodable, ..Self::new(problem) }
     }
 
-    pub(crate) fn missing() -> Self {
+    pub(super) fn missing() -> Self {
         let kind = Kind::Constraint { value: "Value null".to_owned(), constraint: "not be null".to_owned() };
         Self { kind, ..Self::new("is missing") }
     }
 
-    /// Adds the constraint in AWS's words, and the member's value unless that may be secret.
-    pub(crate) fn of(self, constraint: String, value: Option<&str>) -> Self {
+    /// Adds AWS's wording of the violated constraint. Pass `None` for a value that may be secret.
+    pub(super) fn with_constraint(self, constraint: String, value: Option<&str>) -> Self {
         let value = value.map_or_else(|| "Value".to_owned(), |value| format!("Value '{}'", echoed(value)));
         Self { kind: Kind::Constraint { value, constraint }, ..self }
     }
 }
 
-/// The wrong members of a request, by their paths.
+/// The violations in a request, each with the path of its member.
 #[derive(Default)]
 pub(crate) struct Violations(Vec<(String, Violation)>);
 
 impl Violations {
-    pub(crate) fn add(&mut self, path: &str, violation: Violation) {
-        if self.0.len() <= MAX_PROBLEMS {
+    pub(super) fn add(&mut self, path: &str, violation: Violation) {
+        // One violation beyond the limit is kept, so that the message can say that there are more.
+        if self.0.len() <= MAX_VIOLATIONS {
             self.0.push((path.to_owned(), violation));
         }
     }
 
-    pub(crate) fn end(self) -> Result<(), Self> {
+    pub(super) fn into_result(self) -> Result<(), Self> {
         if self.0.is_empty() { Ok(()) } else { Err(self) }
     }
 
     pub(crate) fn into_exception(self, api: &Api, operation: &str) -> Exception {
-        let mut advice = format!("{operation}:");
-        let mut sentences = Vec::new();
-        for (path, Violation { problem, kind }) in self.0.iter().take(MAX_PROBLEMS) {
-            advice += &format!(" {path} {problem}.");
+        let mut explanation = format!("{operation}:");
+        let mut aws_messages = Vec::new();
+        for (path, Violation { problem, kind }) in self.0.iter().take(MAX_VIOLATIONS) {
+            explanation += &format!(" {path} {problem}.");
             if let Kind::Constraint { value, constraint } = kind {
-                sentences.push(format!(
+                aws_messages.push(format!(
                     "{value} at '{}' failed to satisfy constraint: Member must {constraint}",
                     aws_path(path)
                 ));
             }
         }
-        if self.0.len() > MAX_PROBLEMS {
-            advice += " There are more errors.";
+        if self.0.len() > MAX_VIOLATIONS {
+            explanation += " There are more errors.";
         }
 
         if self.0.iter().any(|(_, violation)| matches!(violation.kind, Kind::Undecodable)) {
-            return Exception::unreadable(advice);
+            return Exception::serialization(explanation);
         }
-        api.invalid(match sentences.len() {
-            0 => advice,
-            1 => format!("1 validation error detected: {}. {advice}", sentences[0]),
+
+        api.invalid(match aws_messages.len() {
+            0 => explanation,
+            1 => format!("1 validation error detected: {}. {explanation}", aws_messages[0]),
             count => format!(
-                "{count} validation errors detected: {}. {advice}",
-                sentences[..count.min(MAX_SENTENCES)].join("; ")
+                "{count} validation errors detected: {}. {explanation}",
+                aws_messages[..count.min(MAX_AWS_MESSAGES)].join("; ")
             ),
         })
     }
 }
 
-/// Returns the bound that a `length` or a `value` exceeds, in AWS's words.
-pub(crate) fn exceeded<T: PartialOrd + Display>(
+/// Returns AWS's wording of the bound that `actual` exceeds, or `None` if `actual` is in range. `measure` is
+/// "length" or "value".
+pub(super) fn exceeded_bound<T: PartialOrd + Display>(
     measure: &str,
     actual: T,
-    least: T,
-    most: T,
+    min: T,
+    max: T,
 ) -> Option<String> {
-    if actual < least {
-        return Some(format!("have {measure} greater than or equal to {least}"));
+    if actual < min {
+        return Some(format!("have {measure} greater than or equal to {min}"));
     }
-    (actual > most).then(|| format!("have {measure} less than or equal to {most}"))
+    if actual > max {
+        return Some(format!("have {measure} less than or equal to {max}"));
+    }
+    None
 }
 
-/// Converts `Tags[0].TagKey` to `tags.1.member.tagKey`.
+/// Converts a member's path to AWS's notation, for example `Tags[0].TagKey` to `tags.1.member.tagKey`.
 fn aws_path(path: &str) -> String {
-    let part = |part: &str| match part.trim_end_matches(']').parse::<usize>() {
+    path.split(['.', '[']).map(aws_path_segment).collect::<Vec<_>>().join(".")
+}
+
+fn aws_path_segment(segment: &str) -> String {
+    match segment.trim_end_matches(']').parse::<usize>() {
         Ok(index) => format!("{}.member", index + 1),
-        Err(_) => small_initial(part),
-    };
-    path.split(['.', '[']).map(part).collect::<Vec<_>>().join(".")
+        Err(_) => lower_camel_case(segment),
+    }
 }

@@ -1,53 +1,49 @@
-//! The protocols: AWS JSON 1.1, Smithy RPC v2 with CBOR, and AWS query for STS.
+//! The wire protocols: AWS JSON 1.1, Smithy RPC v2 with CBOR, and the AWS query protocol for STS.
 
+mod cbor;
 pub(crate) mod parameters;
 pub(crate) mod xml;
 
 use std::borrow::Cow;
 
-use base64ct::{Base64, Encoding};
-use ciborium::Value as Cbor;
 use hyper::HeaderMap;
 use hyper::header::CONTENT_TYPE;
 use serde::Serialize;
-use serde_json::{Map, Number, Value};
+use serde_json::{Map, Value};
 use strongroom_http::HttpRequest;
 
-use crate::protocol::parameters::Parameters;
-use crate::{Api, Exception, Member, Shape};
+use crate::{Api, Exception, Member, shown};
+use parameters::Parameters;
 
-/// A wire protocol.
+/// The value of the `smithy-protocol` header in CBOR requests and responses.
+pub(crate) const RPC_V2_CBOR: &str = "rpc-v2-cbor";
+/// The content type of a request body in the query protocol.
+const FORM_CONTENT_TYPE: &str = "application/x-www-form-urlencoded";
+/// The parameter that names the operation in the query protocol.
+const ACTION: &str = "Action";
+
+/// The wire protocol of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
-    /// `X-Amz-Target: Service.Operation` with JSON.
+    /// JSON bodies, with the operation in the header `X-Amz-Target: Service.Operation`.
     Json,
-    /// `POST /service/Service/operation/Operation` with CBOR.
+    /// CBOR bodies, with the operation in the path `/service/Service/operation/Operation`.
     Cbor,
-    /// A form, or a URL with a query, and an answer in XML.
+    /// Parameters in a form or in the URL's query, and a response in XML.
     Query,
 }
 
-/// The value of the header `smithy-protocol`.
-pub(crate) const SMITHY: &str = "rpc-v2-cbor";
-/// The content type of forms.
-const FORM: &str = "application/x-www-form-urlencoded";
-/// The parameter with the name of the operation.
-const ACTION: &str = "Action";
-/// The greatest depth of a document. Those of the APIs have a depth of eight.
-const MAX_DEPTH: usize = 32;
-
 impl Protocol {
-    /// Returns the protocol of a request.
-    pub(crate) fn of(path: &str, query: Option<&str>, headers: &HeaderMap) -> Self {
-        let is_form = || {
-            let kind = headers.get(CONTENT_TYPE).map(|kind| kind.as_bytes().to_ascii_lowercase());
-            kind.is_some_and(|kind| kind.starts_with(FORM.as_bytes()))
-        };
-        let has_action =
-            || query.is_some_and(|query| Parameters::read(query.as_bytes()).get(ACTION).is_some());
+    /// Detects the protocol of a request. JSON is the default.
+    pub(crate) fn detect(path: &str, query: Option<&str>, headers: &HeaderMap) -> Self {
         if path.starts_with("/service/") || headers.contains_key("smithy-protocol") {
-            Self::Cbor
-        } else if !headers.contains_key("x-amz-target") && (is_form() || has_action()) {
+            return Self::Cbor;
+        }
+        if headers.contains_key("x-amz-target") {
+            return Self::Json;
+        }
+
+        if is_form(headers) || Parameters::from_query(query).get(ACTION).is_some() {
             Self::Query
         } else {
             Self::Json
@@ -62,59 +58,59 @@ impl Protocol {
         }
     }
 
-    /// Returns the name of the operation in a request.
-    pub(crate) fn operation<'a>(
+    /// Returns the name of the operation that a request calls.
+    pub(crate) fn operation_name<'a>(
         self,
         request: &HttpRequest<'a>,
         api: &Api,
     ) -> Result<Cow<'a, str>, Exception> {
-        if self == Self::Query {
-            return action(request);
-        }
-        if request.method != "POST" {
-            return Err(Exception::unknown_operation(format!(
+        match self {
+            Self::Query => query_operation(request).map(Cow::Owned),
+            _ if request.method != "POST" => Err(Exception::unknown_operation(format!(
                 "Every call is a POST, and this is a {}. Point an AWS client at this address.",
                 shown(request.method)
-            )));
+            ))),
+            Self::Cbor => cbor_operation(request, api).map(Cow::Borrowed),
+            Self::Json => json_operation(request, api).map(Cow::Borrowed),
         }
-        let target = if self == Self::Cbor { cbor_target(request, api) } else { json_target(request, api) };
-        target.map(Cow::Borrowed)
     }
 
-    /// Decodes a request.
+    /// Decodes a request body into a JSON object, without knowledge of the operation's members.
     ///
     /// # Errors
     ///
-    /// The exception for a body that isn't of this protocol.
+    /// Returns a `SerializationException` if the body isn't one object in this protocol's encoding.
     pub fn read(self, body: &[u8]) -> Result<Value, Exception> {
         self.read_input(body, &[])
     }
 
-    /// Decodes the input of an operation. Those of its members that are bytes become Base64, as JSON has
-    /// them.
+    /// Decodes the input of an operation into a JSON object. In every protocol, the blobs among `members` end
+    /// up as Base64 strings.
     pub(crate) fn read_input(self, body: &[u8], members: &[Member]) -> Result<Value, Exception> {
         if body.is_empty() {
             return Ok(Value::Object(Map::new()));
         }
+
         let document = match self {
             Self::Json => serde_json::from_slice(body)
-                .map_err(|error| Exception::unreadable(format!("The body is not JSON: {error}.")))?,
-            Self::Cbor => read_cbor(body, members)?,
-            Self::Query => Value::from_iter(Parameters::read(body).into_pairs()),
+                .map_err(|error| Exception::serialization(format!("The body is not JSON: {error}.")))?,
+            Self::Cbor => cbor::decode(body, members)?,
+            Self::Query => Value::from_iter(Parameters::parse(body).into_pairs()),
         };
-        match document {
-            Value::Object(_) => Ok(document),
-            _ => Err(Exception::unreadable(
+
+        if !document.is_object() {
+            return Err(Exception::serialization(
                 "Unexpected value type in payload. The body must be one object with the operation's members.",
-            )),
+            ));
         }
+        Ok(document)
     }
 
-    /// Encodes a response.
+    /// Encodes a response body in JSON or CBOR.
     ///
     /// # Errors
     ///
-    /// A message, if the document can't be encoded.
+    /// Fails if the serializer fails, and always for [`Protocol::Query`], whose responses STS builds itself.
     pub fn write<T: Serialize>(self, document: &T) -> Result<Vec<u8>, String> {
         match self {
             Self::Json => serde_json::to_vec(document).map_err(|error| error.to_string()),
@@ -127,70 +123,101 @@ impl Protocol {
         .map_err(|error| format!("The response can't be encoded: {error}."))
     }
 
-    /// Encodes an exception.
-    pub(crate) fn error(self, api: &Api, exception: &Exception, request_id: &str) -> Vec<u8> {
+    /// Encodes the body of an error response.
+    pub(crate) fn write_error(self, api: &Api, exception: &Exception, request_id: &str) -> Vec<u8> {
         if self == Self::Query {
             return xml::error(exception, request_id);
         }
+
         let Exception { name, message, .. } = exception;
-        let kind = match (self, api.cbor_namespace) {
-            (Self::Cbor, Some(namespace)) => format!("{namespace}#{name}"),
+        let error_type = match api.cbor_namespace {
+            Some(namespace) if self == Self::Cbor => format!("{namespace}#{name}"),
             _ => (*name).to_owned(),
         };
 
-        // No model has these two, whose member AWS spells with a capital.
+        // These two exceptions belong to no API's model. AWS always capitalizes their `Message` member.
         let is_common = ["AccessDeniedException", "SerializationException"].contains(name);
-        let member = if is_common { "Message" } else { api.message_member };
-        let document = Value::from_iter([("__type", kind), (member, message.clone())]);
+        let message_member = if is_common { "Message" } else { api.message_member };
+
+        let document = Value::from_iter([("__type", error_type), (message_member, message.clone())]);
         self.write(&document).unwrap_or_default()
     }
 }
 
-/// Returns the operation that a form or a URL names.
-fn action<'a>(request: &HttpRequest<'_>) -> Result<Cow<'a, str>, Exception> {
-    let named = |text: &[u8]| Parameters::read(text).get(ACTION).map(|action| Cow::Owned(action.to_owned()));
-    let action = named(request.query.unwrap_or_default().as_bytes()).or_else(|| named(request.body));
-    action.ok_or_else(|| {
-        let message = "The request has no Action, as calls of STS have, nor a header X-Amz-Target, as calls of the other APIs have.";
-        Exception::new(400, "MissingAction", message)
+/// Returns the service that a JSON or CBOR request names, for comparison with [`Api::target`].
+pub(crate) fn target_service<'a>(path: &'a str, headers: &'a HeaderMap) -> Option<&'a str> {
+    match path.strip_prefix("/service/") {
+        Some(rest) => rest.split('/').next(),
+        None => headers.get("x-amz-target")?.to_str().ok()?.split('.').next(),
+    }
+}
+
+fn is_form(headers: &HeaderMap) -> bool {
+    headers.get(CONTENT_TYPE).is_some_and(|content_type| {
+        content_type.as_bytes().to_ascii_lowercase().starts_with(FORM_CONTENT_TYPE.as_bytes())
     })
 }
 
-fn json_target<'a>(request: &HttpRequest<'a>, api: &Api) -> Result<&'a str, Exception> {
-    let unknown = |what: &str| {
-        let target = api.target;
-        let cbor = match api.cbor_namespace {
-            Some(_) => {
-                format!(", or one to /service/{target}/operation/OPERATION with smithy-protocol: {SMITHY}")
-            }
-            None => String::new(),
-        };
-        Exception::unknown_operation(format!(
-            "{what} A call is a POST to / with X-Amz-Target: {target}.OPERATION{cbor}."
-        ))
-    };
-    if request.path != "/" {
-        return Err(unknown("There is nothing at this path."));
+/// Returns the `Action` parameter from the URL's query, or else from the form in the body.
+fn query_operation(request: &HttpRequest<'_>) -> Result<String, Exception> {
+    for source in [request.query.unwrap_or_default().as_bytes(), request.body] {
+        if let Some(action) = Parameters::parse(source).get(ACTION) {
+            return Ok(action.to_owned());
+        }
     }
-    let target =
-        request.headers.get("x-amz-target").ok_or_else(|| unknown("The header X-Amz-Target is missing."))?;
-    let target = target.to_str().map_err(|_| unknown("The header X-Amz-Target is not text."))?;
-    let operation = target.strip_prefix(api.target).and_then(|rest| rest.strip_prefix('.'));
-    operation.ok_or_else(|| unknown("The header X-Amz-Target is not for this service."))
+
+    let message = "The request has no Action, as calls of STS have, nor a header X-Amz-Target, as calls of the other APIs have.";
+    Err(Exception::new(400, "MissingAction", message))
 }
 
-/// Returns the operation in the path. Requires the header `smithy-protocol`, because web pages can't send it
-/// without this server's permission.
-fn cbor_target<'a>(request: &HttpRequest<'a>, api: &Api) -> Result<&'a str, Exception> {
+/// Returns the operation in the `X-Amz-Target` header.
+fn json_operation<'a>(request: &HttpRequest<'a>, api: &Api) -> Result<&'a str, Exception> {
+    if request.path != "/" {
+        return Err(malformed_json_call(api, "There is nothing at this path."));
+    }
+
+    let Some(target) = request.headers.get("x-amz-target") else {
+        return Err(malformed_json_call(api, "The header X-Amz-Target is missing."));
+    };
+    let Ok(target) = target.to_str() else {
+        return Err(malformed_json_call(api, "The header X-Amz-Target is not text."));
+    };
+
+    let operation = target.strip_prefix(api.target).and_then(|rest| rest.strip_prefix('.'));
+    operation.ok_or_else(|| malformed_json_call(api, "The header X-Amz-Target is not for this service."))
+}
+
+/// Returns an exception that states `problem`, and then describes a correct call of the API.
+fn malformed_json_call(api: &Api, problem: &str) -> Exception {
+    let target = api.target;
+    let cbor_alternative = if api.cbor_namespace.is_some() {
+        format!(", or one to /service/{target}/operation/OPERATION with smithy-protocol: {RPC_V2_CBOR}")
+    } else {
+        String::new()
+    };
+
+    Exception::unknown_operation(format!(
+        "{problem} A call is a POST to / with X-Amz-Target: {target}.OPERATION{cbor_alternative}."
+    ))
+}
+
+/// Returns the operation in the path of a CBOR request.
+fn cbor_operation<'a>(request: &HttpRequest<'a>, api: &Api) -> Result<&'a str, Exception> {
     if api.cbor_namespace.is_none() {
         return Err(Exception::unknown_operation(format!(
             "The API {} has no protocol but AWS JSON 1.1.",
             api.name
         )));
     }
-    if request.headers.get("smithy-protocol").is_none_or(|value| value != SMITHY) {
-        return Err(Exception::unknown_operation(format!("The header smithy-protocol must be {SMITHY}.")));
+
+    // Requiring this header keeps web pages from calling the API. A browser sends a custom header to another
+    // origin only with that server's permission (CORS).
+    if request.headers.get("smithy-protocol").is_none_or(|value| value != RPC_V2_CBOR) {
+        return Err(Exception::unknown_operation(format!(
+            "The header smithy-protocol must be {RPC_V2_CBOR}."
+        )));
     }
+
     match request.path.split('/').collect::<Vec<_>>()[..] {
         ["", "service", _, "operation", name] => Ok(name),
         _ => Err(Exception::unknown_operation(format!(
@@ -200,94 +227,11 @@ fn cbor_target<'a>(request: &HttpRequest<'a>, api: &Api) -> Result<&'a str, Exce
     }
 }
 
-fn read_cbor(body: &[u8], members: &[Member]) -> Result<Value, Exception> {
-    let mut rest = body;
-    let mut value: Cbor =
-        ciborium::de::from_reader_with_recursion_limit(&mut rest, MAX_DEPTH).map_err(|error| {
-            Exception::unreadable(format!("The body is not CBOR: {}.", describe_cbor_error(&error)))
-        })?;
-    if !rest.is_empty() {
-        return Err(Exception::unreadable("The body has trailing data after its CBOR map."));
-    }
-    // No API with CBOR has bytes in a nested member.
-    let takes_bytes = |name: &Cbor| {
-        members
-            .iter()
-            .any(|member| matches!(member.shape, Shape::Bytes(..)) && name.as_text() == Some(member.name))
-    };
-    for (name, content) in value.as_map_mut().into_iter().flatten() {
-        if let Some(bytes) = content.as_bytes().filter(|_| takes_bytes(name)) {
-            *content = Cbor::Text(Base64::encode_string(bytes));
-        }
-    }
-    plain(value)
-}
-
-fn describe_cbor_error(error: &ciborium::de::Error<std::io::Error>) -> String {
-    match error {
-        ciborium::de::Error::Io(_) => "it ends too early".to_owned(),
-        ciborium::de::Error::Syntax(at) => format!("bad byte at {at}"),
-        ciborium::de::Error::Semantic(_, what) => what.clone(),
-        ciborium::de::Error::RecursionLimitExceeded => "it nests too deep".to_owned(),
-    }
-}
-
-/// Converts CBOR into JSON. Bytes that are left are in the wrong place, so they become a value that no member
-/// accepts.
-fn plain(value: Cbor) -> Result<Value, Exception> {
-    Ok(match value {
-        Cbor::Bool(yes) => Value::Bool(yes),
-        Cbor::Integer(number) => whole(i128::from(number)),
-        Cbor::Float(number) => Number::from_f64(number).map_or(Value::Array(Vec::new()), Value::Number),
-        Cbor::Text(text) => Value::String(text),
-        Cbor::Bytes(_) => Value::Array(vec![Value::Array(Vec::new())]),
-        Cbor::Tag(_, inner) => plain(*inner)?,
-        Cbor::Array(items) => Value::Array(items.into_iter().map(plain).collect::<Result<_, _>>()?),
-        Cbor::Map(members) => {
-            let member = |(key, value)| match key {
-                Cbor::Text(key) => Ok((key, plain(value)?)),
-                _ => Err(Exception::unreadable("The keys of CBOR maps must be text.")),
-            };
-            Value::Object(members.into_iter().map(member).collect::<Result<_, _>>()?)
-        }
-        _ => Value::Null,
-    })
-}
-
-fn whole(number: i128) -> Value {
-    i64::try_from(number).map(Value::from).or_else(|_| u64::try_from(number).map(Value::from)).unwrap_or_else(
-        |_| {
-            // No member accepts a number with more than 64 bits, nor this one.
-            Value::from(i64::MIN)
-        },
-    )
-}
-
-/// Quotes a caller's text for a message, and shortens it.
-pub fn shown(text: &str) -> String {
-    const LONGEST: usize = 64;
-    match text.char_indices().nth(LONGEST) {
-        None => format!("{text:?}"),
-        Some((end, _)) => format!("{:?}...", &text[..end]),
-    }
-}
-
-/// Returns a caller's text as AWS's messages have it, without quotes. A text that is longer than any name
-/// is shortened.
-pub fn echoed(text: &str) -> String {
-    const LONGEST: usize = 260;
-    const KEPT: usize = 32;
-    if text.chars().nth(LONGEST).is_none() {
-        return text.escape_debug().to_string();
-    }
-    format!("{}...", text.chars().take(KEPT).collect::<String>().escape_debug())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::validation::check;
-    use crate::optional;
+    use crate::model::validation::validate;
+    use crate::{Shape, optional};
 
     const INPUT: &[Member] = &[optional("B", Shape::Bytes(1, 9)), optional("T", Shape::Choice(&["YQ=="]))];
 
@@ -303,7 +247,7 @@ mod tests {
         ];
         for (protocol, body, is_valid) in cases {
             let mut input = protocol.read_input(body, INPUT).unwrap();
-            assert_eq!(check(INPUT, &mut input).is_ok(), is_valid, "{input}");
+            assert_eq!(validate(INPUT, &mut input).is_ok(), is_valid, "{input}");
             assert!(!is_valid || input["B"] == "YQ==", "{input}");
         }
     }

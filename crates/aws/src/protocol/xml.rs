@@ -1,14 +1,15 @@
-//! The answers of the protocol AWS query, which only STS has here.
+//! Encodes the XML responses of the AWS query protocol. STS is the only API here that uses this protocol.
 
 use crate::Exception;
 
-/// The namespace of STS's answers.
+/// The XML namespace of STS responses.
 const NAMESPACE: &str = "https://sts.amazonaws.com/doc/2011-06-15/";
 
-/// Returns the answer of an operation: elements with a text.
-pub(crate) fn answer(operation: &str, members: &[(&str, &str)], request_id: &str) -> Vec<u8> {
+/// Encodes the response to a successful call. Each member becomes an element that contains only text.
+pub(crate) fn response(operation: &str, members: &[(&str, &str)], request_id: &str) -> Vec<u8> {
     let members: String = members.iter().map(|(name, text)| element(name, text)).collect();
     let id = element("RequestId", request_id);
+
     format!(
         "<{operation}Response xmlns=\"{NAMESPACE}\"><{operation}Result>{members}</{operation}Result>\
          <ResponseMetadata>{id}</ResponseMetadata></{operation}Response>"
@@ -16,28 +17,30 @@ pub(crate) fn answer(operation: &str, members: &[(&str, &str)], request_id: &str
     .into_bytes()
 }
 
-/// Returns the answer to a call that failed.
+/// Encodes the response to a failed call.
 pub(crate) fn error(exception: &Exception, request_id: &str) -> Vec<u8> {
     let kind = if exception.status < 500 { "Sender" } else { "Receiver" };
-    let parts = [("Type", kind), ("Code", code(exception.name)), ("Message", &exception.message)];
+    let parts = [("Type", kind), ("Code", error_code(exception.name)), ("Message", &exception.message)];
     let parts: String = parts.iter().map(|(name, text)| element(name, text)).collect();
     let id = element("RequestId", request_id);
+
     format!("<ErrorResponse xmlns=\"{NAMESPACE}\"><Error>{parts}</Error>{id}</ErrorResponse>").into_bytes()
 }
 
-/// Returns the name that an exception has in this protocol. Clients look for some of them, such as that for
-/// expired credentials.
-pub(crate) fn code(name: &'static str) -> &'static str {
+/// Returns the code under which an exception is reported in XML. Clients act on some of these codes, such as
+/// the code for expired credentials.
+pub(crate) fn error_code(name: &'static str) -> &'static str {
     match name {
         "IncompleteSignatureException" => "IncompleteSignature",
         "InvalidSignatureException" => "SignatureDoesNotMatch",
         "MissingAuthenticationTokenException" => "MissingAuthenticationToken",
         "UnknownOperationException" => "InvalidAction",
         "UnrecognizedClientException" => "InvalidClientTokenId",
-        other => other,
+        _ => name,
     }
 }
 
+/// Returns `<name>text</name>`, with the text escaped.
 pub(crate) fn element(name: &str, text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
@@ -45,14 +48,15 @@ pub(crate) fn element(name: &str, text: &str) -> String {
             '&' => escaped.push_str("&amp;"),
             '<' => escaped.push_str("&lt;"),
             '>' => escaped.push_str("&gt;"),
-            // XML 1.0 can't have other control characters.
             '\t' | '\n' => escaped.push(character),
+            // XML 1.0 forbids most other control characters, even as escapes.
             character if character.is_control() || matches!(character, '\u{fffe}' | '\u{ffff}') => {
                 escaped.push('\u{fffd}')
             }
             character => escaped.push(character),
         }
     }
+
     format!("<{name}>{escaped}</{name}>")
 }
 

@@ -1,9 +1,10 @@
-//! Recognizes repeated calls, so that a retry doesn't create a second cluster.
+//! Recognizes retried calls, so that a retry doesn't create a resource twice.
 //!
-//! Clients repeat a call when the connection breaks or the response is late. All attempts have the same
-//! invocation id, and the client counts them. The first one is always carried out, because different calls
-//! can have one id, too: tests replace the function that makes ids. Its response is stored for some minutes.
-//! A later attempt waits for the former one, and gets its response.
+//! An SDK retries a call when the connection breaks or the response is late. All attempts carry the same
+//! invocation ID, and a header with the attempt's number. A first attempt is always executed, even if its ID
+//! is known, because different calls can share an ID: tests replace the SDK's ID generator. The response is
+//! then cached for a few minutes. A retry waits for the earlier attempt to finish, and gets the same
+//! response.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -13,165 +14,181 @@ use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use strongroom_http::{HeaderMap, HttpRequest};
 
-use crate::server::dispatcher::ApiResponse;
 use crate::{Caller, Exception};
 
-/// How long responses are stored. Clients give up after about a minute.
-const KEPT: Duration = Duration::from_secs(5 * 60);
-/// The greatest number of stored responses.
-const MOST: usize = 1024;
-/// The greatest length of an invocation id. Clients send a UUID.
-const LONGEST_ID: usize = 128;
+/// How long a response is cached. SDKs stop retrying after about a minute.
+const MAX_AGE: Duration = Duration::from_secs(5 * 60);
+/// The maximum number of cached responses.
+const MAX_RESPONSES: usize = 1024;
+/// The maximum length of an invocation ID. SDKs send a UUID.
+const MAX_ID_LEN: usize = 128;
 
-/// The headers with the invocation id. The second is that of the SDKs for PHP and Android.
-const IDS: [&str; 2] = ["amz-sdk-invocation-id", "aws-sdk-invocation-id"];
-/// The headers with the number of earlier attempts, such as `0/0/500`: of the same SDKs, and of the first
-/// ones for Java 2.
-const RETRIES: [&str; 2] = ["amz-sdk-retry", "aws-sdk-retry"];
+/// The headers that carry the invocation ID. The SDKs for PHP and Android use the second name.
+const ID_HEADERS: [&str; 2] = ["amz-sdk-invocation-id", "aws-sdk-invocation-id"];
+/// The headers whose value starts with the number of earlier attempts, such as `0/0/500`. The SDKs for PHP
+/// and Android send such a header, as do early releases of the SDK for Java 2.
+const RETRY_HEADERS: [&str; 2] = ["amz-sdk-retry", "aws-sdk-retry"];
 
-/// An attempt at a call.
-pub(crate) struct Attempt {
-    /// A digest of the caller and the invocation id.
-    id: [u8; 32],
-    /// A digest of the operation and the request.
-    request: [u8; 32],
-    is_repeated: bool,
+type Sha256Digest = [u8; 32];
+
+/// The place for a call's response body. The attempt that executes the call holds the lock until it finishes.
+type Slot = Arc<Mutex<Option<Vec<u8>>>>;
+
+/// One attempt at a call: the first request, or a retry.
+pub(super) struct Attempt {
+    /// A digest of the caller, the region and the invocation ID.
+    id: Sha256Digest,
+    /// A digest of the operation's name and the request body.
+    request: Sha256Digest,
+    is_retry: bool,
+}
+
+/// The responses to recent calls.
+#[derive(Default)]
+pub(super) struct ResponseCache(Mutex<Entries>);
+
+#[derive(Default)]
+struct Entries {
+    /// The request digest and the slot of the latest call with each ID.
+    slots: HashMap<Sha256Digest, (Sha256Digest, Slot)>,
+    /// The arrival time, ID and slot of each call, oldest first, for eviction.
+    order: VecDeque<(Instant, Sha256Digest, Slot)>,
 }
 
 impl Attempt {
-    /// Describes an attempt. Returns `None` if the call has no invocation id.
-    pub(crate) fn of(request: &HttpRequest<'_>, caller: &Caller, operation: &str) -> Option<Self> {
+    /// Identifies the attempt that a request represents. Returns `None` if the request has no invocation ID.
+    pub(super) fn new(request: &HttpRequest<'_>, caller: &Caller, operation: &str) -> Option<Self> {
         let id = invocation_id(request.headers)?;
-        let digest =
-            |text: String, body: &[u8]| Sha256::new().chain_update(text).chain_update(body).finalize().into();
+        let request_digest = Sha256::new().chain_update(format!("{operation}\n")).chain_update(request.body);
+
         Some(Self {
-            id: digest(format!("{}\n{}\n{id}", caller.arn(), caller.region), b""),
-            request: digest(format!("{operation}\n"), request.body),
-            is_repeated: is_repeated(request.headers),
+            id: Sha256::digest(format!("{}\n{}\n{id}", caller.arn(), caller.region)).into(),
+            request: request_digest.finalize().into(),
+            is_retry: is_retry(request.headers),
         })
     }
 }
 
-/// Returns the id that all attempts of a call have.
-pub(crate) fn invocation_id(headers: &HeaderMap) -> Option<&str> {
-    IDS.iter().find_map(|name| text(headers, name)).filter(|id| id.len() <= LONGEST_ID)
-}
-
-/// Returns whether the client says that it has sent the call before, as in
-/// `amz-sdk-request: attempt=2; max=3`.
-pub(crate) fn is_repeated(headers: &HeaderMap) -> bool {
-    let pairs = text(headers, "amz-sdk-request").unwrap_or_default().split(';');
-    let attempt = pairs.filter_map(|pair| pair.trim().strip_prefix("attempt=")).next();
-    let retries = RETRIES.iter().find_map(|name| text(headers, name)?.split('/').next());
-    let number = |text: Option<&str>| text.and_then(|text| text.parse::<u32>().ok()).unwrap_or_default();
-    number(attempt) > 1 || number(retries) > 0
-}
-
-fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    headers.get(name)?.to_str().ok()
-}
-
-/// The response to an attempt. It's locked until there is one.
-type Slot = Arc<Mutex<Option<ApiResponse>>>;
-
-/// The responses to recent calls.
-#[derive(Default)]
-pub(crate) struct ResponseCache(Mutex<Kept>);
-
-#[derive(Default)]
-struct Kept {
-    /// The latest call with each id.
-    slots: HashMap<[u8; 32], ([u8; 32], Slot)>,
-    order: VecDeque<(Instant, [u8; 32], Slot)>,
-}
-
 impl ResponseCache {
-    /// Calls `perform`, or returns the stored response if the attempt repeats an earlier one. Errors aren't
-    /// stored.
-    pub(crate) fn once(
+    /// Returns the cached response body if `attempt` retries an earlier call, and calls `execute` otherwise.
+    /// Errors aren't cached, so the retry of a failed call is executed again.
+    pub(super) fn once(
         &self,
         attempt: Option<Attempt>,
-        perform: impl FnOnce() -> Result<ApiResponse, Exception>,
-    ) -> Result<ApiResponse, Exception> {
-        let Some(attempt) = attempt else { return perform() };
-        let own = Slot::default();
-        // Locked before a later attempt can find it.
-        let locked = own.lock();
-        let former = self.0.lock().place(&attempt, &own, Instant::now());
-        let mut response = match &former {
-            Some(former) => {
-                drop(locked);
-                former.lock()
+        execute: impl FnOnce() -> Result<Vec<u8>, Exception>,
+    ) -> Result<Vec<u8>, Exception> {
+        let Some(attempt) = attempt else { return execute() };
+
+        // Lock the new slot before publishing it, so that a retry that finds the slot waits for the response.
+        let new_slot = Slot::default();
+        let new_guard = new_slot.lock();
+        let earlier_slot = self.0.lock().find_or_insert(&attempt, &new_slot, Instant::now());
+        let mut cached = match &earlier_slot {
+            Some(slot) => {
+                drop(new_guard);
+                slot.lock()
             }
-            None => locked,
+            None => new_guard,
         };
-        if let Some(response) = &*response {
-            return Ok(response.clone());
+
+        if let Some(body) = &*cached {
+            return Ok(body.clone());
         }
-        let new = perform()?;
-        *response = Some(new.clone());
-        Ok(new)
+
+        let body = execute()?;
+        *cached = Some(body.clone());
+        Ok(body)
     }
 }
 
-impl Kept {
-    /// Returns the place of the former attempt's response if this one repeats it. Else it stores `own` as the
-    /// place for the latest.
-    fn place(&mut self, attempt: &Attempt, own: &Slot, now: Instant) -> Option<Slot> {
-        while let Some((since, id, oldest)) = self.order.front() {
-            if self.order.len() < MOST && now.duration_since(*since) < KEPT {
+impl Entries {
+    /// Returns the slot of the call that `attempt` retries. If there is no such call, registers `new_slot`
+    /// for the attempt's ID and returns `None`.
+    fn find_or_insert(&mut self, attempt: &Attempt, new_slot: &Slot, now: Instant) -> Option<Slot> {
+        self.evict(now);
+
+        if attempt.is_retry
+            && let Some((request, slot)) = self.slots.get(&attempt.id)
+            && *request == attempt.request
+        {
+            return Some(Arc::clone(slot));
+        }
+
+        self.slots.insert(attempt.id, (attempt.request, Arc::clone(new_slot)));
+        self.order.push_back((now, attempt.id, Arc::clone(new_slot)));
+        None
+    }
+
+    /// Evicts expired calls, and as many of the oldest calls as it takes to make space for one more.
+    fn evict(&mut self, now: Instant) {
+        while let Some((arrived, id, oldest)) = self.order.front() {
+            if self.order.len() < MAX_RESPONSES && now.duration_since(*arrived) < MAX_AGE {
                 break;
             }
+
+            // A later call with the same ID may have replaced the slot, and that call must stay.
             if self.slots.get(id).is_some_and(|(_, slot)| Arc::ptr_eq(slot, oldest)) {
                 self.slots.remove(id);
             }
             self.order.pop_front();
         }
-        let former = self
-            .slots
-            .get(&attempt.id)
-            .filter(|(request, _)| attempt.is_repeated && *request == attempt.request);
-        if let Some((_, slot)) = former {
-            return Some(Arc::clone(slot));
-        }
-        self.slots.insert(attempt.id, (attempt.request, Arc::clone(own)));
-        self.order.push_back((now, attempt.id, Arc::clone(own)));
-        None
     }
+}
+
+/// Returns the ID that an SDK sends with every attempt of one call.
+pub(super) fn invocation_id(headers: &HeaderMap) -> Option<&str> {
+    ID_HEADERS.iter().find_map(|name| header_text(headers, name)).filter(|id| id.len() <= MAX_ID_LEN)
+}
+
+/// Returns whether the headers mark a request as a retry, as `amz-sdk-request: attempt=2; max=3` does.
+pub(super) fn is_retry(headers: &HeaderMap) -> bool {
+    let mut pairs = header_text(headers, "amz-sdk-request").unwrap_or_default().split(';');
+    let attempt = pairs.find_map(|pair| pair.trim().strip_prefix("attempt="));
+    let retries = RETRY_HEADERS.iter().find_map(|name| header_text(headers, name)?.split('/').next());
+
+    count_or_zero(attempt) > 1 || count_or_zero(retries) > 0
+}
+
+fn count_or_zero(digits: Option<&str>) -> u32 {
+    digits.and_then(|digits| digits.parse().ok()).unwrap_or(0)
+}
+
+fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    headers.get(name)?.to_str().ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn attempt(id: usize, request: u8, is_repeated: bool) -> Attempt {
-        Attempt { id: Sha256::digest(id.to_be_bytes()).into(), request: [request; 32], is_repeated }
+    fn attempt(id: usize, request: u8, is_retry: bool) -> Attempt {
+        Attempt { id: Sha256::digest(id.to_be_bytes()).into(), request: [request; 32], is_retry }
     }
 
     #[test]
     fn cached_responses_are_limited_by_age_and_count() {
-        let mut kept = Kept::default();
+        let mut kept = Entries::default();
         let (start, first) = (Instant::now(), Slot::default());
-        assert!(kept.place(&attempt(0, 0, false), &first, start).is_none());
-        let mut again = |now| kept.place(&attempt(0, 0, true), &Slot::default(), now);
-        assert!(again(start + KEPT / 2).is_some_and(|slot| Arc::ptr_eq(&slot, &first)));
-        assert!(again(start + KEPT).is_none());
-        for id in 0..3 * MOST {
-            kept.place(&attempt(id, 0, false), &Slot::default(), start + KEPT);
+        assert!(kept.find_or_insert(&attempt(0, 0, false), &first, start).is_none());
+        let mut again = |now| kept.find_or_insert(&attempt(0, 0, true), &Slot::default(), now);
+        assert!(again(start + MAX_AGE / 2).is_some_and(|slot| Arc::ptr_eq(&slot, &first)));
+        assert!(again(start + MAX_AGE).is_none());
+        for id in 0..3 * MAX_RESPONSES {
+            kept.find_or_insert(&attempt(id, 0, false), &Slot::default(), start + MAX_AGE);
         }
-        assert_eq!((kept.slots.len(), kept.order.len()), (MOST, MOST));
-        // Those with one id leave the latest, until its own time has come.
-        for _ in 0..MOST {
-            kept.place(&attempt(0, 0, false), &Slot::default(), start + KEPT);
+        assert_eq!((kept.slots.len(), kept.order.len()), (MAX_RESPONSES, MAX_RESPONSES));
+        // Evicting earlier calls with the same ID must not evict the latest call with that ID.
+        for _ in 0..MAX_RESPONSES {
+            kept.find_or_insert(&attempt(0, 0, false), &Slot::default(), start + MAX_AGE);
         }
-        assert!(kept.place(&attempt(0, 0, true), &Slot::default(), start + KEPT).is_some());
+        assert!(kept.find_or_insert(&attempt(0, 0, true), &Slot::default(), start + MAX_AGE).is_some());
     }
 
     #[test]
     fn only_the_latest_call_with_an_id_is_repeated() {
-        let mut kept = Kept::default();
-        let mut repeats = |request, is_repeated| {
-            kept.place(&attempt(0, request, is_repeated), &Slot::default(), Instant::now()).is_some()
+        let mut kept = Entries::default();
+        let mut repeats = |request, is_retry| {
+            kept.find_or_insert(&attempt(0, request, is_retry), &Slot::default(), Instant::now()).is_some()
         };
         // Created, deleted, and created again. The first attempt at the last call didn't arrive.
         assert_eq!([repeats(1, false), repeats(2, false), repeats(1, true)], [false; 3]);
@@ -195,8 +212,8 @@ mod tests {
         ] {
             let mut headers = HeaderMap::new();
             headers.insert(name, value.parse().unwrap());
-            assert_eq!(is_repeated(&headers), right, "{name}: {value}");
+            assert_eq!(is_retry(&headers), right, "{name}: {value}");
         }
-        assert!(!is_repeated(&HeaderMap::new()));
+        assert!(!is_retry(&HeaderMap::new()));
     }
 }

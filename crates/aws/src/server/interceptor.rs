@@ -1,4 +1,4 @@
-//! Lets the daemon record calls and make them fail.
+//! The hook through which the daemon records API calls and injects faults into them.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -7,29 +7,27 @@ use serde_json::Value;
 use strongroom_http::{Delay, HttpRequest};
 use strongroom_model::UnusualAnswer;
 
-use crate::server::idempotency::{invocation_id, is_repeated};
+use super::idempotency::{invocation_id, is_retry};
+use crate::service::named_resources;
 use crate::{Api, Caller, Exception, Operation, Service};
 
-/// The members that name the resource of a call. The first that a request has counts.
-const RESOURCES: [&str; 6] =
-    ["KeyId", "TargetKeyId", "DestinationKeyId", "AliasName", "CertificateAuthorityArn", "ClusterId"];
-
-/// The body of a response, or an exception.
+/// The encoded response body of a successful call, or the exception of a failed call.
 pub type CallResult = Result<Vec<u8>, Exception>;
 
-/// Stands between the server and the services.
+/// A hook that sees every authorized and valid call before the service does.
 pub trait Interceptor: Send + Sync {
-    /// Decides what happens to an attempt.
+    /// Decides what happens to one attempt at a call.
     fn intercept(self: Arc<Self>, call: &ApiCall<'_>) -> Box<dyn Interception>;
 }
 
-/// What an [`Interceptor`] has decided about an attempt.
+/// The decision of an [`Interceptor`] about one attempt at a call.
 pub trait Interception: Send {
-    /// Returns how long the attempt waits before [`Self::finish`].
+    /// Returns the delay before the server calls [`Self::finish`].
     fn delay(&self) -> Option<Delay>;
 
-    /// Answers the attempt, usually with the result of `perform`. An exception with the name
-    /// [`strongroom_model::AWS_NO_REPLY`] closes the connection.
+    /// Produces the attempt's result, usually by calling `perform`, which may be called at most once.
+    /// Returning an exception named [`strongroom_model::AWS_NO_REPLY`] closes the connection without a
+    /// response.
     fn finish(
         self: Box<Self>,
         call: &ApiCall<'_>,
@@ -37,61 +35,57 @@ pub trait Interception: Send {
     ) -> CallResult;
 }
 
-/// Whether a response reaches its client.
+/// What happens to the response of an executed call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
-    /// It does. A retry would get the same response.
+    /// The client receives the response, and a retry would get the same response.
     Sent,
-    /// It's lost. A retry is carried out again, as on AWS.
+    /// The response is lost. A retry executes the operation again, as on AWS.
     Lost,
-    /// It does, and is this answer.
+    /// The client receives a response that is unusual in the given way, such as a short page.
     Unusual(UnusualAnswer),
 }
 
-/// An attempt at a call that the API's model allows.
+/// One attempt at a call, after authorization and validation.
 pub struct ApiCall<'a> {
-    /// Its API.
+    /// The API that is called.
     pub api: &'static Api,
-    /// Who makes it.
+    /// Who makes the call.
     pub caller: &'a Caller,
-    /// Its operation.
+    /// The operation that is called.
     pub operation: Operation,
-    /// The ID of the key, CA or cluster that it names, or the name of the alias.
+    /// The ID of the key, CA or cluster in the input, or the name of the alias.
     pub resource: Option<String>,
-    /// The `SigningAlgorithm` that it names.
+    /// The `SigningAlgorithm` member of the input.
     pub signing_algorithm: Option<String>,
-    /// Its request.
+    /// The HTTP request that carries the call.
     pub request: &'a HttpRequest<'a>,
     pub(crate) service: &'a dyn Service,
-    /// `None` once the call is performed.
+    /// The validated input, or `None` once the call has been executed.
     pub(crate) input: &'a RefCell<Option<Value>>,
 }
 
 impl ApiCall<'_> {
-    /// Looks up [`Service::resource_names`], before the call is performed.
+    /// Returns the [`Service::resource_names`] of the call. The list is empty once the call has been
+    /// executed.
     pub fn resource_names(&self) -> Vec<String> {
         let input = self.input.borrow();
         input.as_ref().map_or_else(Vec::new, |input| self.service.resource_names(self.caller, input))
     }
 
-    /// Returns the ID that an SDK gives to all attempts of one call.
+    /// Returns the ID that an SDK sends with every attempt of one call.
     pub fn invocation_id(&self) -> Option<&str> {
         invocation_id(self.request.headers)
     }
 
-    /// Reports whether the client says that this is a retry.
+    /// Returns whether the client has marked the request as a retry.
     pub fn is_retry(&self) -> bool {
-        is_repeated(self.request.headers)
+        is_retry(self.request.headers)
     }
 }
 
-/// Returns the resources that an input names, as it spells them.
-pub(crate) fn named_resources(input: &Value) -> impl Iterator<Item = &str> {
-    RESOURCES.iter().filter_map(|member| input.get(member)?.as_str())
-}
-
-/// Returns the resource that an input names, without the rest of its ARN.
-pub(crate) fn resource(input: &Value) -> Option<String> {
+/// Returns the ID or alias name of the first resource in an input. An ARN is reduced to its last part.
+pub(super) fn resource_id(input: &Value) -> Option<String> {
     let name = named_resources(input).next()?;
     let name = name.strip_prefix("arn:").and_then(|arn| arn.splitn(5, ':').nth(4)).unwrap_or(name);
     Some(name.trim_start_matches("key/").trim_start_matches("certificate-authority/").to_owned())

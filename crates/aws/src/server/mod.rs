@@ -1,55 +1,55 @@
-//! The HTTP server of the APIs.
+//! The HTTP server of the AWS APIs. This file starts and stops the server, and `dispatcher.rs` handles each
+//! request.
 
-pub(crate) mod dispatcher;
-pub(crate) mod idempotency;
+mod dispatcher;
+mod idempotency;
 pub(crate) mod interceptor;
-pub(crate) mod unsupported;
+pub(crate) mod response;
+mod unsupported;
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, HttpResponse, Reply, Server, Tls};
+use strongroom_http::{Server, Tls};
 use thiserror::Error;
 
-use crate::auth::access::Access;
-use crate::config::ApiConfig;
-use crate::server::dispatcher::{Front, refused, request_id};
-use crate::{Exception, Interceptor, Protocol, Service};
+use crate::{Access, ApiConfig, Interceptor, Service};
+use dispatcher::Dispatcher;
 
 pub use strongroom_http::{Limits, MAX_BODY};
 
-/// The server of several APIs at one address. Dropping this stops it.
+/// An HTTP server that serves several APIs at one address. Dropping the value stops the server.
 #[derive(Debug)]
 pub struct ApiServer(Server);
 
 /// Why the server can't start.
 #[derive(Debug, Error)]
 pub enum StartError {
-    /// The configuration has an error.
+    /// The configuration is invalid.
     #[error("{0}")]
     Config(String),
     /// The server can't listen at the address.
     #[error("the AWS API can't listen on {address}: {source}")]
     Listen {
-        /// The address.
+        /// The configured listening address.
         address: SocketAddr,
-        /// The system's error.
+        /// The operating system's error.
         source: io::Error,
     },
 }
 
 impl ApiServer {
-    /// Starts the server in the background.
+    /// Starts an HTTP server in the background, with the default limits.
     ///
     /// # Errors
     ///
-    /// [`StartError`] says what to change.
+    /// Fails if the configuration is invalid, or if the server can't listen at the configured address.
     pub fn start(config: ApiConfig, services: Vec<Arc<dyn Service>>) -> Result<Self, StartError> {
         Self::start_with(config, services, Limits::default())
     }
 
-    /// Starts the server with other limits than [`ApiServer::start`].
+    /// Like [`ApiServer::start`], but with custom limits.
     ///
     /// # Errors
     ///
@@ -62,7 +62,7 @@ impl ApiServer {
         Self::start_with_tls(config, services, limits, Tls::Off, None)
     }
 
-    /// Starts a server that can speak HTTPS, and pass its calls through an interceptor.
+    /// Like [`ApiServer::start_with`], but the server can also accept HTTPS and pass calls to an interceptor.
     ///
     /// # Errors
     ///
@@ -77,55 +77,20 @@ impl ApiServer {
         if let Some(problem) = config.problem() {
             return Err(StartError::Config(problem));
         }
+
         let address = config.listen;
-        let front = Arc::new(Front::new(Access::new(config), services, interceptor));
-        let server = Server::start_with_tls("the AWS API", address, limits, tls, front);
+        let dispatcher = Arc::new(Dispatcher::new(Access::new(config), services, interceptor));
+        let server = Server::start_with_tls("the AWS API", address, limits, tls, dispatcher);
         server.map(Self).map_err(|source| StartError::Listen { address, source })
     }
 
-    /// Returns its address.
+    /// Returns the address on which the server listens.
     pub fn local_addr(&self) -> SocketAddr {
         self.0.local_addr()
     }
 
-    /// Stops accepting calls, and waits some seconds for those that it has.
+    /// Stops accepting calls, and waits a few seconds for the calls in progress to finish.
     pub fn stop(self) {
         drop(self);
-    }
-}
-
-impl Handler for Front {
-    fn handle(&self, request: &HttpRequest<'_>) -> Reply {
-        match self
-            .fetch(request)
-            .or_else(|| self.refuse_foreign(request.path, request.query, request.headers))
-        {
-            Some(response) => Reply::Now(response),
-            None => self.call(request),
-        }
-    }
-
-    fn handle_error(&self, path: &str, headers: &HeaderMap, error: HttpError) -> HttpResponse {
-        if let Some(refusal) = self.refuse_foreign(path, None, headers) {
-            return refusal;
-        }
-
-        let protocol = Protocol::of(path, None, headers);
-        let api = self.service(protocol, path, headers).api();
-        let exception = match error {
-            HttpError::TooLarge => Exception::new(
-                413,
-                "RequestEntityTooLargeException",
-                format!("A request's body has at most {MAX_BODY} bytes."),
-            ),
-            HttpError::Incomplete => {
-                Exception::new(400, "SerializationException", "The body ends too early.")
-            }
-            HttpError::Slow => {
-                Exception::new(408, "RequestTimeoutException", "The body took too long to arrive.")
-            }
-            HttpError::Panicked => api.internal("The AWS API failed. See the daemon's log."),
-        };
-        refused(protocol, api, &exception, request_id())
     }
 }

@@ -1,71 +1,62 @@
-//! Refuses calls for AWS services that the daemon lacks. Under `strongroom run` they arrive here, so that
-//! they don't reach AWS.
+//! Rejects calls for AWS services that the daemon doesn't implement. `strongroom run` directs such calls to
+//! the daemon too, so that they don't reach the real AWS.
 
 use strongroom_http::{HeaderMap, HttpResponse};
 
+use super::response::{error_response, request_id};
 use crate::auth::authorization::Authorization;
+use crate::exception::other_emulator_hint;
 use crate::protocol::parameters::Parameters;
-use crate::server::dispatcher::{refused, target};
-use crate::{Api, Exception, Protocol, request_id, s3, shown, sts};
+use crate::protocol::target_service;
+use crate::{Api, Exception, Protocol, s3, shown, sts};
 
-/// The services beside S3 that answer in XML, although their requests are no forms.
-const REST_XML: [&str; 2] = ["cloudfront", "route53"];
+/// The services other than S3 whose clients expect XML errors, although their requests aren't forms.
+const REST_XML_SERVICES: [&str; 2] = ["cloudfront", "route53"];
 
-/// Returns the refusal of a request, unless it may be for STS or one of the `served` APIs.
-pub(crate) fn refusal(
+/// Returns an error response for a request to an unsupported service. Returns `None` if the request may be
+/// for STS or for one of the `served` APIs.
+pub(super) fn reject(
     served: &[&Api],
     path: &str,
     query: Option<&str>,
     headers: &HeaderMap,
 ) -> Option<HttpResponse> {
-    let target = target(path, headers);
+    let target = target_service(path, headers);
     if served.iter().any(|api| target == Some(api.target)) {
         return None;
     }
 
     let scopes: Vec<_> = served.iter().map(|api| api.scope).collect();
-    let service = match signed_for(query, headers) {
+    let service = match signed_service(query, headers) {
         Some(scope) if scope != sts::SCOPE && !scopes.contains(&scope.as_str()) => scope,
         _ => target?.to_owned(),
     };
+
+    let hint = other_emulator_hint("AWS_ENDPOINT_URL");
     if service == s3::SCOPE {
-        return Some(s3::refusal(&Exception::new(501, "NotImplemented", no_buckets())));
+        let message = format!(
+            "The daemon has no buckets. Of S3 it only serves GetObject and HeadObject, for the audit reports and \
+             CRLs of Private CA. {hint}"
+        );
+        return Some(s3::refusal(&Exception::new(501, "NotImplemented", message)));
     }
 
     let exception = Exception::unknown_operation(format!(
-        "The call is for {}, a service that Strongroom lacks. This endpoint serves {} and sts. {}",
+        "The call is for {}, a service that Strongroom lacks. This endpoint serves {} and sts. {hint}",
         shown(&service),
         scopes.join(", "),
-        advice("AWS_ENDPOINT_URL")
     ));
-    let protocol = if REST_XML.contains(&service.as_str()) {
+    let protocol = if REST_XML_SERVICES.contains(&service.as_str()) {
         Protocol::Query
     } else {
-        Protocol::of(path, query, headers)
+        Protocol::detect(path, query, headers)
     };
-    Some(refused(protocol, &sts::API, &exception, request_id()))
+    Some(error_response(protocol, &sts::API, &exception, request_id()))
 }
 
-/// Says how to get a call answered. `variable` names its endpoint.
-pub(crate) fn advice(variable: &str) -> String {
-    format!(
-        "Set {variable} to the address of another emulator before you start the tests, or make the call \
-         within moto's mock_aws: see \"Other AWS services\" in docs/guides/kms.md."
-    )
-}
-
-/// Returns the message for a call that needs a real S3.
-fn no_buckets() -> String {
-    format!(
-        "The daemon has no buckets. Of S3 it only serves GetObject and HeadObject, for the audit reports and \
-         CRLs of Private CA. {}",
-        advice("AWS_ENDPOINT_URL")
-    )
-}
-
-/// Returns the service in the scope of a request's signature.
-fn signed_for(query: Option<&str>, headers: &HeaderMap) -> Option<String> {
-    let query = Parameters::read(query.unwrap_or_default().as_bytes());
+/// Returns the service name in the scope of a request's signature.
+fn signed_service(query: Option<&str>, headers: &HeaderMap) -> Option<String> {
+    let query = Parameters::from_query(query);
     let authorization = match headers.get("authorization") {
         Some(header) => Authorization::parse(header.to_str().ok()?),
         None => Authorization::presigned(&query)?,

@@ -1,6 +1,7 @@
-//! Counts the calls of an API, and notices those that keep failing.
+//! Counts the calls of an API, and detects operations that keep failing.
 //!
-//! Operations and exceptions are constants of the program, so no client can make the tables grow.
+//! The tables are keyed by the names of operations and exceptions. These names are compile-time constants, so
+//! no client can make the tables grow without bound.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
@@ -12,26 +13,29 @@ use crate::Exception;
 
 /// How long a failed call counts as recent.
 const WINDOW: Duration = Duration::from_secs(5 * 60);
-/// So many recent refusals of one kind are a trouble. Correct clients cause a few, to see what exists.
-const REFUSALS_FOR_TROUBLE: usize = 50;
-/// The most characters that are kept of a message, which can quote the request.
+/// How many recent client errors of one kind are reported as a problem. A few such errors are normal, because
+/// correct clients use failing calls to find out which resources exist.
+const CLIENT_ERROR_THRESHOLD: usize = 50;
+/// The maximum number of characters that are kept of an exception's message, which can quote the request.
 const MAX_MESSAGE: usize = 300;
-/// The exceptions that are answers to correct calls.
-const ANSWERS: [&str; 4] = [
+/// The exceptions that are normal results of correct calls, and therefore never indicate a problem.
+const EXPECTED_EXCEPTIONS: [&str; 4] = [
     "DryRunOperationException",
     "KMSInvalidMacException",
     "KMSInvalidSignatureException",
     "RequestInProgressException",
 ];
 
-/// The calls of an API since it started.
+/// Statistics of the calls that an API has handled since it started.
 #[derive(Debug, Default)]
 pub struct CallCounts(Mutex<Tables>);
 
 #[derive(Debug, Default)]
 struct Tables {
+    /// The number of calls, by operation and exception.
     totals: BTreeMap<(&'static str, Option<&'static str>), u64>,
-    /// By operation and exception, with the times of the last [`REFUSALS_FOR_TROUBLE`].
+    /// The latest series of failures for each operation and exception, with the times of the series' last
+    /// [`CLIENT_ERROR_THRESHOLD`] calls, newest first.
     failing: BTreeMap<(&'static str, &'static str), (FailingCalls, VecDeque<Instant>)>,
 }
 
@@ -40,41 +44,49 @@ struct Tables {
 pub struct CallCount {
     /// The operation's name, or `unknown`.
     pub operation: &'static str,
-    /// The exception's name; `None` for the calls that succeeded.
+    /// The exception's name, or `None` for the calls that succeeded.
     pub error: Option<&'static str>,
-    /// Their number.
+    /// The number of calls with this outcome.
     pub count: u64,
 }
 
-/// Calls of one operation that failed with one exception, less than five minutes apart.
+/// A series of calls of one operation that failed with the same exception, each less than five minutes after
+/// the previous failure.
 #[derive(Clone, Debug)]
 pub struct FailingCalls {
     /// The operation's name, or `unknown`.
     pub operation: &'static str,
-    /// The exception of the last. Its message can contain a client's text.
+    /// The exception of the latest call. Its message can quote the client's input.
     pub exception: Exception,
-    /// The address of the last one's client.
+    /// The address of the client that made the latest call.
     pub peer: IpAddr,
-    /// Their number.
+    /// The number of calls in the series.
     pub count: u64,
-    /// The time of the first.
+    /// The time of the first call.
     pub since: Instant,
-    /// The time of the last.
+    /// The time of the latest call.
     pub last: Instant,
 }
 
 impl CallCounts {
-    /// Counts a call.
+    /// Counts a finished call. `error` is `None` if the call succeeded.
     pub(crate) fn add(&self, operation: &'static str, error: Option<&Exception>, peer: IpAddr, now: Instant) {
         let mut tables = self.0.lock();
         *tables.totals.entry((operation, error.map(|error| error.name))).or_default() += 1;
-        let Some(error) = error.filter(|error| !ANSWERS.contains(&error.name)) else { return };
+
+        let Some(error) = error else { return };
+        if EXPECTED_EXCEPTIONS.contains(&error.name) {
+            return;
+        }
+
+        // Continue the current series of failures, or start a new series after a quiet period.
         let (count, since, mut times) = match tables.failing.remove(&(operation, error.name)) {
             Some((calls, times)) if now - calls.last < WINDOW => (calls.count + 1, calls.since, times),
             _ => (1, now, VecDeque::new()),
         };
         times.push_front(now);
-        times.truncate(REFUSALS_FOR_TROUBLE);
+        times.truncate(CLIENT_ERROR_THRESHOLD);
+
         let exception = Exception { message: error.message.chars().take(MAX_MESSAGE).collect(), ..*error };
         let calls = FailingCalls { operation, exception, peer, count, since, last: now };
         tables.failing.insert((operation, error.name), (calls, times));
@@ -90,13 +102,15 @@ impl CallCounts {
             .collect()
     }
 
-    /// Returns the recent failures of the service, and then the refusals of which there were many.
+    /// Returns the failures worth reporting: first all recent internal errors, then the client errors that
+    /// were frequent recently. Within each group, the longest series comes first.
     pub fn failing(&self, now: Instant) -> Vec<FailingCalls> {
         let tables = self.0.lock();
         let recent = tables.failing.values().filter(|(calls, times)| {
-            let least = if calls.is_internal() { 1 } else { REFUSALS_FOR_TROUBLE };
-            times.get(least - 1).is_some_and(|time| now - *time < WINDOW)
+            let threshold = if calls.is_internal() { 1 } else { CLIENT_ERROR_THRESHOLD };
+            times.get(threshold - 1).is_some_and(|time| now - *time < WINDOW)
         });
+
         let mut failing: Vec<_> = recent.map(|(calls, _)| calls.clone()).collect();
         failing.sort_by_key(|calls| std::cmp::Reverse((calls.is_internal(), calls.count)));
         failing
@@ -104,7 +118,7 @@ impl CallCounts {
 }
 
 impl FailingCalls {
-    /// Returns whether the service failed, and not the client.
+    /// Returns whether the service, rather than the client, caused the failures.
     pub fn is_internal(&self) -> bool {
         self.exception.status >= 500
     }

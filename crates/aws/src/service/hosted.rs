@@ -1,4 +1,4 @@
-//! The interface between the daemon and a service that keeps records.
+//! The interface through which the daemon manages a service that keeps records.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -9,8 +9,8 @@ use strongroom_store::{Export, RecordsError, Store};
 
 use crate::{Exception, Service, ServiceTrouble, Worker};
 
-/// All that the daemon knows of a service. [`Service`] has its calls; this adds its records, its background
-/// work, and what can be wrong with it.
+/// A service as the daemon sees it. [`Service`] handles the API's calls; this trait adds access to the
+/// service's records, background work and health.
 pub trait HostedService: Service {
     /// Returns the store with the service's records.
     fn store(&self) -> &Arc<dyn Store>;
@@ -18,39 +18,41 @@ pub trait HostedService: Service {
     /// Returns all records as of one revision, for a backup.
     fn export(&self) -> Result<Export, RecordsError>;
 
-    /// Applies what other machines have changed in the store, if it's in etcd.
+    /// Applies the changes that other machines have made to the records, if the store is in etcd.
     fn catch_up(&self) -> Result<(), RecordsError>;
 
-    /// Returns the signal for the thread that calls [`Self::run`].
+    /// Returns the handle that wakes and stops the thread in [`Self::run`].
     fn worker(&self) -> &Worker;
 
-    /// Does the background work that is due. Returns how long to pause, unless the worker is woken.
+    /// Does one round of the scheduled background work. Returns the delay before the next round, which waking
+    /// the worker cuts short.
     fn work(&self) -> Result<Duration, Exception>;
 
-    /// Returns what is wrong with the service now, for `strongroom status` and the console.
+    /// Returns the service's current problems, for `strongroom status` and the console.
     fn troubles(&self) -> Vec<ServiceTrouble>;
 
-    /// Returns the certificates that the service's clients rely on: the ARN of each, and the seconds in which
-    /// it's valid.
+    /// Returns the ARN and the validity period, in seconds since 1970, of each certificate that the service's
+    /// clients rely on.
     fn certificate_validities(&self) -> Vec<(String, RangeInclusive<i64>)> {
         Vec::new()
     }
 
     /// Returns the kind and the name of each resource that isn't being deleted, for `strongroom explore`.
-    /// Generated IDs differ from run to run, so a resource without a chosen name has an empty one.
+    /// Generated IDs differ from run to run, so the name is empty unless a user has chosen it.
     fn resources(&self) -> Vec<(&'static str, String)>;
 
-    /// Returns the key material that the records rely on. After a restore, a cluster can lack some.
+    /// Returns the key material that the records refer to. After a restore, some of this material can be
+    /// missing from its cluster.
     fn key_material(&self) -> Vec<KeyMaterial> {
         Vec::new()
     }
 
-    /// Returns the name of the service's own cluster if no record names anything in it.
+    /// Returns the name of the service's own cluster if no record refers to a key in that cluster.
     fn unused_cluster(&self) -> Option<&'static str> {
         None
     }
 
-    /// Creates the service's own cluster, as its first key would.
+    /// Creates the service's own cluster, which is otherwise created together with the first key.
     fn create_cluster(&self) -> Result<(), String> {
         Ok(())
     }
@@ -60,14 +62,14 @@ pub trait HostedService: Service {
         Vec::new()
     }
 
-    /// Returns the clusters that the records know, also deleted ones, and whether each has an HSM with a
-    /// node.
+    /// Returns the name of each cluster in the records, including deleted clusters, and whether the cluster
+    /// has an HSM with a node.
     fn managed_clusters(&self) -> Vec<(String, bool)> {
         Vec::new()
     }
 
-    /// Makes the records describe the nodes that exist, after a restore of either. `closed` are clusters that
-    /// have lost their last HSM since the records were backed up.
+    /// Updates the records to match the existing nodes, after the records or the clusters were restored.
+    /// `closed` lists the clusters that have lost their last HSM since the records were backed up.
     fn follow_restore(&self, _closed: &[String]) -> Result<(), Exception> {
         Ok(())
     }
@@ -75,50 +77,52 @@ pub trait HostedService: Service {
     /// Does the background work until the worker is stopped.
     fn run(&self) {
         self.worker().run(|| {
-            self.work().inspect_err(|error| {
+            let result = self.work();
+            if let Err(error) = &result {
                 tracing::error!("the background work of {} failed, and is retried: {error}", self.api().name);
-            })
+            }
+            result
         });
     }
 }
 
-/// The login of a connected key store.
+/// The credentials with which KMS logs in to the cluster of a connected custom key store.
 #[derive(Clone, Debug)]
 pub struct KeyStoreLogin {
     /// The ID of the key store.
     pub store: String,
-    /// The name of its cluster.
+    /// The name of the key store's cluster.
     pub cluster: String,
-    /// The crypto user.
+    /// The name of the crypto user.
     pub user: &'static str,
-    /// The password that the record has.
+    /// The password in the key store's record.
     pub password: Blob,
 }
 
-/// A secret or private key that a service expects in a cluster.
+/// A secret or private key that a service expects to find in a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct KeyMaterial {
-    /// The ARN of the KMS key or the authority that needs it.
+    /// The ARN of the KMS key or the CA that needs the material.
     pub arn: String,
-    /// The name of the cluster.
+    /// The name of the cluster that should hold the material.
     pub cluster: String,
-    /// `CKA_LABEL`.
+    /// The `CKA_LABEL` of the key object.
     pub label: String,
-    /// `CKA_ID`. If it's empty, the label identifies the key.
+    /// The `CKA_ID` of the key object. If the ID is empty, the label identifies the object.
     pub id: String,
-    /// Its place among the key's rotations.
+    /// Whether the material is the current version of a rotated key.
     pub version: MaterialVersion,
-    /// Whether the key's owner has imported it, and so can import it again.
+    /// Whether the key's owner imported the material, and can therefore import it again.
     pub is_imported: bool,
 }
 
-/// The place of key material among a key's rotations.
+/// The role of one version of key material, in a key that can be rotated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MaterialVersion {
-    /// It encrypts or signs.
+    /// The material is used to encrypt or sign.
     Current,
-    /// It only decrypts, or waits for a rotation.
+    /// The material only decrypts, or is waiting for a rotation to make it current.
     NonCurrent,
-    /// It only decrypts, and the key's owner has rotated the key on demand since.
+    /// The material only decrypts, and the key's owner has since rotated the key on demand.
     RotatedOnDemand,
 }

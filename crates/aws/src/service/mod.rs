@@ -1,4 +1,5 @@
-//! The interface between the server and one API.
+//! The interface between the server and one API, and the building blocks that the APIs' implementations
+//! share.
 
 pub(crate) mod call_counts;
 pub(crate) mod hosted;
@@ -13,33 +14,36 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use strongroom_http::{HttpRequest, HttpResponse};
 
-use crate::model::validation as check;
-use crate::server::interceptor::named_resources;
+use crate::model::validation::validate;
 use crate::{Access, CallCounts, Caller, Exception, Member, Protocol, shown};
 
-/// The names of an API.
+/// The input members that name the resource of a call, in order of precedence.
+const RESOURCE_MEMBERS: [&str; 6] =
+    ["KeyId", "TargetKeyId", "DestinationKeyId", "AliasName", "CertificateAuthorityArn", "ClusterId"];
+
+/// The names that identify an API and its common exceptions on the wire.
 #[derive(Debug)]
 pub struct Api {
-    /// The name of its model, such as `cloudhsmv2`.
+    /// The name of the API's model, such as `cloudhsmv2`.
     pub name: &'static str,
-    /// The text before the dot in `X-Amz-Target`.
+    /// The part of the `X-Amz-Target` header before the dot.
     pub target: &'static str,
-    /// The name in the scope of signatures.
+    /// The service name in the scope of a signature.
     pub scope: &'static str,
-    /// The namespace of its exceptions in CBOR. `None` if the API has only the protocol JSON.
+    /// The namespace of the API's exceptions in CBOR, or `None` if the API supports only JSON.
     pub cbor_namespace: Option<&'static str>,
-    /// The exception for a request that the model doesn't allow.
+    /// The name of the exception for a request that violates the model.
     pub invalid: &'static str,
-    /// The exception for a caller without permission.
+    /// The name of the exception for a caller without permission.
     pub denied: &'static str,
-    /// The exception for a failure of Strongroom.
+    /// The name of the exception for an internal failure.
     pub internal: &'static str,
-    /// The member with the text of its exceptions, as its model spells it.
+    /// The member that holds an exception's message: `message` or `Message`, depending on the model.
     pub message_member: &'static str,
 }
 
 impl Api {
-    /// Returns the exception for a request that the model doesn't allow.
+    /// Returns the exception for a request that violates the model.
     pub fn invalid(&self, message: impl Into<String>) -> Exception {
         Exception::new(400, self.invalid, message)
     }
@@ -49,16 +53,16 @@ impl Api {
         Exception::new(400, self.denied, message)
     }
 
-    /// Returns the exception for a failure of Strongroom. Clients retry.
+    /// Returns the exception for an internal failure. Its status is 500, so SDKs retry the call.
     pub fn internal(&self, message: impl Into<String>) -> Exception {
         Exception::new(500, self.internal, message)
     }
 
-    /// Decodes a checked input.
+    /// Deserializes a validated input into the operation's input type.
     ///
     /// # Errors
     ///
-    /// The exception for a request that the model doesn't allow.
+    /// Returns [`Self::invalid`] if the input doesn't fit the type.
     pub fn read<T: DeserializeOwned>(&self, input: &Value) -> Result<T, Exception> {
         T::deserialize(input).map_err(|error| self.invalid(format!("The request can't be read: {error}.")))
     }
@@ -67,45 +71,41 @@ impl Api {
 /// An operation of an API.
 #[derive(Debug, Clone, Copy)]
 pub struct Operation {
-    /// Its name.
+    /// The operation's name, such as `CreateCluster`.
     pub name: &'static str,
-    /// The members of its input.
+    /// The members of the operation's input.
     pub input: &'static [Member],
-    /// Whether it creates, changes or deletes something. The response to a repeated call is that of the first
-    /// one.
+    /// Whether the operation creates, changes or deletes something. The retry of such a call isn't executed
+    /// again, but gets the response of the first attempt.
     pub changes: bool,
 }
 
 impl Operation {
-    /// Returns the member that limits a page, if the operation returns a list in pages.
+    /// Returns the name of the input member that sets the page size, if the operation is paginated.
     pub fn page_size(&self) -> Option<&'static str> {
         self.input.iter().map(|member| member.name).find(|name| ["Limit", "MaxResults"].contains(name))
     }
-}
 
-impl Operation {
-    /// Checks a request against the model. Returns it without what the model doesn't know.
+    /// Validates an input against the model, and returns the input without unknown members.
     ///
     /// # Errors
     ///
-    /// The exception for the caller, which names each wrong member.
-    pub fn check(&self, api: &Api, mut request: Value) -> Result<Value, Exception> {
-        match check::check(self.input, &mut request) {
-            Ok(()) => Ok(request),
-            Err(violations) => Err(violations.into_exception(api, self.name)),
-        }
+    /// Returns an exception that names each invalid member.
+    pub fn check(&self, api: &Api, mut input: Value) -> Result<Value, Exception> {
+        validate(self.input, &mut input).map_err(|violations| violations.into_exception(api, self.name))?;
+        Ok(input)
     }
 }
 
-/// An API. Several threads call it, and it can block.
+/// The implementation of an API. The server calls it from several threads, and its methods may block.
 pub trait Service: Send + Sync {
-    /// Returns the names of the API.
+    /// Returns the names that identify the API on the wire.
     fn api(&self) -> &'static Api;
 
-    /// Returns all operations.
+    /// Returns all operations of the API.
     fn operations(&self) -> &'static [Operation];
 
-    /// Returns the operation with a name.
+    /// Looks up an operation by name.
     fn operation(&self, name: &str) -> Option<Operation> {
         self.operations().iter().find(|operation| operation.name == name).copied()
     }
@@ -115,11 +115,11 @@ pub trait Service: Send + Sync {
         Exception::unknown_operation(format!("The API {} has no operation {}.", self.api().name, shown(name)))
     }
 
-    /// Carries out an operation with a checked input, and encodes the result with the protocol.
+    /// Executes an operation with a validated input, and returns the output encoded in `protocol`.
     ///
     /// # Errors
     ///
-    /// The exception for the caller.
+    /// Returns the exception that the caller receives.
     fn perform(
         &self,
         caller: &Caller,
@@ -133,17 +133,22 @@ pub trait Service: Send + Sync {
         named_resources(input).map(str::to_owned).collect()
     }
 
-    /// Returns where the server counts the service's calls, if anybody reads that.
+    /// Returns the statistics in which the server counts the service's calls, if the service keeps any.
     fn calls(&self) -> Option<&CallCounts> {
         None
     }
 
-    /// Reports a call that failed before [`Self::perform`].
+    /// Notifies the service of a call that failed before it reached [`Self::perform`].
     fn refused(&self, _caller: &Caller, _operation: Operation, _exception: &Exception) {}
 
-    /// Answers a request that isn't a call of an operation, such as one for a CRL; `None` if the service has
-    /// nothing at its path. Nobody has checked who sent it.
+    /// Responds to a request for a file, such as a CRL, or returns `None` if the service has no file at the
+    /// request's path. The request isn't authenticated, so the service must use `access` for private files.
     fn fetch(&self, _request: &HttpRequest<'_>, _access: &Access) -> Option<HttpResponse> {
         None
     }
+}
+
+/// Returns the resource names in an input, as the caller wrote them.
+pub(crate) fn named_resources(input: &Value) -> impl Iterator<Item = &str> {
+    RESOURCE_MEMBERS.iter().filter_map(|member| input.get(member)?.as_str())
 }

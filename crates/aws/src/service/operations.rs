@@ -1,10 +1,12 @@
-//! The table of a service's operations.
+//! A macro that generates a service's list of operations and its dispatch function from one table.
 
 /// Defines `OPERATIONS`, and a function `dispatch` that calls the method of an operation.
 ///
-/// Each row has the operation's name, its method, the members of its input in the module `model`, and whether
-/// it changes anything. `dispatch(service, name, request)` calls `$invoke(service, request, method)`, which
-/// decodes the method's input and encodes its output.
+/// Each row has four columns: the operation's name, the method that implements it, the constant in the module
+/// `model` that lists its input members, and whether it changes anything.
+///
+/// `dispatch(service, name, request)` calls `$invoke(service, request, method)`, which must decode the
+/// method's input and encode its output.
 #[macro_export]
 macro_rules! operations {
     (

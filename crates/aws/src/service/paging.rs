@@ -1,34 +1,39 @@
-//! Divides lists into pages. A page begins after the key of the previous page's last item, even if that item
-//! was deleted meanwhile.
+//! Pagination of lists. A page starts after the key of the previous page's last item, even if that item has
+//! been deleted in the meantime.
 
 use base64ct::{Base64UrlUnpadded, Encoding};
 use sha2::{Digest, Sha256};
 
 const DIGEST_LEN: usize = 8;
 
-/// Identifies a list by its operation, account, region and filters.
+/// The identity of a paginated list: a string built from the operation, account, region and filters.
 ///
-/// A token (`NextToken`, `Marker`) is only a position and gives no access. It has a digest of its list, so
-/// that the token of another list is refused instead of skipping items.
+/// A pagination token (`NextToken` or `Marker`) only marks a position, and grants no access. The token
+/// contains a digest of the list's identity, so a token from another list is rejected instead of skipping
+/// items.
 #[derive(Debug)]
 pub struct List(pub String);
 
-/// A token is damaged, or belongs to another list.
+/// The error for a pagination token that is corrupt or belongs to another list.
 #[derive(Debug, PartialEq, Eq)]
 pub struct InvalidToken;
 
 impl List {
-    /// Returns the token for the items after the one with this key.
+    /// Returns the token for the page that starts after the item with this key.
     pub fn token(&self, key: &str) -> String {
         Base64UrlUnpadded::encode_string(&[&self.digest(key)[..], key.as_bytes()].concat())
     }
 
-    /// Returns the key in a token.
+    /// Returns the key in a token that [`Self::token`] created for this list.
     pub fn key(&self, token: &str) -> Result<String, InvalidToken> {
         let bytes = Base64UrlUnpadded::decode_vec(token).map_err(|_| InvalidToken)?;
         let (digest, key) = bytes.split_first_chunk::<DIGEST_LEN>().ok_or(InvalidToken)?;
-        let key = str::from_utf8(key).ok().filter(|key| *digest == self.digest(key));
-        key.map(str::to_owned).ok_or(InvalidToken)
+        let key = str::from_utf8(key).map_err(|_| InvalidToken)?;
+
+        if *digest != self.digest(key) {
+            return Err(InvalidToken);
+        }
+        Ok(key.to_owned())
     }
 
     fn digest(&self, key: &str) -> [u8; DIGEST_LEN] {
@@ -37,12 +42,14 @@ impl List {
     }
 }
 
-/// Takes up to `limit` items, which come with their keys. Also returns the key of the last one, if more
-/// follow.
+/// Takes one page of up to `limit` items from a sequence of keys and items. If more items follow, also
+/// returns the key of the page's last item.
 pub fn take_page<K, T>(items: impl IntoIterator<Item = (K, T)>, limit: usize) -> (Vec<T>, Option<K>) {
     let mut items = items.into_iter();
     let (mut keys, page): (Vec<K>, Vec<T>) = items.by_ref().take(limit).unzip();
-    (page, items.next().and(keys.pop()))
+
+    let has_more = items.next().is_some();
+    (page, if has_more { keys.pop() } else { None })
 }
 
 #[cfg(test)]

@@ -1,27 +1,27 @@
-//! The rules for tags, which all services share. Each service has its own exceptions for them.
+//! The rules for resource tags, which all services share. Each service maps a violation to its own exception.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
-/// The greatest number of tags of a resource.
+/// The maximum number of tags on one resource.
 pub const MAX_TAGS: usize = 50;
-/// The pattern of a tag's key and value.
+/// The regular expression that a tag's key and value must match.
 pub const TAG_PATTERN: &str = "([\\p{L}\\p{Z}\\p{N}_.:/=+\\-@]*)";
-/// That pattern in words, for messages.
+/// A description of [`TAG_PATTERN`] for error messages.
 pub const TAG_CHARACTERS: &str = "letters, digits, spaces and the characters _ . : / = + - @ only";
 
 /// Why tags can't be added.
 #[derive(Debug, PartialEq, Eq)]
 pub enum TagError {
-    /// This key begins with `aws:`.
+    /// The key starts with `aws:`, a prefix that AWS reserves.
     Reserved(String),
-    /// The request has this key twice.
+    /// The request contains the key twice.
     Duplicate(String),
-    /// The resource would have so many tags.
+    /// The resource would have this number of tags, which exceeds [`MAX_TAGS`].
     TooMany(usize),
 }
 
-/// Returns the tags of a resource after a request has added some, or replaced their values.
+/// Returns a resource's tags with the tags of a request added. A new tag replaces a tag with the same key.
 pub fn merge<K: Clone + Ord + Display, V: Clone>(
     existing: &BTreeMap<K, V>,
     new: impl IntoIterator<Item = (K, V)>,
@@ -38,5 +38,6 @@ pub fn merge<K: Clone + Ord + Display, V: Clone>(
         }
         tags.insert(key, value);
     }
+
     if tags.len() > MAX_TAGS { Err(TagError::TooMany(tags.len())) } else { Ok(tags) }
 }

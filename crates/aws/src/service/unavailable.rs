@@ -1,12 +1,12 @@
-//! A stand-in for an API whose records don't open.
+//! A stand-in for an API whose records can't be opened.
 
 use serde_json::Value;
 use strongroom_http::{HttpRequest, HttpResponse};
 
 use crate::{Access, Api, Caller, Exception, Operation, Protocol, Service, request_id, s3};
 
-/// A service that fails every call with its API's exception for internal errors. Without it, clients would
-/// be told that their keys or the operations don't exist.
+/// A service that fails every call with the API's exception for internal errors. Without this stand-in,
+/// clients would get errors that claim that their keys or the operations don't exist.
 pub struct Unserved {
     api: &'static Api,
     operations: &'static [Operation],
@@ -15,12 +15,13 @@ pub struct Unserved {
 }
 
 impl Unserved {
-    /// Creates the stand-in. `cause` says why the API isn't served, and what to run.
+    /// Creates the stand-in. `cause` explains why the API is unavailable, and which command repairs it.
     pub fn new(api: &'static Api, operations: &'static [Operation], cause: String) -> Self {
         Self { api, operations, is_file: |_| false, cause }
     }
 
-    /// Also fails the requests for the API's files, such as CRLs, which `is_file` recognizes.
+    /// Makes the stand-in also fail requests for the API's files, such as CRLs. `is_file` recognizes such
+    /// requests.
     #[must_use]
     pub fn with_files(self, is_file: fn(&HttpRequest<'_>) -> bool) -> Self {
         Self { is_file, ..self }
@@ -46,10 +47,14 @@ impl Service for Unserved {
     }
 
     fn fetch(&self, request: &HttpRequest<'_>, access: &Access) -> Option<HttpResponse> {
-        (self.is_file)(request).then(|| {
-            // Anybody can ask for a CRL, and the cause names files of the daemon's machine.
-            let may_call = access.admit(request, &s3::API, &request_id()).is_ok();
-            s3::refusal(&self.exception(if may_call { &self.cause } else { "`strongroom status` says why" }))
-        })
+        if !(self.is_file)(request) {
+            return None;
+        }
+
+        // Anyone can request a CRL, but the cause contains paths on the daemon's machine. Only authorized
+        // callers may see those paths.
+        let is_authorized = access.admit(request, &s3::API, &request_id()).is_ok();
+        let cause = if is_authorized { &self.cause } else { "`strongroom status` says why" };
+        Some(s3::refusal(&self.exception(cause)))
     }
 }

@@ -1,4 +1,4 @@
-//! The background work of a service, such as deleting keys when their time has come.
+//! The loop that runs a service's background work, such as scheduled key deletions.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +6,7 @@ use parking_lot::{Condvar, Mutex};
 
 use crate::Exception;
 
-/// The pause after a round that failed.
+/// The delay after a round that failed.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Wakes and stops the thread that does a service's background work.
@@ -22,48 +22,55 @@ struct State {
     is_stopped: bool,
     /// How often [`Worker::flush`] was called.
     flushes_requested: u64,
-    /// How many of these calls came before the last round that left nothing to do at once.
+    /// The value of `flushes_requested` at the start of the last round that left no immediate work.
     flushes_done: u64,
     /// The error of the last round, and the time since which all rounds have failed.
     failure: Option<(Exception, Instant)>,
 }
 
-/// Something that a service fails to do, and retries.
+/// A task that a service keeps retrying without success, for `strongroom status` and the console.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServiceTrouble {
-    /// The name of the cluster under which it's shown.
+    /// The name of the cluster under which the problem is listed.
     pub cluster: String,
     /// What fails, as a short sentence without a period.
     pub text: String,
-    /// The latest error.
+    /// The message of the latest error.
     pub cause: String,
-    /// The time of the first failure, if it's known.
+    /// The time of the first failure, if known.
     pub since: Option<Instant>,
 }
 
 impl Worker {
-    /// Calls `round` again and again until [`Self::stop`]. It returns how long to pause before the next
+    /// Calls `round` in a loop until [`Self::stop`] is called. Each round returns the delay before the next
     /// round. A round that fails is retried after two seconds.
     pub fn run(&self, mut round: impl FnMut() -> Result<Duration, Exception>) {
         while !self.is_stopped() {
-            let requested = self.state.lock().flushes_requested;
+            let flushes_requested = self.state.lock().flushes_requested;
             let result = round();
+
             let mut state = self.state.lock();
-            let since = state.failure.take().map_or_else(Instant::now, |(_, since)| since);
-            let pause = result.unwrap_or_else(|error| {
-                state.failure = Some((error, since));
-                RETRY_DELAY
-            });
-            if !pause.is_zero() {
-                state.flushes_done = requested;
+            let failing_since = state.failure.take().map_or_else(Instant::now, |(_, since)| since);
+            let delay = match result {
+                Ok(delay) => delay,
+                Err(error) => {
+                    state.failure = Some((error, failing_since));
+                    RETRY_DELAY
+                }
+            };
+
+            // A zero delay means that more work is ready, so callers of `flush` must keep waiting.
+            if !delay.is_zero() {
+                state.flushes_done = flushes_requested;
                 self.changed.notify_all();
             }
-            self.changed.wait_while_for(&mut state, |state| !state.is_woken && !state.is_stopped, pause);
+
+            self.changed.wait_while_for(&mut state, |state| !state.is_woken && !state.is_stopped, delay);
             state.is_woken = false;
         }
     }
 
-    /// Returns a trouble with this cluster and text if the last round failed.
+    /// Returns a problem with the given cluster and description if the last round failed.
     pub fn trouble(&self, cluster: &str, text: &str) -> Option<ServiceTrouble> {
         self.state.lock().failure.as_ref().map(|(error, since)| ServiceTrouble {
             cluster: cluster.to_owned(),
@@ -73,30 +80,36 @@ impl Worker {
         })
     }
 
-    /// Ends the pause. If a round is running, the next follows it at once.
+    /// Starts the next round without waiting for the delay. A round that is running finishes first.
     pub fn wake(&self) {
         self.state.lock().is_woken = true;
         self.changed.notify_all();
     }
 
-    /// Waits until the work that is due now is done or has failed. Returns false after the timeout.
+    /// Waits until the work that is currently scheduled has finished or failed. Returns `false` on timeout.
     pub fn flush(&self, timeout: Duration) -> bool {
         let mut state = self.state.lock();
         state.flushes_requested += 1;
         state.is_woken = true;
         self.changed.notify_all();
-        let own = state.flushes_requested;
-        let is_pending = |state: &mut State| state.flushes_done < own && !state.is_stopped;
-        !self.changed.wait_while_for(&mut state, is_pending, timeout).timed_out()
+
+        let this_flush = state.flushes_requested;
+        let wait = self.changed.wait_while_for(
+            &mut state,
+            |state| state.flushes_done < this_flush && !state.is_stopped,
+            timeout,
+        );
+        !wait.timed_out()
     }
 
-    /// Ends [`Self::run`] after the current round. The rest of the work is done after the next start.
+    /// Makes [`Self::run`] return after the current round. Unfinished work resumes when the service next
+    /// starts.
     pub fn stop(&self) {
         self.state.lock().is_stopped = true;
         self.changed.notify_all();
     }
 
-    /// Returns whether [`Self::stop`] was called. A long round checks this between its steps.
+    /// Returns whether [`Self::stop`] was called. A long round should call this method between its steps.
     pub fn is_stopped(&self) -> bool {
         self.state.lock().is_stopped
     }

@@ -1,29 +1,32 @@
-//! Clocks.
+//! The clock from which services read the time, and their protection against jumps of the system clock.
 
 use crate::Timestamp;
 
-/// The seconds by which two readings of a right clock can differ, also on several machines.
-const TOLERANCE: i64 = 3600;
+/// The maximum difference between two correct clocks, also on different machines, in seconds.
+const CLOCK_TOLERANCE: i64 = 3600;
 
-/// A clock that tests can replace.
+/// A source of the current time, which tests can replace.
 pub trait Clock: Send + Sync {
-    /// Returns the present time.
+    /// Returns the current time.
     fn now(&self) -> Timestamp;
 
-    /// Returns the time by which steps are due that can't be undone, such as the deletion of a key. After a
-    /// jump of the system's clock it stays behind [`Self::now`], until the new time has held for a day.
+    /// Returns the time by which irreversible steps, such as deleting a key, are scheduled. After the system
+    /// clock jumps ahead, the confirmed time stays behind [`Self::now`] until the new time has held for a
+    /// day.
     fn confirmed(&self) -> Timestamp {
         self.now()
     }
 
-    /// Returns whether the clock has jumped ahead, and the new time isn't confirmed yet. No waiting period
-    /// should begin then: by one of the two times it would be too long, and by the other too short.
+    /// Returns whether the clock has jumped ahead and the new time isn't confirmed yet.
+    ///
+    /// No waiting period should start in this state. Measured by one of the two times the period would be too
+    /// long, and by the other too short.
     fn is_in_doubt(&self) -> bool {
-        self.now() > self.confirmed().plus_seconds(TOLERANCE)
+        self.now() > self.confirmed().plus_seconds(CLOCK_TOLERANCE)
     }
 }
 
-/// The system's clock.
+/// The system clock, whose time always counts as confirmed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SystemClock;
 
@@ -33,8 +36,10 @@ impl Clock for SystemClock {
     }
 }
 
-/// Returns whether a period of so many seconds still lasts. One that ends later than that from now began
-/// while the clock was ahead, and counts as over.
+/// Returns whether a period of `seconds` that ends at `end` is still running.
+///
+/// If `end` is further away than the period's length, the period started while the clock was ahead. Such a
+/// period counts as over.
 pub fn lasts(seconds: i64, end: Timestamp, now: Timestamp) -> bool {
-    now < end && end <= now.plus_seconds(seconds + TOLERANCE)
+    now < end && end <= now.plus_seconds(seconds + CLOCK_TOLERANCE)
 }

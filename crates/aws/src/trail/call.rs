@@ -1,42 +1,46 @@
-//! The members that the records of all calls have.
+//! Builds the CloudTrail record of a call, with the fields that all services have in common.
 
 use serde_json::{Value, json};
 
-use super::members::recorded;
+use super::members::response_elements;
 use crate::{Api, Caller, Exception, Operation, Timestamp};
 
-/// A call that has ended.
+/// A finished call, with everything that its trail record needs.
 pub struct CompletedCall<'a> {
-    /// Its API.
+    /// The API that was called.
     pub api: &'a Api,
-    /// Who made it.
+    /// Who made the call.
     pub caller: &'a Caller,
-    /// Its operation.
+    /// The operation that was called.
     pub operation: Operation,
-    /// Its time.
+    /// The time of the call.
     pub now: Timestamp,
-    /// `requestParameters`, from [`super::parameters`].
+    /// The record's `requestParameters`, as [`super::parameters`] returns them.
     pub request: Value,
-    /// The response, which is recorded only if the operation changes something.
+    /// The response or the exception. A response is recorded only if the operation changes something.
     pub outcome: Result<&'a Value, &'a Exception>,
 }
 
 impl CompletedCall<'_> {
-    /// Returns its record, with this `eventID`.
+    /// Returns the call's record, with `id` as its `eventID`.
     pub fn record(self, id: &str) -> Value {
         let Self { api, caller, operation, now, request, outcome } = self;
-        let response = outcome.ok().filter(|_| operation.changes).map_or(Value::Null, recorded);
+        let response = match outcome {
+            Ok(response) if operation.changes => response_elements(response),
+            _ => Value::Null,
+        };
+
         let mut record = json!({
             "eventVersion": "1.08",
-            "userIdentity": identity(caller),
+            "userIdentity": user_identity(caller),
             "eventTime": now.to_text(),
             "eventSource": format!("{}.amazonaws.com", api.scope),
             "eventName": operation.name,
             "awsRegion": caller.region,
             "sourceIPAddress": caller.origin.address,
             "userAgent": caller.origin.agent,
-            "requestParameters": filled(request),
-            "responseElements": filled(response),
+            "requestParameters": null_if_empty(request),
+            "responseElements": null_if_empty(response),
             "requestID": caller.request_id,
             "eventID": id,
             "readOnly": !operation.changes,
@@ -45,6 +49,7 @@ impl CompletedCall<'_> {
             "recipientAccountId": caller.account,
             "eventCategory": "Management",
         });
+
         if let Err(exception) = outcome {
             record["errorCode"] = exception.name.into();
             record["errorMessage"] = exception.message.as_str().into();
@@ -53,13 +58,18 @@ impl CompletedCall<'_> {
     }
 }
 
-fn identity(caller: &Caller) -> Value {
-    let arn = caller.arn();
+fn user_identity(caller: &Caller) -> Value {
     let (kind, name) = caller.identity.as_ref().map_or(("root", "root"), |identity| identity.parts());
+    let identity_type = match kind {
+        "user" => "IAMUser",
+        "role" => "AssumedRole",
+        _ => "Root",
+    };
+
     let mut identity = json!({
-        "type": match kind { "user" => "IAMUser", "role" => "AssumedRole", _ => "Root" },
+        "type": identity_type,
         "principalId": caller.unique_id(),
-        "arn": arn,
+        "arn": caller.arn(),
         "accountId": caller.account,
         "accessKeyId": caller.origin.access_key,
     });
@@ -69,7 +79,7 @@ fn identity(caller: &Caller) -> Value {
     identity
 }
 
-/// Records have `null` for a structure without members.
-fn filled(value: Value) -> Value {
+/// Replaces an empty object with `null`, as CloudTrail does.
+fn null_if_empty(value: Value) -> Value {
     if value == json!({}) { Value::Null } else { value }
 }

@@ -90,7 +90,8 @@ impl Request {
         };
         let unsigned = header("0");
         let instant = headers.get("x-amz-date").map_or("", |value| value.to_str().unwrap());
-        let right = signature(&request, &Authorization::parse(&unsigned).unwrap(), instant, self.secret);
+        let right =
+            expected_signature(&request, &Authorization::parse(&unsigned).unwrap(), instant, self.secret);
         let signed = header(&right);
         let now = Timestamp::from_millis(self.now * 1000);
         let caller = access().verify(&request, &API, Some(&Authorization::parse(&signed)), now);
@@ -118,6 +119,7 @@ fn access() -> Access {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a flat table of cases")]
 fn only_right_signatures_are_accepted() {
     let ann = || Ok(("222222222222".to_owned(), Some("user/ann".to_owned())));
     let right = Request::new();
@@ -222,11 +224,12 @@ fn verify_url(
     let unsigned = format!("{query}&X-Amz-Signature=0");
     let request =
         HttpRequest { peer, method: "GET", path: "/", query: Some(&unsigned), headers: &headers, body: b"" };
-    let parameters = Parameters::read(unsigned.as_bytes());
+    let parameters = Parameters::parse(unsigned.as_bytes());
     let authorization = Authorization::presigned(&parameters).unwrap().unwrap();
     let secret = format!("of {}", authorization.access_key.to_ascii_lowercase());
-    let signed = format!("{query}&X-Amz-Signature={}", signature(&request, &authorization, INSTANT, &secret));
-    let parameters = Parameters::read(signed.as_bytes());
+    let signature = expected_signature(&request, &authorization, INSTANT, &secret);
+    let signed = format!("{query}&X-Amz-Signature={signature}");
+    let parameters = Parameters::parse(signed.as_bytes());
     let authorization = Authorization::presigned(&parameters);
     let request = HttpRequest { query: Some(&signed), ..request };
     let caller = access().verify(&request, api, authorization.as_ref(), Timestamp::from_millis(now * 1000));
@@ -358,6 +361,6 @@ fn x_amz_date_is_parsed_strictly() {
         ("+0150830T123600Z", None),
         ("", None),
     ] {
-        assert_eq!(seconds(text), right, "{text}");
+        assert_eq!(parse_amz_date(text), right, "{text}");
     }
 }

@@ -1,4 +1,4 @@
-//! The algorithms of authorities' keys and signatures.
+//! The key and signature algorithms of a CA, and their PKCS#11 mechanisms and X.509 identifiers.
 
 use der::Any;
 use strongroom_aws::choices;
@@ -11,7 +11,7 @@ use crate::oid::{self, Oid};
 use crate::{PkiError, Result};
 
 choices! {
-    /// The type and size of an authority's key.
+    /// The type and size of a CA's key.
     KeyAlgorithm {
         /// RSA with 2048 bits.
         Rsa2048 = "RSA_2048",
@@ -31,7 +31,7 @@ choices! {
         MlDsa65 = "ML_DSA_65",
         /// ML-DSA-87.
         MlDsa87 = "ML_DSA_87",
-        /// SM2, which AWS has only in China, and clusters lack.
+        /// SM2, which AWS offers only in China. Strongroom's clusters don't support it.
         Sm2 = "SM2",
     }
 
@@ -66,7 +66,7 @@ choices! {
     }
 }
 
-/// The hashes in the parameters of PSS and in OCSP requests (RFC 4055 section 2.1).
+/// The hash algorithms that PSS parameters and OCSP requests can name (RFC 4055 section 2.1).
 const HASHES: [(Oid, Hash); 5] = [
     (oid::known!("1.3.14.3.2.26"), Hash::Sha1),
     (oid::known!("2.16.840.1.101.3.4.2.4"), Hash::Sha224),
@@ -75,13 +75,13 @@ const HASHES: [(Oid, Hash); 5] = [
     (oid::known!("2.16.840.1.101.3.4.2.3"), Hash::Sha512),
 ];
 
-/// Returns the hash that an object identifier names.
-pub(crate) fn hash_named(oid: &Oid) -> Option<Hash> {
+/// Returns the hash algorithm that an object identifier names.
+pub(crate) fn hash_from_oid(oid: &Oid) -> Option<Hash> {
     HASHES.iter().find(|(known, _)| known == oid).map(|(_, hash)| *hash)
 }
 
 impl KeyAlgorithm {
-    /// Returns the mechanism that generates such a key pair, and the attributes of its public key. Returns
+    /// Returns the mechanism and the public key attributes that generate a key pair of this type. Returns
     /// `None` for SM2.
     pub fn generation(self) -> Option<(Mechanism, Attributes)> {
         let (mechanism, attributes) = match self {
@@ -99,10 +99,25 @@ impl KeyAlgorithm {
         Some((Mechanism::plain(mechanism), attributes))
     }
 
-    /// Checks that such a key can sign with the algorithm in a member.
-    pub(crate) fn check_signs(self, algorithm: SigningAlgorithm, member: &str) -> Result<()> {
+    /// Checks that a key of this type can sign with `algorithm`. `member` is the request member that
+    /// specifies the algorithm.
+    pub(crate) fn check_can_sign(self, algorithm: SigningAlgorithm, member: &str) -> Result<()> {
+        let supported = self.signing_algorithms();
+        if supported.contains(&algorithm) {
+            return Ok(());
+        }
+
+        let names: Vec<_> = supported.iter().map(|algorithm| algorithm.as_str()).collect();
+        Err(PkiError::InvalidArgs(format!(
+            "{member} {algorithm} doesn't match the CA's key, which is {self}: use {}.",
+            names.join(" or ")
+        )))
+    }
+
+    fn signing_algorithms(self) -> &'static [SigningAlgorithm] {
         use SigningAlgorithm as S;
-        let suitable: &[S] = match self {
+
+        match self {
             Self::Rsa2048 | Self::Rsa3072 | Self::Rsa4096 => &[
                 S::Sha256WithRsa,
                 S::Sha384WithRsa,
@@ -118,39 +133,34 @@ impl KeyAlgorithm {
             Self::MlDsa65 => &[S::MlDsa65],
             Self::MlDsa87 => &[S::MlDsa87],
             Self::Sm2 => &[S::Sm3WithSm2],
-        };
-        if suitable.contains(&algorithm) {
-            return Ok(());
         }
-        let names: Vec<_> = suitable.iter().map(|known| known.as_str()).collect();
-        Err(PkiError::InvalidArgs(format!(
-            "{member} {algorithm} doesn't match the CA's key, which is {self}: use {}.",
-            names.join(" or ")
-        )))
     }
 }
 
-/// How a cluster signs with an algorithm, and how the signed object names it.
+/// Everything that is needed to sign with a [`SigningAlgorithm`].
 #[derive(Debug)]
 pub(crate) struct Signing {
+    /// The identifier that names the algorithm in the signed object.
     pub(crate) identifier: AlgorithmIdentifier,
+    /// The mechanism with which the cluster signs.
     pub(crate) mechanism: Mechanism,
-    /// `None` for ML-DSA.
+    /// The scheme and the hash of an algorithm that signs a digest, or `None` for ML-DSA.
     pub(crate) digest: Option<(Scheme, Hash)>,
 }
 
 impl SigningAlgorithm {
+    /// Returns how to sign with this algorithm. Fails for SM2, which clusters don't support.
     pub(crate) fn signing(self) -> Result<Signing> {
         match self {
-            Self::Sha256WithEcdsa => Signing::digesting(Scheme::Ecdsa, Hash::Sha256),
-            Self::Sha384WithEcdsa => Signing::digesting(Scheme::Ecdsa, Hash::Sha384),
-            Self::Sha512WithEcdsa => Signing::digesting(Scheme::Ecdsa, Hash::Sha512),
-            Self::Sha256WithRsa => Signing::digesting(Scheme::Pkcs1, Hash::Sha256),
-            Self::Sha384WithRsa => Signing::digesting(Scheme::Pkcs1, Hash::Sha384),
-            Self::Sha512WithRsa => Signing::digesting(Scheme::Pkcs1, Hash::Sha512),
-            Self::Sha256WithRsaPss => Signing::digesting(Scheme::Pss, Hash::Sha256),
-            Self::Sha384WithRsaPss => Signing::digesting(Scheme::Pss, Hash::Sha384),
-            Self::Sha512WithRsaPss => Signing::digesting(Scheme::Pss, Hash::Sha512),
+            Self::Sha256WithEcdsa => Signing::with_digest(Scheme::Ecdsa, Hash::Sha256),
+            Self::Sha384WithEcdsa => Signing::with_digest(Scheme::Ecdsa, Hash::Sha384),
+            Self::Sha512WithEcdsa => Signing::with_digest(Scheme::Ecdsa, Hash::Sha512),
+            Self::Sha256WithRsa => Signing::with_digest(Scheme::Pkcs1, Hash::Sha256),
+            Self::Sha384WithRsa => Signing::with_digest(Scheme::Pkcs1, Hash::Sha384),
+            Self::Sha512WithRsa => Signing::with_digest(Scheme::Pkcs1, Hash::Sha512),
+            Self::Sha256WithRsaPss => Signing::with_digest(Scheme::Pss, Hash::Sha256),
+            Self::Sha384WithRsaPss => Signing::with_digest(Scheme::Pss, Hash::Sha384),
+            Self::Sha512WithRsaPss => Signing::with_digest(Scheme::Pss, Hash::Sha512),
             Self::MlDsa44 => Ok(Signing::ml_dsa(oid::known!("2.16.840.1.101.3.4.3.17"))),
             Self::MlDsa65 => Ok(Signing::ml_dsa(oid::known!("2.16.840.1.101.3.4.3.18"))),
             Self::MlDsa87 => Ok(Signing::ml_dsa(oid::known!("2.16.840.1.101.3.4.3.19"))),
@@ -162,7 +172,7 @@ impl SigningAlgorithm {
 }
 
 impl Signing {
-    fn digesting(scheme: Scheme, hash: Hash) -> Result<Self> {
+    fn with_digest(scheme: Scheme, hash: Hash) -> Result<Self> {
         let algorithm = SignatureAlgorithm::of(scheme, hash).expect("the table has each signing algorithm");
         let oid = Oid(algorithm.oid.as_bytes().into());
         let kind = algorithm.mechanism;
@@ -172,14 +182,8 @@ impl Signing {
             Scheme::Ecdsa => (None, Mechanism::plain(kind)),
             Scheme::Pss => {
                 let salt = hash.len() as u32;
-                let (oid, _) = HASHES.into_iter().find(|row| row.1 == hash).expect("the table has each hash");
-                let named = AlgorithmIdentifier { oid, parameters: Some(Any::null()) };
-                let mask =
-                    AlgorithmIdentifier { oid: oid::MGF1, parameters: Some(Any::encode_from(&named)?) };
-                let parameters =
-                    RsassaPssParams { hash: Some(named), mask: Some(mask), salt: Some(salt), trailer: None };
-                let params = Params::Pss { hash, mgf: hash, salt };
-                (Some(Any::encode_from(&parameters)?), Mechanism { kind, params })
+                let mechanism = Mechanism { kind, params: Params::Pss { hash, mgf: hash, salt } };
+                (Some(pss_parameters(hash, salt)?), mechanism)
             }
         };
 
@@ -190,9 +194,23 @@ impl Signing {
         })
     }
 
-    /// The identifiers are those of RFC 9881.
+    /// Describes signing with ML-DSA. `oid` is the identifier of the parameter set from RFC 9881.
     fn ml_dsa(oid: Oid) -> Self {
         let mechanism = Mechanism::plain(MechanismType::STRONGROOM_ML_DSA_EXTERNAL_MU);
         Self { identifier: AlgorithmIdentifier { oid, parameters: None }, mechanism, digest: None }
     }
+}
+
+/// Encodes the RSASSA-PSS-params for a signature that uses `hash` for both the message and MGF1.
+fn pss_parameters(hash: Hash, salt_len: u32) -> der::Result<Any> {
+    let (oid, _) = HASHES.into_iter().find(|(_, known)| *known == hash).expect("the table has each hash");
+    let hash = AlgorithmIdentifier { oid, parameters: Some(Any::null()) };
+    let mask = AlgorithmIdentifier { oid: oid::MGF1, parameters: Some(Any::encode_from(&hash)?) };
+
+    Any::encode_from(&RsassaPssParams {
+        hash: Some(hash),
+        mask: Some(mask),
+        salt: Some(salt_len),
+        trailer: None,
+    })
 }

@@ -1,7 +1,7 @@
-//! The structures that certificates, CSRs, CRLs and OCSP share (RFC 5280 section 4.1).
+//! The ASN.1 structures that certificates, CSRs, CRLs and OCSP messages share (RFC 5280 section 4.1).
 //!
-//! Those of the crate `x509-cert` sort the parts of a name, and refuse some object identifiers. These keep a
-//! client's bytes.
+//! The types of the `x509-cert` crate normalize the order of a name's attributes, and support only a subset
+//! of object identifiers. The types here preserve the bytes that a client sent.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -22,8 +22,8 @@ pub(crate) struct AlgorithmIdentifier {
 }
 
 impl AlgorithmIdentifier {
-    /// Returns whether its parameters are absent or NULL.
-    pub(crate) fn is_plain(&self) -> bool {
+    /// Returns whether the algorithm's parameters are absent or NULL.
+    pub(crate) fn has_no_parameters(&self) -> bool {
         self.parameters.as_ref().is_none_or(Any::is_null)
     }
 }
@@ -48,13 +48,14 @@ pub(crate) struct SubjectPublicKeyInfo {
 }
 
 impl SubjectPublicKeyInfo {
-    /// Returns the hash of the key alone. With SHA-1, that is its identifier (RFC 5280 section 4.2.1.2).
+    /// Hashes the key bits without the algorithm. With SHA-1, the result is the key identifier of RFC 5280
+    /// section 4.2.1.2.
     pub(crate) fn hash(&self, hash: Hash) -> Vec<u8> {
         digest(hash, &[self.key.raw_bytes()])
     }
 }
 
-/// A certificate, a CSR, a CRL or a BasicOCSPResponse.
+/// The signed envelope of a certificate, a CSR, a CRL or a BasicOCSPResponse.
 #[derive(Sequence)]
 pub(crate) struct Signed<'a> {
     pub(crate) content: AnyRef<'a>,
@@ -62,7 +63,7 @@ pub(crate) struct Signed<'a> {
     pub(crate) signature: BitStringRef<'a>,
 }
 
-/// An extension.
+/// An X.509 extension, whose value is still encoded.
 #[derive(Debug, Clone, Sequence)]
 pub(crate) struct Extension {
     pub(crate) oid: Oid,
@@ -76,23 +77,24 @@ impl Extension {
         Ok(Self { oid, critical, value: OctetString::new(value.to_der()?)? })
     }
 
+    /// Decodes the extension's value.
     pub(crate) fn read<'a, T: Decode<'a, Error = der::Error>>(&'a self) -> der::Result<T> {
         T::from_der(self.value.as_bytes())
     }
 }
 
-/// Returns the extension with an identifier.
-pub(crate) fn find<'a>(extensions: &'a [Extension], oid: &Oid) -> Option<&'a Extension> {
+/// Returns the first extension with this identifier.
+pub(crate) fn find_extension<'a>(extensions: &'a [Extension], oid: &Oid) -> Option<&'a Extension> {
     extensions.iter().find(|extension| extension.oid == *oid)
 }
 
-/// Returns an identifier that occurs twice.
-pub(crate) fn repeated(extensions: &[Extension]) -> Option<&Oid> {
+/// Returns the identifier of an extension that occurs more than once, if there is such an extension.
+pub(crate) fn duplicate_extension(extensions: &[Extension]) -> Option<&Oid> {
     let mut seen = HashSet::new();
     extensions.iter().map(|extension| &extension.oid).find(|oid| !seen.insert(*oid))
 }
 
-/// The value of the extension BasicConstraints.
+/// The value of the BasicConstraints extension.
 #[derive(Debug, Clone, Copy, Sequence)]
 pub(crate) struct BasicConstraints {
     #[asn1(default = "Default::default")]
@@ -100,55 +102,56 @@ pub(crate) struct BasicConstraints {
     pub(crate) path_length: Option<u64>,
 }
 
-/// An OID with a value. Attribute, AccessDescription, PolicyQualifierInfo and OtherName have the same
-/// encoding, and use this type too.
+/// An object identifier with a value. This type also stands for Attribute, AccessDescription,
+/// PolicyQualifierInfo and OtherName, which have the same encoding.
 #[derive(Debug, Clone, Sequence)]
 pub(crate) struct AttributeTypeAndValue {
     pub(crate) oid: Oid,
     pub(crate) value: Any,
 }
 
-/// Returns the elements of a set or a sequence, in their order.
+/// Decodes the elements of a SET or SEQUENCE, in their encoded order. Fails if `list` doesn't have `tag`.
 pub(crate) fn elements<'a, T: Decode<'a, Error = der::Error>>(
     list: &'a Any,
     tag: Tag,
 ) -> der::Result<Vec<T>> {
     list.tag().assert_eq(tag)?;
+
     let mut reader = SliceReader::new(list.value())?;
-    let mut all = Vec::new();
+    let mut elements = Vec::new();
     while !reader.is_finished() {
-        all.push(reader.decode()?);
+        elements.push(reader.decode()?);
     }
-    Ok(all)
+    Ok(elements)
 }
 
-/// Returns the tag `[number]` of a value that has other values in it.
+/// Returns the context-specific tag `[number]` for a constructed value.
 pub(crate) const fn constructed(number: u32) -> Tag {
     Tag::ContextSpecific { constructed: true, number: TagNumber(number) }
 }
 
-/// Returns the tag `[number]` of a simple value.
+/// Returns the context-specific tag `[number]` for a primitive value.
 pub(crate) const fn primitive(number: u32) -> Tag {
     Tag::ContextSpecific { constructed: false, number: TagNumber(number) }
 }
 
-/// Puts a value into another with a tag.
+/// Encodes `value`, and makes the result the content of an outer value with `tag`.
 pub(crate) fn wrapped(tag: Tag, value: &impl Encode) -> der::Result<Any> {
     Any::new(tag, value.to_der()?)
 }
 
-/// Returns the name of a CRL at a URL.
+/// Returns the name of the CRL distribution point at `url`.
 pub(crate) fn distribution_point(url: &str) -> der::Result<DistributionPointName> {
     Ok(DistributionPointName::FullName(vec![GeneralName::UniformResourceIdentifier(Ia5String::new(url)?)]))
 }
 
-/// Converts seconds since 1970 to the nearest time that can be encoded.
+/// Converts seconds since 1970 to the nearest time that DER can encode.
 pub(crate) fn date(seconds: i64) -> DateTime {
     DateTime::from_unix_duration(Duration::from_secs(seconds.max(0).unsigned_abs()))
         .unwrap_or(DateTime::INFINITY)
 }
 
 /// Converts a time to seconds since 1970.
-pub(crate) fn seconds(time: Time) -> i64 {
+pub(crate) fn unix_seconds(time: Time) -> i64 {
     time.to_unix_duration().as_secs().cast_signed()
 }

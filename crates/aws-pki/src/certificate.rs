@@ -1,4 +1,4 @@
-//! Reads certificates (RFC 5280 section 4.1).
+//! Decodes X.509 certificates (RFC 5280 section 4.1).
 
 use der::asn1::{BitString, Int, OctetString};
 use der::{Any, Decode, Sequence};
@@ -7,10 +7,11 @@ use strongroom_model::Hash;
 use x509_cert::time::Time;
 
 use crate::asn1::{
-    AlgorithmIdentifier, BasicConstraints, Extension, Signed, SubjectPublicKeyInfo, find, seconds,
+    AlgorithmIdentifier, BasicConstraints, Extension, Signed, SubjectPublicKeyInfo, find_extension,
+    unix_seconds,
 };
 use crate::names::Name;
-use crate::verify::{self, Unverified};
+use crate::verify::{SignatureError, verify_signature};
 use crate::{PkiError, Result, oid};
 
 /// The part of a certificate that its issuer signs (RFC 5280 section 4.1).
@@ -38,33 +39,37 @@ pub(crate) struct ValidityPeriod {
     pub(crate) not_after: Time,
 }
 
-/// A certificate that can be decoded. Nothing else about it is checked.
+/// A decoded certificate. Its signature, validity and extensions haven't been checked.
 #[derive(Debug)]
 pub(crate) struct Certificate {
     pub(crate) der: Vec<u8>,
     pub(crate) content: TbsCertificate,
     pub(crate) subject: Name,
     pub(crate) issuer: Name,
-    /// Whether its subject is its issuer.
+    /// Whether the subject and the issuer are the same name. The certificate need not be self-signed.
     pub(crate) is_self_issued: bool,
-    /// Its BasicConstraints.
-    pub(crate) basic: Option<BasicConstraints>,
-    /// The authority key identifier of what its key signs.
+    pub(crate) basic_constraints: Option<BasicConstraints>,
+    /// The subject key identifier, which becomes the authority key identifier in everything that this key
+    /// signs.
     pub(crate) key_id: OctetString,
 }
 
 impl Certificate {
     pub(crate) fn read(der: Vec<u8>) -> der::Result<Self> {
         let content: TbsCertificate = Signed::from_der(&der)?.content.decode_as()?;
-        let (subject, issuer) = (Name::read(content.subject.clone())?, Name::read(content.issuer.clone())?);
-        let extension = |oid| find(content.extensions.as_deref().unwrap_or_default(), oid);
-        let basic = extension(&oid::BASIC_CONSTRAINTS).map(Extension::read).transpose()?;
-        let key_id = match extension(&oid::SUBJECT_KEY_ID) {
+        let subject = Name::read(content.subject.clone())?;
+        let issuer = Name::read(content.issuer.clone())?;
+        let is_self_issued = subject.comparable() == issuer.comparable();
+
+        let extensions = content.extensions.as_deref().unwrap_or_default();
+        let basic_constraints =
+            find_extension(extensions, &oid::BASIC_CONSTRAINTS).map(Extension::read).transpose()?;
+        let key_id = match find_extension(extensions, &oid::SUBJECT_KEY_ID) {
             Some(extension) => extension.read()?,
             None => OctetString::new(content.key.hash(Hash::Sha1))?,
         };
-        let is_self_issued = subject.comparable() == issuer.comparable();
-        Ok(Self { der, content, subject, issuer, is_self_issued, basic, key_id })
+
+        Ok(Self { der, content, subject, issuer, is_self_issued, basic_constraints, key_id })
     }
 
     pub(crate) fn extensions(&self) -> &[Extension] {
@@ -72,58 +77,71 @@ impl Certificate {
     }
 
     pub(crate) fn not_before(&self) -> i64 {
-        seconds(self.content.period.not_before)
+        unix_seconds(self.content.period.not_before)
     }
 
     pub(crate) fn not_after(&self) -> i64 {
-        seconds(self.content.period.not_after)
+        unix_seconds(self.content.period.not_after)
     }
 
     pub(crate) fn path_length(&self) -> Option<u64> {
-        self.basic?.path_length
+        self.basic_constraints?.path_length
     }
 
-    /// Returns whether its issuer is the subject of another certificate.
-    pub(crate) fn names_as_issuer(&self, other: &Self) -> bool {
-        self.issuer.comparable() == other.subject.comparable()
+    /// Returns whether this certificate's issuer name matches the subject of `candidate`.
+    pub(crate) fn names_as_issuer(&self, candidate: &Self) -> bool {
+        self.issuer.comparable() == candidate.subject.comparable()
     }
 
-    /// Checks that the key of another certificate has signed it.
-    pub(crate) fn check_signature(&self, by: &Self) -> Result<(), Unverified> {
-        let signed =
-            Signed::from_der(&self.der).ok().filter(|signed| signed.algorithm == self.content.algorithm);
-        verify::check(&signed.ok_or(Unverified::Wrong)?, &by.content.key)
+    pub(crate) fn is_self_signed(&self) -> bool {
+        self.is_self_issued && self.check_signature(self).is_ok()
+    }
+
+    /// Checks that the key in `signer` has signed this certificate.
+    pub(crate) fn check_signature(&self, signer: &Self) -> Result<(), SignatureError> {
+        let signed = Signed::from_der(&self.der).map_err(|_| SignatureError::Mismatch)?;
+
+        // A certificate names its signature algorithm twice, and both must agree (RFC 5280 section 4.1.1.2).
+        if signed.algorithm != self.content.algorithm {
+            return Err(SignatureError::Mismatch);
+        }
+        verify_signature(&signed, &signer.content.key)
     }
 }
 
-/// What an audit report says about the content of a certificate.
+/// The fields of a certificate that appear in an audit report.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Summary {
-    /// The subject in the format of RFC 4514: the last part first, and rare attributes in hexadecimal.
+    /// The subject in the format of RFC 4514: the last RDN first, and uncommon attributes in hexadecimal.
     pub subject: String,
-    /// The first second of its validity.
+    /// The first second of the validity period.
     pub not_before: i64,
-    /// The last second of its validity.
+    /// The last second of the validity period.
     pub not_after: i64,
 }
 
 impl Summary {
-    /// Reads an issued certificate.
+    /// Extracts the summary from a certificate that a CA has issued and stored.
     ///
     /// # Errors
-    /// `Internal`.
+    /// Returns [`PkiError::Internal`] if the certificate is corrupt.
     pub fn of(certificate_der: &[u8]) -> Result<Self> {
-        let read = || -> der::Result<Self> {
-            let TbsCertificate { subject, period, .. } =
-                Signed::from_der(certificate_der)?.content.decode_as()?;
-            let subject = Name::read(subject)?.to_string();
-            Ok(Self { subject, not_before: seconds(period.not_before), not_after: seconds(period.not_after) })
-        };
-        read().map_err(|error| PkiError::Internal(format!("A stored certificate is damaged ({error}).")))
+        Self::decode(certificate_der)
+            .map_err(|error| PkiError::Internal(format!("A stored certificate is damaged ({error}).")))
+    }
+
+    fn decode(certificate_der: &[u8]) -> der::Result<Self> {
+        let TbsCertificate { subject, period, .. } =
+            Signed::from_der(certificate_der)?.content.decode_as()?;
+        Ok(Self {
+            subject: Name::read(subject)?.to_string(),
+            not_before: unix_seconds(period.not_before),
+            not_after: unix_seconds(period.not_after),
+        })
     }
 }
 
-/// Returns the PEM block of a certificate. As on AWS, it has no line feed at its end.
+/// Encodes a certificate as PEM. As on AWS, the text has no trailing line feed.
 pub fn certificate_pem(der: &[u8]) -> String {
     let mut text = to_pem(PemKind::Certificate, der);
     text.truncate(text.trim_end().len());

@@ -1,4 +1,4 @@
-//! `CertificateAuthorityConfiguration`, and the authority's CSR.
+//! The `CertificateAuthorityConfiguration` of a CA, and the CSR that is generated from it.
 
 use der::{Decode, Tag};
 use serde::{Deserialize, Serialize};
@@ -14,18 +14,19 @@ use crate::subject::{GeneralName, Subject, optional_members};
 use crate::usage::KeyUsage;
 use crate::{KeyAlgorithm, PkiError, Result, SigningAlgorithm, Unsigned};
 
+/// The request member that holds the configuration, for error messages.
 const MEMBER: &str = "CertificateAuthorityConfiguration";
 
 choices! {
-    /// The place of an authority in its hierarchy.
+    /// The position of a CA in its hierarchy.
     AuthorityType {
-        /// It signs its own certificate.
+        /// A CA that signs its own certificate.
         Root = "ROOT",
-        /// Another authority signs its certificate.
+        /// A CA whose certificate is signed by another CA.
         Subordinate = "SUBORDINATE",
     }
 
-    /// A kind of information about an authority (RFC 5280 section 4.2.2.2, RFC 6487, RFC 8182).
+    /// An access method in the SubjectInfoAccess extension (RFC 5280 section 4.2.2.2, RFC 6487, RFC 8182).
     AccessMethodType {
         Repository = "CA_REPOSITORY",
         Manifest = "RESOURCE_PKI_MANIFEST",
@@ -33,13 +34,13 @@ choices! {
     }
 }
 
-/// The algorithms of an authority, and the content of its CSR.
+/// The algorithms of a CA, and the content of its CSR.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Configuration {
-    /// The type and size of its key.
+    /// The type and size of the CA's key.
     pub key_algorithm: KeyAlgorithm,
-    /// The algorithm that signs its CSR, its CRLs and its OCSP responses.
+    /// The algorithm with which the CA signs its CSR, its CRLs and its OCSP responses.
     pub signing_algorithm: SigningAlgorithm,
     subject: Subject,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -68,57 +69,63 @@ optional_members! {
 }
 
 impl Configuration {
-    /// Checks everything that needs no key.
+    /// Validates the configuration, which is possible before the CA has a key.
     ///
     /// # Errors
-    /// `InvalidArgs` if the algorithms don't suit each other, or the subject or an extension can't be
-    /// encoded.
+    /// Returns [`PkiError::InvalidArgs`] if the two algorithms don't match, or if the subject or an extension
+    /// can't be encoded.
     pub fn check(&self) -> Result<()> {
-        self.key_algorithm.check_signs(self.signing_algorithm, &format!("{MEMBER}.SigningAlgorithm"))?;
-        self.name()?;
-        self.extensions().map(drop)
+        self.key_algorithm.check_can_sign(self.signing_algorithm, &format!("{MEMBER}.SigningAlgorithm"))?;
+        self.subject_name()?;
+        self.extensions()?;
+        Ok(())
     }
 
-    /// Creates the authority's CSR for the SubjectPublicKeyInfo of its key.
+    /// Creates the CA's CSR. `public_key_info` is the CA's SubjectPublicKeyInfo in DER.
     ///
     /// # Errors
-    /// Those of [`Self::check`].
+    /// Returns [`PkiError::InvalidArgs`] if the subject or an extension can't be encoded.
     pub fn request(&self, public_key_info: &[u8]) -> Result<Unsigned> {
-        let wanted = AttributeTypeAndValue {
+        let extension_request = AttributeTypeAndValue {
             oid: oid::EXTENSION_REQUEST,
             value: wrapped(Tag::Set, &self.extensions()?)?,
         };
         let info = CertificationRequestInfo {
             version: 0,
-            subject: self.name()?.encoded,
+            subject: self.subject_name()?.encoded,
             key: SubjectPublicKeyInfo::from_der(public_key_info)?,
-            attributes: Some(wrapped(constructed(0), &wanted)?),
+            attributes: Some(wrapped(constructed(0), &extension_request)?),
         };
+
         Unsigned::new(&info, self.signing_algorithm.signing()?, public_key_info)
     }
 
-    fn name(&self) -> Result<Name> {
+    fn subject_name(&self) -> Result<Name> {
         self.subject.required_name(&format!("{MEMBER}.Subject"))
     }
 
+    /// Returns the extensions that the CSR requests: BasicConstraints for a CA, and those in `CsrExtensions`.
     fn extensions(&self) -> Result<Vec<Extension>> {
         let constraints = BasicConstraints { is_authority: true, path_length: None };
-        let mut all = vec![Extension::new(oid::BASIC_CONSTRAINTS, true, &constraints)?];
-        let Some(given) = &self.csr_extensions else { return Ok(all) };
-        all.extend(given.key_usage.as_ref().and_then(KeyUsage::extension).transpose()?);
-        let mut places = Vec::new();
-        for (index, place) in given.subject_information_access.iter().flatten().enumerate() {
+        let mut extensions = vec![Extension::new(oid::BASIC_CONSTRAINTS, true, &constraints)?];
+        let Some(configured) = &self.csr_extensions else { return Ok(extensions) };
+
+        if let Some(key_usage) = &configured.key_usage {
+            extensions.extend(key_usage.extension()?);
+        }
+
+        let mut descriptions = Vec::new();
+        for (index, description) in configured.subject_information_access.iter().flatten().enumerate() {
             let member = format!("{MEMBER}.CsrExtensions.SubjectInformationAccess[{index}]");
-            let oid = place.access_method.oid(&format!("{member}.AccessMethod"))?;
-            places.push(AttributeTypeAndValue {
-                oid,
-                value: place.access_location.encode(&format!("{member}.AccessLocation"))?,
+            descriptions.push(AttributeTypeAndValue {
+                oid: description.access_method.oid(&format!("{member}.AccessMethod"))?,
+                value: description.access_location.encode(&format!("{member}.AccessLocation"))?,
             });
         }
-        if !places.is_empty() {
-            all.push(Extension::new(oid::SUBJECT_ACCESS, false, &places)?);
+        if !descriptions.is_empty() {
+            extensions.push(Extension::new(oid::SUBJECT_INFO_ACCESS, false, &descriptions)?);
         }
-        Ok(all)
+        Ok(extensions)
     }
 }
 

@@ -1,29 +1,53 @@
-//! Name constraints (RFC 5280 section 4.2.1.10).
+//! Enforces name constraints (RFC 5280 section 4.2.1.10).
 //!
-//! Each name becomes a key: bytes that begin with its most general part. A subtree is then a prefix of keys,
-//! and a binary search finds it. So many names and many subtrees don't multiply their costs.
+//! Each name is converted to a sort key: a byte string that starts with the name's most general part, such as
+//! the top-level domain. All names in a subtree then share a prefix, which a binary search can find. Checking
+//! many names against many subtrees therefore doesn't compare every pair.
 
 use std::net::IpAddr;
 
 use der::{Any, Sequence, Tagged};
 use strongroom_aws::shown;
+use thiserror::Error;
 
 use crate::asn1::Extension;
 use crate::names::{self, AlternativeName, Name};
 
-// These mark the parts of a key. Names in ASCII or UTF-8 don't have them.
-const LABEL: u8 = 0xfd;
+// The delimiters within a sort key. These bytes occur neither in ASCII nor in UTF-8.
+const LABEL_START: u8 = 0xfd;
 const LABEL_END: u8 = 0xfe;
-const END: u8 = 0xff;
+const NAME_END: u8 = 0xff;
 
-/// The name constraints of a certificate, by form of name.
+/// The name constraints of a certificate.
 #[derive(Debug, Default)]
 pub(crate) struct Constraints {
-    permitted: [Prefixes; 5],
-    excluded: [Prefixes; 5],
+    permitted: PrefixesByForm,
+    excluded: PrefixesByForm,
 }
 
-/// The forms of names that AWS enforces.
+/// Why a certificate's name constraints are rejected. The message completes a sentence whose subject is the
+/// certificate.
+#[derive(Debug, Error)]
+pub(crate) enum ConstraintsError {
+    #[error("has name constraints that can't be read ({0}): issue it again")]
+    Undecodable(der::Error),
+    #[error(
+        "has name constraints that a CA can't enforce: issue it with constraints on DNS names, IP networks, \
+         directory names, e-mail addresses and URIs only, without a minimum or a maximum"
+    )]
+    Unenforceable,
+}
+
+/// A name that violates name constraints. It's displayed as a noun phrase, such as
+/// `the DNS name "a.example"`.
+#[derive(Debug, Error)]
+#[error("the {kind} {}", shown(.name))]
+pub(crate) struct ForbiddenName {
+    kind: &'static str,
+    name: String,
+}
+
+/// The forms of names for which AWS enforces constraints.
 #[derive(Debug, Clone, Copy)]
 enum Form {
     Email,
@@ -33,9 +57,12 @@ enum Form {
     Ip,
 }
 
-/// Sorted prefixes, of which none begins with another.
+/// The subtrees of one form, as sorted prefixes of sort keys. No prefix starts with another prefix.
 #[derive(Debug, Default)]
 struct Prefixes(Vec<Vec<u8>>);
+
+/// The subtrees of all forms, indexed by [`Form`].
+type PrefixesByForm = [Prefixes; 5];
 
 #[derive(Sequence)]
 struct NameConstraints {
@@ -54,7 +81,7 @@ struct GeneralSubtree {
     maximum: Option<u32>,
 }
 
-/// Checks that the value of an extension has the structure of name constraints.
+/// Checks that an extension's value is a NameConstraints structure with at least one list of subtrees.
 pub(crate) fn check_structure(extension: &Extension) -> der::Result<()> {
     match extension.read()? {
         NameConstraints { permitted: None, excluded: None } => Err(der::Tag::Sequence.length_error().into()),
@@ -63,146 +90,190 @@ pub(crate) fn check_structure(extension: &Extension) -> der::Result<()> {
 }
 
 impl Constraints {
-    /// Reads the extension. The error continues a sentence that begins with the name of the certificate.
-    pub(crate) fn read(extension: &Extension) -> Result<Self, String> {
-        let given: NameConstraints = extension
-            .read()
-            .map_err(|error| format!("has name constraints that can't be read ({error}): issue it again"))?;
-        Ok(Self { permitted: by_form(given.permitted)?, excluded: by_form(given.excluded)? })
+    /// Decodes a NameConstraints extension.
+    pub(crate) fn read(extension: &Extension) -> Result<Self, ConstraintsError> {
+        let NameConstraints { permitted, excluded } =
+            extension.read().map_err(ConstraintsError::Undecodable)?;
+        Ok(Self { permitted: index_subtrees(permitted)?, excluded: index_subtrees(excluded)? })
     }
 
-    /// Checks a subject, and the e-mail addresses in it. The error describes the name that breaks the
-    /// constraints.
-    pub(crate) fn check_subject(&self, subject: &Name) -> Result<(), String> {
+    /// Checks a subject name, and the email addresses among its attributes.
+    pub(crate) fn check_subject(&self, subject: &Name) -> Result<(), ForbiddenName> {
         if !subject.is_empty() && !self.allows(Form::Directory, || Some(subject.comparable())) {
-            return Err(format!("the subject {}", shown(&subject.to_string())));
+            return Err(ForbiddenName { kind: "subject", name: subject.to_string() });
         }
-        subject
-            .email_addresses()
-            .try_for_each(|address| self.check(&AlternativeName::Email(address.into_owned())))
+
+        for address in subject.email_addresses() {
+            self.check(&AlternativeName::Email(address.into_owned()))?;
+        }
+        Ok(())
     }
 
-    /// Checks an alternative name. The error describes it.
-    pub(crate) fn check(&self, name: &AlternativeName) -> Result<(), String> {
+    /// Checks a subject alternative name.
+    pub(crate) fn check(&self, name: &AlternativeName) -> Result<(), ForbiddenName> {
         use AlternativeName::{Directory, Dns, Email, Ip, Uri};
-        let (form, text) = match name {
-            Email(address) if !self.allows(Form::Email, || mailbox(address)) => {
+
+        let (kind, name) = match name {
+            Email(address) if !self.allows(Form::Email, || mailbox_key(address)) => {
                 ("e-mail address", address.clone())
             }
-            Dns(name) if !self.allows(Form::Dns, || Some(host(name))) => ("DNS name", name.clone()),
-            Uri(uri) if !self.allows(Form::Uri, || host_in(uri).map(host)) => ("URI", uri.clone()),
+            Dns(name) if !self.allows(Form::Dns, || Some(host_key(name))) => ("DNS name", name.clone()),
+            Uri(uri) if !self.allows(Form::Uri, || uri_host(uri).map(host_key)) => ("URI", uri.clone()),
             Directory(name) if !self.allows(Form::Directory, || Some(name.comparable())) => {
                 ("directory name", name.to_string())
             }
-            Ip(address) if !self.allows(Form::Ip, || Some(bits(address))) => ("IP address", ip_text(address)),
+            Ip(address) if !self.allows(Form::Ip, || Some(ip_key(address))) => {
+                ("IP address", format_ip(address))
+            }
             _ => return Ok(()),
         };
-        Err(format!("the {form} {}", shown(&text)))
+        Err(ForbiddenName { kind, name })
     }
 
-    /// A name without a key, such as a URI without a host, is allowed only if its form has no constraints.
+    /// Returns whether the constraints allow the name whose sort key `key` computes. A name without a sort
+    /// key, such as a URI without a host, is allowed only if its form has no constraints.
     fn allows(&self, form: Form, key: impl FnOnce() -> Option<Vec<u8>>) -> bool {
-        let (permitted, excluded) = (&self.permitted[form as usize], &self.excluded[form as usize]);
-        if permitted.0.is_empty() && excluded.0.is_empty() {
+        let permitted = &self.permitted[form as usize];
+        let excluded = &self.excluded[form as usize];
+        if permitted.is_empty() && excluded.is_empty() {
             return true;
         }
-        key().is_some_and(|key| (permitted.0.is_empty() || permitted.covers(&key)) && !excluded.covers(&key))
+
+        key().is_some_and(|key| (permitted.is_empty() || permitted.covers(&key)) && !excluded.covers(&key))
     }
 }
 
 impl Prefixes {
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns whether `key` starts with one of the prefixes. Since no prefix starts with another, the only
+    /// candidate is the last prefix that doesn't sort after the key.
     fn covers(&self, key: &[u8]) -> bool {
-        let after = self.0.partition_point(|prefix| prefix.as_slice() <= key);
-        self.0[..after].last().is_some_and(|prefix| key.starts_with(prefix))
+        let end = self.0.partition_point(|prefix| prefix.as_slice() <= key);
+        self.0[..end].last().is_some_and(|prefix| key.starts_with(prefix))
     }
 }
 
-fn by_form(subtrees: Option<Vec<GeneralSubtree>>) -> Result<[Prefixes; 5], String> {
-    let mut all: [Prefixes; 5] = Default::default();
+fn index_subtrees(subtrees: Option<Vec<GeneralSubtree>>) -> Result<PrefixesByForm, ConstraintsError> {
+    let mut by_form = PrefixesByForm::default();
     for subtree in subtrees.into_iter().flatten() {
-        let is_whole = subtree.minimum.unwrap_or(0) == 0 && subtree.maximum.is_none();
-        let Some((form, prefix)) = prefix(&subtree.base).filter(|_| is_whole) else {
-            return Err("has name constraints that a CA can't enforce: issue it with constraints on DNS names, IP \
-                        networks, directory names, e-mail addresses and URIs only, without a minimum or a maximum"
-                .to_owned());
-        };
-        all[form as usize].0.push(prefix);
+        if subtree.minimum.unwrap_or(0) != 0 || subtree.maximum.is_some() {
+            return Err(ConstraintsError::Unenforceable);
+        }
+        let (form, prefix) = subtree_prefix(&subtree.base).ok_or(ConstraintsError::Unenforceable)?;
+        by_form[form as usize].0.push(prefix);
     }
-    for Prefixes(prefixes) in &mut all {
+
+    // Drop each subtree that lies within another, as `Prefixes::covers` requires.
+    for Prefixes(prefixes) in &mut by_form {
         prefixes.sort_unstable();
         prefixes.dedup_by(|later, earlier| later.starts_with(earlier));
     }
-    Ok(all)
+    Ok(by_form)
 }
 
-/// Returns the start of the keys in a subtree.
-fn prefix(base: &Any) -> Option<(Form, Vec<u8>)> {
+/// Returns the form of a subtree's base name, and the prefix that the sort keys of all names in the subtree
+/// share. Returns `None` if the name is invalid or has an unsupported form.
+fn subtree_prefix(base: &Any) -> Option<(Form, Vec<u8>)> {
     if base.tag() == names::IP {
-        return Some((Form::Ip, network(base.value())?));
+        return Some((Form::Ip, network_prefix(base.value())?));
     }
-    // A leading dot means the hosts below a domain, without the domain itself.
-    let below = |domain: &str| domain.strip_prefix('.').map(|domain| [labels(domain), vec![LABEL]].concat());
-    let hosts =
-        |name: &str| below(name).unwrap_or_else(|| if name.is_empty() { Vec::new() } else { host(name) });
+
     match AlternativeName::read(base).ok()? {
-        AlternativeName::Dns(domain) => Some((Form::Dns, below(&domain).unwrap_or_else(|| labels(&domain)))),
-        AlternativeName::Email(name) => {
-            Some((Form::Email, mailbox(&name).unwrap_or_else(|| hosts(name.trim_start_matches('@')))))
+        AlternativeName::Dns(domain) => {
+            Some((Form::Dns, subdomains_prefix(&domain).unwrap_or_else(|| domain_prefix(&domain))))
         }
-        AlternativeName::Uri(name) => Some((Form::Uri, hosts(&name))),
+        AlternativeName::Email(name) => Some((
+            Form::Email,
+            mailbox_key(&name).unwrap_or_else(|| hosts_prefix(name.trim_start_matches('@'))),
+        )),
+        AlternativeName::Uri(name) => Some((Form::Uri, hosts_prefix(&name))),
         AlternativeName::Directory(name) => Some((Form::Directory, name.comparable())),
         AlternativeName::Ip(_) | AlternativeName::Other => None,
     }
 }
 
-/// Returns the start of the keys of a domain and of all hosts in it.
-fn labels(domain: &str) -> Vec<u8> {
+/// Returns the prefix that covers a domain and all its subdomains.
+fn domain_prefix(domain: &str) -> Vec<u8> {
     let mut key = Vec::new();
     for label in domain.rsplit_terminator('.') {
-        key.push(LABEL);
+        key.push(LABEL_START);
         key.extend(label.bytes().map(|byte| byte.to_ascii_lowercase()));
         key.push(LABEL_END);
     }
     key
 }
 
-fn host(name: &str) -> Vec<u8> {
-    [labels(name), vec![END]].concat()
+/// Returns the prefix for a constraint such as `.example.com`, which covers the subdomains but not the domain
+/// itself. Returns `None` if the constraint has no leading dot.
+fn subdomains_prefix(constraint: &str) -> Option<Vec<u8>> {
+    let domain = constraint.strip_prefix('.')?;
+    Some([domain_prefix(domain), vec![LABEL_START]].concat())
 }
 
-/// Upper and lower case differ before the `@` (RFC 5280 section 7.5).
-fn mailbox(address: &str) -> Option<Vec<u8>> {
+/// Returns the prefix for a constraint on the host of a URI or an email address. Without a leading dot, such
+/// a constraint covers exactly one host. An empty constraint covers all hosts.
+fn hosts_prefix(constraint: &str) -> Vec<u8> {
+    if constraint.is_empty() {
+        return Vec::new();
+    }
+    subdomains_prefix(constraint).unwrap_or_else(|| host_key(constraint))
+}
+
+fn host_key(name: &str) -> Vec<u8> {
+    [domain_prefix(name), vec![NAME_END]].concat()
+}
+
+/// Returns the sort key of an email address, whose local part is case-sensitive (RFC 5280 section 7.5).
+fn mailbox_key(address: &str) -> Option<Vec<u8>> {
     let (local, domain) = address.rsplit_once('@').filter(|(local, _)| !local.is_empty())?;
-    Some([&host(domain), local.as_bytes(), &[END]].concat())
+    Some([&host_key(domain), local.as_bytes(), &[NAME_END]].concat())
 }
 
-/// Returns the host of a URI, if that is a DNS name.
-fn host_in(uri: &str) -> Option<&str> {
-    let authority = uri.split_once(':')?.1.strip_prefix("//")?.split(['/', '?', '#']).next()?;
+/// Returns the host of a URI, if the host is a DNS name.
+fn uri_host(uri: &str) -> Option<&str> {
+    let (_scheme, rest) = uri.split_once(':')?;
+    let authority = rest.strip_prefix("//")?.split(['/', '?', '#']).next()?;
     let host = authority.rsplit('@').next()?.split(':').next()?;
-    let is_name = !host.is_empty() && !host.contains(['[', '%']) && host.parse::<IpAddr>().is_err();
-    is_name.then_some(host)
-}
 
-/// Returns the length of an address, and then a byte for each of its bits.
-fn bits(address: &[u8]) -> Vec<u8> {
-    let bits = address.iter().flat_map(|byte| (0..8).rev().map(move |place| byte >> place & 1));
-    [address.len() as u8].into_iter().chain(bits).collect()
-}
-
-/// Reads an address and its mask, which must have no gaps.
-fn network(both: &[u8]) -> Option<Vec<u8>> {
-    if !matches!(both.len(), 8 | 32) {
+    if host.is_empty() || host.contains(['[', '%']) || host.parse::<IpAddr>().is_ok() {
         return None;
     }
-    let (address, mask) = both.split_at(both.len() / 2);
-    let (mut key, mask) = (bits(address), bits(mask).split_off(1));
-    let length = mask.iter().take_while(|bit| **bit == 1).count();
-    key.truncate(1 + length);
-    (!mask[length..].contains(&1)).then_some(key)
+    Some(host)
 }
 
-fn ip_text(address: &[u8]) -> String {
+/// Returns the sort key of an IP address: its length, which separates IPv4 from IPv6, and then one byte for
+/// each of its bits.
+fn ip_key(address: &[u8]) -> Vec<u8> {
+    [address.len() as u8].into_iter().chain(bits(address)).collect()
+}
+
+/// Returns the prefix for an IP constraint, which is an address followed by a mask. Returns `None` if the
+/// length is invalid, or if the mask's ones aren't contiguous.
+fn network_prefix(constraint: &[u8]) -> Option<Vec<u8>> {
+    if !matches!(constraint.len(), 8 | 32) {
+        return None;
+    }
+
+    let (address, mask) = constraint.split_at(constraint.len() / 2);
+    let prefix_len = bits(mask).take_while(|bit| *bit == 1).count();
+    if bits(mask).skip(prefix_len).any(|bit| bit == 1) {
+        return None;
+    }
+
+    let mut key = ip_key(address);
+    key.truncate(1 + prefix_len);
+    Some(key)
+}
+
+/// Returns each bit as 0 or 1, starting with the most significant bit.
+fn bits(bytes: &[u8]) -> impl Iterator<Item = u8> {
+    bytes.iter().flat_map(|byte| (0..8).rev().map(move |shift| byte >> shift & 1))
+}
+
+fn format_ip(address: &[u8]) -> String {
     let address = <[u8; 4]>::try_from(address)
         .map(IpAddr::from)
         .or_else(|_| <[u8; 16]>::try_from(address).map(IpAddr::from));

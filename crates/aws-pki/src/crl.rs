@@ -1,4 +1,4 @@
-//! Certificate revocation lists (RFC 5280 section 5).
+//! Builds certificate revocation lists (RFC 5280 section 5).
 
 use der::{Any, Encode, Sequence, Tag};
 use strongroom_aws::choices;
@@ -10,23 +10,23 @@ use crate::extensions::authority_key_id;
 use crate::{Issuer, Result, Serial, Unsigned, oid};
 
 choices! {
-    /// The reason of a revocation.
+    /// Why a certificate was revoked.
     RevocationReason {
-        /// None is given.
+        /// No reason is given.
         Unspecified = "UNSPECIFIED",
-        /// Others know the certificate's key.
+        /// The certificate's private key is compromised.
         KeyCompromise = "KEY_COMPROMISE",
-        /// Others know an authority's key.
+        /// A CA's private key is compromised.
         AuthorityCompromise = "CERTIFICATE_AUTHORITY_COMPROMISE",
-        /// The subject has changed.
+        /// The subject's name or affiliation has changed.
         AffiliationChanged = "AFFILIATION_CHANGED",
-        /// Another certificate replaces it.
+        /// Another certificate has replaced the certificate.
         Superseded = "SUPERSEDED",
-        /// Nobody needs it any more.
+        /// The certificate is no longer needed.
         CessationOfOperation = "CESSATION_OF_OPERATION",
-        /// The subject has lost a right.
+        /// The subject has lost a privilege that the certificate asserts.
         PrivilegeWithdrawn = "PRIVILEGE_WITHDRAWN",
-        /// Others know an attribute authority's key.
+        /// An attribute authority's private key is compromised.
         AttributeAuthorityCompromise = "A_A_COMPROMISE",
     }
 }
@@ -36,24 +36,24 @@ choices! {
 pub struct Revoked {
     /// The certificate's serial number.
     pub serial: Serial,
-    /// When it was revoked.
+    /// When the certificate was revoked, in seconds since 1970.
     pub time: i64,
-    /// Why it was revoked.
+    /// Why the certificate was revoked.
     pub reason: RevocationReason,
 }
 
 /// The content of a CRL.
 #[derive(Debug, Clone, Copy)]
 pub struct Crl<'a> {
-    /// Its number, which must grow with each CRL.
+    /// The CRL number, which must increase with each CRL.
     pub number: u64,
-    /// The start of its validity.
+    /// When the CRL becomes valid, in seconds since 1970.
     pub this_update: i64,
-    /// The end of its validity.
+    /// When the CRL expires, in seconds since 1970.
     pub next_update: i64,
-    /// The URL in the certificates of its partition; `None` for a complete CRL.
+    /// For a partitioned CRL, the URL that the partition's certificates name. `None` for a complete CRL.
     pub partition_url: Option<&'a str>,
-    /// Its entries.
+    /// The revoked certificates to list.
     pub revoked: &'a [Revoked],
 }
 
@@ -78,7 +78,8 @@ struct RevokedCertificate {
 }
 
 impl RevocationReason {
-    /// Returns `None` for `UNSPECIFIED`, which has no code in a CRL (RFC 5280 section 5.3.1).
+    /// Returns the reason code for a CRL entry. The code for `UNSPECIFIED` is omitted (RFC 5280 section
+    /// 5.3.1).
     pub(crate) fn code(self) -> Option<CrlReason> {
         match self {
             Self::Unspecified => None,
@@ -94,51 +95,71 @@ impl RevocationReason {
 }
 
 impl Issuer<'_> {
-    /// Creates a CRL.
+    /// Creates a CRL that is ready to be signed.
     ///
     /// # Errors
-    /// `InvalidRequest` if the authority has no certificate.
+    /// Returns [`InvalidRequest`](crate::PkiError::InvalidRequest) if the CA has no certificate yet.
     pub fn crl(&self, crl: &Crl<'_>) -> Result<Unsigned> {
-        let own = self.imported()?.own();
+        let ca_certificate = self.imported_chain()?.own();
         let mut extensions =
-            vec![authority_key_id(own)?, Extension::new(oid::CRL_NUMBER, false, &crl.number)?];
+            vec![authority_key_id(ca_certificate)?, Extension::new(oid::CRL_NUMBER, false, &crl.number)?];
         if let Some(url) = crl.partition_url {
-            let point = IssuingDistributionPoint {
-                distribution_point: Some(distribution_point(url)?),
-                only_contains_user_certs: false,
-                only_contains_ca_certs: false,
-                only_some_reasons: None,
-                indirect_crl: false,
-                only_contains_attribute_certs: false,
-            };
-            extensions.push(Extension::new(oid::ISSUING_POINT, true, &point)?);
+            extensions.push(issuing_distribution_point(url)?);
         }
+
         let signing = self.configuration.signing_algorithm.signing()?;
         let content = TbsCertList {
             version: 1,
             algorithm: signing.identifier.clone(),
-            issuer: own.subject.encoded.clone(),
+            issuer: ca_certificate.subject.encoded.clone(),
             this_update: date(crl.this_update).into(),
             next_update: date(crl.next_update).into(),
-            entries: (!crl.revoked.is_empty()).then(|| entries(crl.revoked)).transpose()?,
+            entries: encode_entries(crl.revoked)?,
             extensions,
         };
         Unsigned::new(&content, signing, self.public_key_info)
     }
 }
 
-/// Encodes each entry once. In a list, `der` would measure each again for every structure around it.
-fn entries(revoked: &[Revoked]) -> der::Result<Any> {
-    let reason = |code: CrlReason| Any::encode_from(&vec![Extension::new(oid::REASON, false, &code)?]);
-    let reasons = RevocationReason::ALL.iter().map(|known| known.code().map(reason).transpose());
-    let reasons = reasons.collect::<der::Result<Vec<_>>>()?;
-    let mut all = Vec::new();
-    for one in revoked {
-        let extensions = reasons[one.reason as usize].clone();
-        all.extend(
-            RevokedCertificate { serial: one.serial.number(), time: date(one.time).into(), extensions }
-                .to_der()?,
-        );
+/// Returns the extension that limits a CRL to the certificates that name `url` as their distribution point.
+fn issuing_distribution_point(url: &str) -> der::Result<Extension> {
+    let point = IssuingDistributionPoint {
+        distribution_point: Some(distribution_point(url)?),
+        only_contains_user_certs: false,
+        only_contains_ca_certs: false,
+        only_some_reasons: None,
+        indirect_crl: false,
+        only_contains_attribute_certs: false,
+    };
+    Extension::new(oid::ISSUING_DISTRIBUTION_POINT, true, &point)
+}
+
+/// Encodes the list of revoked certificates. Returns `None` for an empty list, which a CRL must omit.
+///
+/// The entries are encoded here for speed. Given a `Vec` of entries, `der` would compute each entry's length
+/// again for every enclosing structure.
+fn encode_entries(revoked: &[Revoked]) -> der::Result<Option<Any>> {
+    if revoked.is_empty() {
+        return Ok(None);
     }
-    Any::new(Tag::Sequence, all)
+
+    let extensions_by_reason: Vec<_> =
+        RevocationReason::ALL.iter().map(|reason| entry_extensions(*reason)).collect::<der::Result<_>>()?;
+
+    let mut encoded = Vec::new();
+    for revocation in revoked {
+        let entry = RevokedCertificate {
+            serial: revocation.serial.number(),
+            time: date(revocation.time).into(),
+            extensions: extensions_by_reason[revocation.reason as usize].clone(),
+        };
+        encoded.extend(entry.to_der()?);
+    }
+    Any::new(Tag::Sequence, encoded).map(Some)
+}
+
+/// Encodes the extensions of a CRL entry, which consist of the reason code if there is one.
+fn entry_extensions(reason: RevocationReason) -> der::Result<Option<Any>> {
+    let Some(code) = reason.code() else { return Ok(None) };
+    Any::encode_from(&vec![Extension::new(oid::CRL_REASON, false, &code)?]).map(Some)
 }

@@ -1,14 +1,17 @@
-//! Reads the CSR of an order (PKCS #10, RFC 2986).
+//! Parses and verifies the certificate signing request (CSR) in `IssueCertificate` (PKCS #10, RFC 2986).
+
+use std::fmt::Display;
 
 use der::{Any, Decode, Sequence, Tag};
 use strongroom_crypto::x509::{PemKind, from_pem};
 use strongroom_text::{decode, is_der};
 
 use crate::asn1::{
-    AttributeTypeAndValue, Extension, Signed, SubjectPublicKeyInfo, constructed, elements, find, repeated,
+    AttributeTypeAndValue, Extension, Signed, SubjectPublicKeyInfo, constructed, duplicate_extension,
+    elements, find_extension,
 };
 use crate::names::{AlternativeName, Name};
-use crate::verify::{self, Unverified};
+use crate::verify::{SignatureError, verify_signature};
 use crate::{PkiError, Result, oid};
 
 /// The part of a CSR that its subject signs (RFC 2986 section 4.1).
@@ -17,84 +20,70 @@ pub(crate) struct CertificationRequestInfo {
     pub(crate) version: u8,
     pub(crate) subject: Any,
     pub(crate) key: SubjectPublicKeyInfo,
-    /// Some programs omit an empty set.
+    /// The standard requires this field, but some programs omit it when there are no attributes.
     pub(crate) attributes: Option<Any>,
 }
 
-/// A CSR whose signature is right.
+/// A CSR whose signature has been verified.
 #[derive(Debug)]
 pub(crate) struct Csr {
     pub(crate) subject: Name,
     pub(crate) key: SubjectPublicKeyInfo,
-    /// None of them occurs twice.
+    /// The requested extensions, without duplicates.
     pub(crate) extensions: Vec<Extension>,
 }
 
 impl Csr {
-    /// Reads a text with one PEM block of a CSR.
+    /// Parses a file with one PEM-encoded CSR, and verifies the CSR's signature.
     pub(crate) fn read(file: &[u8]) -> Result<Self> {
-        Self::parse(file).map_err(|why| malformed(&why))
-    }
-
-    fn parse(file: &[u8]) -> Result<Self, String> {
         if is_der(file) {
-            return Err("is in DER, and must be in PEM: convert it with openssl req -inform DER".to_owned());
+            return Err(malformed("is in DER, and must be in PEM: convert it with openssl req -inform DER"));
         }
-        let text = decode(file).map_err(|why| why.to_string())?;
-        let der = from_pem(PemKind::Request, &text).map_err(|error| error.message.to_string())?;
-        let damaged = |error| format!("isn't a valid PKCS #10 request ({error}): create it again");
-        let signed = Signed::from_der(&der).map_err(damaged)?;
-        let info: CertificationRequestInfo = signed.content.decode_as().map_err(damaged)?;
+        let text = decode(file).map_err(malformed)?;
+        let der = from_pem(PemKind::Request, &text).map_err(|error| malformed(error.message))?;
+
+        let signed = Signed::from_der(&der).map_err(corrupt)?;
+        let info: CertificationRequestInfo = signed.content.decode_as().map_err(corrupt)?;
         if info.version != 0 {
-            return Err(format!(
+            return Err(malformed(format!(
                 "has the version number {}, and PKCS #10 has only 0: create it again",
                 info.version
-            ));
+            )));
         }
-        let subject = Name::read(info.subject).map_err(damaged)?;
-        let mut extensions = requested(info.attributes.as_ref()).map_err(damaged)?;
-        verify::check(&signed, &info.key).map_err(|why| match why {
-            Unverified::Unsupported(why) => why,
-            Unverified::Wrong => {
-                "has a signature that doesn't verify with its own key: create it again, and don't change it"
-                    .to_owned()
-            }
+        let subject = Name::read(info.subject).map_err(corrupt)?;
+        let extensions = requested_extensions(info.attributes.as_ref()).map_err(corrupt)?;
+
+        verify_signature(&signed, &info.key).map_err(|error| match error {
+            SignatureError::Mismatch => malformed(
+                "has a signature that doesn't verify with its own key: create it again, and don't change it",
+            ),
+            unsupported => malformed(unsupported),
         })?;
-        if let Some(oid) = repeated(&extensions) {
-            return Err(format!("has the extension {oid} twice: create it with each extension once"));
-        }
-        let names = AlternativeName::all_in(&extensions).map_err(|error| {
-            format!(
-                "has a subject alternative name that can't be read ({error}): create it with valid IP addresses and names in ASCII"
-            )
-        })?;
-        if names.is_empty() {
-            if subject.is_empty() {
-                return Err(
-                    "has neither a subject nor a subject alternative name: create it with one of them"
-                        .to_owned(),
-                );
-            }
-            // Some programs write an empty list, which a certificate mustn't have.
-            extensions.retain(|extension| extension.oid != oid::ALTERNATIVE_NAMES);
-        }
+
+        let extensions = validated_extensions(extensions, &subject)?;
         Ok(Self { subject, key: info.key, extensions })
     }
 }
 
-/// Returns the refusal of a CSR. The text continues a sentence that begins with the name of the member.
-pub(crate) fn malformed(why: &str) -> PkiError {
-    PkiError::MalformedCsr(format!("Csr {why}."))
+/// Returns the error for a malformed CSR. `problem` completes a sentence whose subject is the `Csr` member.
+pub(crate) fn malformed(problem: impl Display) -> PkiError {
+    PkiError::MalformedCsr(format!("Csr {problem}."))
 }
 
-/// Returns the extensions in the attributes (RFC 2985 section 5.4.2). If Microsoft's attribute repeats an
-/// extension of the standard one, the standard one counts.
-fn requested(attributes: Option<&Any>) -> der::Result<Vec<Extension>> {
+fn corrupt(error: der::Error) -> PkiError {
+    malformed(format!("isn't a valid PKCS #10 request ({error}): create it again"))
+}
+
+/// Returns the extensions that a CSR's attributes request (RFC 2985 section 5.4.2). If an extension is in
+/// both the standard attribute and Microsoft's attribute, the standard attribute wins.
+fn requested_extensions(attributes: Option<&Any>) -> der::Result<Vec<Extension>> {
     let Some(attributes) = attributes else { return Ok(Vec::new()) };
-    let (mut all, mut microsoft) = (Vec::new(), Vec::new());
+
+    let mut standard = Vec::new();
+    let mut microsoft = Vec::new();
     for attribute in elements::<AttributeTypeAndValue>(attributes, constructed(0))? {
         let list = if attribute.oid == oid::EXTENSION_REQUEST {
-            &mut all
+            &mut standard
         } else if attribute.oid == oid::MICROSOFT_EXTENSION_REQUEST {
             &mut microsoft
         } else {
@@ -102,7 +91,33 @@ fn requested(attributes: Option<&Any>) -> der::Result<Vec<Extension>> {
         };
         list.extend(elements::<Vec<Extension>>(&attribute.value, Tag::Set)?.into_iter().flatten());
     }
-    microsoft.retain(|extension: &Extension| find(&all, &extension.oid).is_none());
-    all.append(&mut microsoft);
-    Ok(all)
+
+    microsoft.retain(|extension| find_extension(&standard, &extension.oid).is_none());
+    standard.append(&mut microsoft);
+    Ok(standard)
+}
+
+/// Checks that no extension is duplicated, and that the CSR has a subject or an alternative name. Returns the
+/// extensions without an empty SubjectAltName.
+fn validated_extensions(mut extensions: Vec<Extension>, subject: &Name) -> Result<Vec<Extension>> {
+    if let Some(oid) = duplicate_extension(&extensions) {
+        return Err(malformed(format!("has the extension {oid} twice: create it with each extension once")));
+    }
+
+    let names = AlternativeName::all_in(&extensions).map_err(|error| {
+        malformed(format!(
+            "has a subject alternative name that can't be read ({error}): create it with valid IP addresses and names in ASCII"
+        ))
+    })?;
+    if names.is_empty() && subject.is_empty() {
+        return Err(malformed(
+            "has neither a subject nor a subject alternative name: create it with one of them",
+        ));
+    }
+
+    // Some programs request an empty SubjectAltName, which a certificate must not contain.
+    if names.is_empty() {
+        extensions.retain(|extension| extension.oid != oid::SUBJECT_ALT_NAME);
+    }
+    Ok(extensions)
 }

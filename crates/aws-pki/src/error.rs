@@ -1,4 +1,4 @@
-//! The errors of this crate.
+//! The error type of this crate, and its conversion to the exceptions of AWS Private CA.
 
 use strongroom_aws::Exception;
 use thiserror::Error;
@@ -6,28 +6,29 @@ use thiserror::Error;
 /// The result of this crate's functions.
 pub type Result<T, E = PkiError> = std::result::Result<T, E>;
 
-/// Why a call failed, by the exception that AWS has for it. The message names the member of the request.
+/// Why a call failed. Each variant corresponds to an exception of AWS Private CA, and holds a message that
+/// names the offending member of the request.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum PkiError {
-    /// A CSR is damaged or contradicts itself.
+    /// A CSR is corrupt or contradicts itself.
     #[error("{0}")]
     MalformedCsr(String),
-    /// An imported certificate is damaged, or has an extension that an authority can't obey.
+    /// An imported certificate is corrupt, or has an extension that the CA can't enforce.
     #[error("{0}")]
     MalformedCertificate(String),
-    /// An imported certificate doesn't belong to the authority or to its chain.
+    /// An imported certificate doesn't belong to the CA or to the rest of its chain.
     #[error("{0}")]
     CertificateMismatch(String),
     /// A member has a value that can't be used.
     #[error("{0}")]
     InvalidArgs(String),
-    /// The members don't suit the type of the authority.
+    /// The request doesn't fit the CA's type or state.
     #[error("{0}")]
     InvalidRequest(String),
-    /// A certificate breaks a limit on its validity, path length or names.
+    /// A certificate violates a limit on its validity, path length or names.
     #[error("{0}")]
     Validation(String),
-    /// The server failed, and the request was valid.
+    /// The request was valid, but the server failed.
     #[error("{0}")]
     Internal(String),
 }
@@ -35,18 +36,21 @@ pub enum PkiError {
 impl From<PkiError> for Exception {
     fn from(error: PkiError) -> Self {
         match error {
-            PkiError::MalformedCsr(why) => Self::new(400, "MalformedCSRException", why),
-            PkiError::MalformedCertificate(why) => Self::new(400, "MalformedCertificateException", why),
-            PkiError::CertificateMismatch(why) => Self::new(400, "CertificateMismatchException", why),
-            PkiError::InvalidArgs(why) => Self::new(400, "InvalidArgsException", why),
-            PkiError::InvalidRequest(why) => Self::new(400, "InvalidRequestException", why),
-            PkiError::Validation(why) => Self::new(400, "ValidationException", why),
-            PkiError::Internal(why) => Self::new(500, "InternalFailure", why),
+            PkiError::MalformedCsr(message) => Self::new(400, "MalformedCSRException", message),
+            PkiError::MalformedCertificate(message) => {
+                Self::new(400, "MalformedCertificateException", message)
+            }
+            PkiError::CertificateMismatch(message) => Self::new(400, "CertificateMismatchException", message),
+            PkiError::InvalidArgs(message) => Self::new(400, "InvalidArgsException", message),
+            PkiError::InvalidRequest(message) => Self::new(400, "InvalidRequestException", message),
+            PkiError::Validation(message) => Self::new(400, "ValidationException", message),
+            PkiError::Internal(message) => Self::new(500, "InternalFailure", message),
         }
     }
 }
 
-/// For encoding only: the readers of a client's data name the member instead.
+/// Treats a DER error as a bug, which is right only while encoding. Code that decodes a client's data must
+/// map its errors to a variant that names the member.
 impl From<der::Error> for PkiError {
     fn from(error: der::Error) -> Self {
         Self::Internal(format!("The result can't be encoded ({error}). This is a bug in Strongroom."))

@@ -1,4 +1,5 @@
-//! The extensions of a new certificate. The template wins over the API, and the API over the CSR
+//! Assembles the extensions of a new certificate. The template takes precedence over `ApiPassthrough`, and
+//! `ApiPassthrough` over the CSR
 //! (<https://docs.aws.amazon.com/privateca/latest/userguide/template-order-of-operations.html>).
 
 use std::collections::HashSet;
@@ -6,10 +7,11 @@ use std::collections::HashSet;
 use der::asn1::OctetString;
 use der::{Any, Tag};
 use strongroom_model::Hash;
+use thiserror::Error;
 use x509_cert::ext::pkix::crl::dp::DistributionPoint;
 use x509_cert::ext::pkix::{AuthorityKeyIdentifier, KeyUsage};
 
-use crate::asn1::{AttributeTypeAndValue, BasicConstraints, Extension, distribution_point, find};
+use crate::asn1::{AttributeTypeAndValue, BasicConstraints, Extension, distribution_point, find_extension};
 use crate::certificate::Certificate;
 use crate::csr::{self, Csr};
 use crate::names::{self, AlternativeName};
@@ -18,96 +20,146 @@ use crate::template::Role;
 use crate::usage::key_usage;
 use crate::{Order, Result, constraints};
 
-/// Returns the extensions of a certificate. `issuer` is `None` for a root's own; `from_api` is what the
-/// template lets pass.
+/// An extension whose value can't be decoded. The message completes a sentence whose subject is the request
+/// member that contains the extension.
+#[derive(Debug, Error)]
+#[error("has an invalid value for the extension {name}, {oid} ({cause}): encode it as RFC 5280 defines it")]
+pub(crate) struct ExtensionError {
+    name: &'static str,
+    oid: &'static Oid,
+    cause: der::Error,
+}
+
+type Decoder = fn(&Extension) -> der::Result<()>;
+
+/// The extensions that most clients decode, each with its name and a function that checks its structure.
+static DECODERS: [(Oid, &str, Decoder); 7] = [
+    (oid::KEY_USAGE, "KeyUsage", |value| value.read::<KeyUsage>().map(drop)),
+    (oid::EXTENDED_KEY_USAGE, "ExtendedKeyUsage", |value| non_empty::<Oid>(value.read()?)),
+    (oid::SUBJECT_ALT_NAME, "SubjectAltName", |value| non_empty(AlternativeName::list(value)?)),
+    (oid::NAME_CONSTRAINTS, "NameConstraints", constraints::check_structure),
+    (oid::CERTIFICATE_POLICIES, "CertificatePolicies", |value| non_empty::<Vec<Any>>(value.read()?)),
+    (oid::CRL_DISTRIBUTION_POINTS, "CRLDistributionPoints", |value| non_empty::<Vec<Any>>(value.read()?)),
+    (oid::AUTHORITY_INFO_ACCESS, "AuthorityInfoAccess", |value| {
+        non_empty::<AttributeTypeAndValue>(value.read()?)
+    }),
+];
+
+/// Returns the extensions of a new certificate, merged from the template, `ApiPassthrough` and the CSR.
+///
+/// `issuer` is `None` for a root's own certificate. `from_api` must be empty unless the template allows API
+/// passthrough.
 pub(crate) fn merged(
     order: &Order<'_>,
     issuer: Option<&Certificate>,
     csr: &Csr,
     from_api: &[Extension],
 ) -> Result<Vec<Extension>> {
-    let names =
-        find(from_api, &oid::ALTERNATIVE_NAMES).or_else(|| find(&csr.extensions, &oid::ALTERNATIVE_NAMES));
-    let mut all: Vec<_> = names.cloned().into_iter().collect();
-    all.extend(of_template(order, issuer, csr)?);
-    let mut taken: HashSet<Oid> = all.iter().map(|extension| extension.oid.clone()).collect();
+    // Every template copies the subject alternative names, even a template without CSR passthrough.
+    let alternative_names = find_extension(from_api, &oid::SUBJECT_ALT_NAME)
+        .or_else(|| find_extension(&csr.extensions, &oid::SUBJECT_ALT_NAME));
+    let mut extensions = Vec::from_iter(alternative_names.cloned());
+    extensions.extend(template_extensions(order, issuer, csr)?);
+
+    let mut taken: HashSet<Oid> = extensions.iter().map(|extension| extension.oid.clone()).collect();
     if !order.template.can_name_crl() {
-        taken.insert(oid::DISTRIBUTION_POINTS);
+        taken.insert(oid::CRL_DISTRIBUTION_POINTS);
     }
-    all.extend(from_api.iter().filter(|extension| taken.insert(extension.oid.clone())).cloned());
-    if order.template.passes_csr() {
-        for extension in csr.extensions.iter().filter(|extension| taken.insert(extension.oid.clone())) {
-            check_readable(extension).map_err(|why| csr::malformed(&why))?;
-            all.push(extension.clone());
+
+    for extension in from_api {
+        if taken.insert(extension.oid.clone()) {
+            extensions.push(extension.clone());
         }
     }
-    Ok(all)
+
+    if order.template.passes_csr() {
+        for extension in &csr.extensions {
+            if taken.insert(extension.oid.clone()) {
+                check_decodable(extension).map_err(csr::malformed)?;
+                extensions.push(extension.clone());
+            }
+        }
+    }
+    Ok(extensions)
 }
 
-/// Returns the extensions that the template and the authority's configuration determine.
-fn of_template(order: &Order<'_>, issuer: Option<&Certificate>, csr: &Csr) -> der::Result<Vec<Extension>> {
-    let (template, family) = (order.template, order.template.family);
-    let basic = BasicConstraints {
+/// Returns the extensions that the template and the CA's revocation settings determine.
+fn template_extensions(
+    order: &Order<'_>,
+    issuer: Option<&Certificate>,
+    csr: &Csr,
+) -> der::Result<Vec<Extension>> {
+    let template = order.template;
+    let family = template.family;
+
+    let basic_constraints = BasicConstraints {
         is_authority: template.is_authority(),
         path_length: template.path_length.map(u64::from),
     };
-    let mut all = vec![Extension::new(oid::BASIC_CONSTRAINTS, family.role != Role::Leaf, &basic)?];
-    all.extend(issuer.map(authority_key_id).transpose()?);
-    all.push(Extension::new(oid::SUBJECT_KEY_ID, false, &OctetString::new(csr.key.hash(Hash::Sha1))?)?);
-    if !family.uses.is_empty() {
-        all.push(key_usage(family.uses)?);
+    let is_critical = family.role != Role::Leaf;
+    let mut extensions = vec![Extension::new(oid::BASIC_CONSTRAINTS, is_critical, &basic_constraints)?];
+
+    if let Some(issuer) = issuer {
+        extensions.push(authority_key_id(issuer)?);
+    }
+    let key_id = OctetString::new(csr.key.hash(Hash::Sha1))?;
+    extensions.push(Extension::new(oid::SUBJECT_KEY_ID, false, &key_id)?);
+
+    if !family.key_usages.is_empty() {
+        extensions.push(key_usage(family.key_usages)?);
     }
     if !family.purposes.is_empty() {
         let purposes: Vec<_> = family.purposes.iter().map(|purpose| purpose.oid()).collect();
-        all.push(Extension::new(oid::EXTENDED_KEY_USAGE, template.has_critical_purposes(), &purposes)?);
+        extensions.push(Extension::new(
+            oid::EXTENDED_KEY_USAGE,
+            template.has_critical_purposes(),
+            &purposes,
+        )?);
     }
+
+    // A root certificate can't be revoked, so it names neither a CRL nor an OCSP responder.
     if template.is_root() {
-        return Ok(all);
+        return Ok(extensions);
     }
     if let Some(url) = order.crl_url {
-        let point = DistributionPoint {
-            distribution_point: Some(distribution_point(url)?),
-            reasons: None,
-            crl_issuer: None,
-        };
-        all.push(Extension::new(oid::DISTRIBUTION_POINTS, false, &vec![point])?);
+        extensions.push(crl_distribution_points(url)?);
     }
     if let Some(url) = order.ocsp_url {
-        let responder = AttributeTypeAndValue {
-            oid: oid::known!("1.3.6.1.5.5.7.48.1"),
-            value: Any::new(names::URI, url.as_bytes())?,
-        };
-        all.push(Extension::new(oid::AUTHORITY_ACCESS, false, &vec![responder])?);
+        extensions.push(ocsp_responder(url)?);
     }
-    Ok(all)
+    Ok(extensions)
 }
 
-/// Returns the extension that names the key of an issuer.
+fn crl_distribution_points(url: &str) -> der::Result<Extension> {
+    let point = DistributionPoint {
+        distribution_point: Some(distribution_point(url)?),
+        reasons: None,
+        crl_issuer: None,
+    };
+    Extension::new(oid::CRL_DISTRIBUTION_POINTS, false, &vec![point])
+}
+
+/// Returns the AuthorityInfoAccess extension that names an OCSP responder.
+fn ocsp_responder(url: &str) -> der::Result<Extension> {
+    let responder = AttributeTypeAndValue { oid: oid::OCSP, value: Any::new(names::URI, url.as_bytes())? };
+    Extension::new(oid::AUTHORITY_INFO_ACCESS, false, &vec![responder])
+}
+
+/// Returns the AuthorityKeyIdentifier extension for a certificate or CRL that `issuer` signs.
 pub(crate) fn authority_key_id(issuer: &Certificate) -> der::Result<Extension> {
     let value = AuthorityKeyIdentifier { key_identifier: Some(issuer.key_id.clone()), ..Default::default() };
     Extension::new(oid::AUTHORITY_KEY_ID, false, &value)
 }
 
-/// Checks the structure of the extensions that most clients decode, because they refuse the whole certificate
-/// otherwise. The error continues a sentence that begins with the name of the member.
-pub(crate) fn check_readable(extension: &Extension) -> Result<(), String> {
-    type Check = fn(&Extension) -> der::Result<()>;
-    fn filled<T>(list: der::Result<Vec<T>>) -> der::Result<()> {
-        if list?.is_empty() { Err(Tag::Sequence.length_error().into()) } else { Ok(()) }
+/// Checks the structure of an extension that most clients decode, and accepts any other extension. A client
+/// rejects the whole certificate if one such extension is malformed.
+pub(crate) fn check_decodable(extension: &Extension) -> Result<(), ExtensionError> {
+    match DECODERS.iter().find(|(oid, ..)| *oid == extension.oid) {
+        Some((oid, name, decode)) => decode(extension).map_err(|cause| ExtensionError { name, oid, cause }),
+        None => Ok(()),
     }
-    static CHECKS: [(Oid, &str, Check); 7] = [
-        (oid::KEY_USAGE, "KeyUsage", |given| given.read::<KeyUsage>().map(drop)),
-        (oid::EXTENDED_KEY_USAGE, "ExtendedKeyUsage", |given| filled::<Oid>(given.read())),
-        (oid::ALTERNATIVE_NAMES, "SubjectAltName", |given| filled(AlternativeName::list(given))),
-        (oid::NAME_CONSTRAINTS, "NameConstraints", constraints::check_structure),
-        (oid::POLICIES, "CertificatePolicies", |given| filled::<Vec<Any>>(given.read())),
-        (oid::DISTRIBUTION_POINTS, "CRLDistributionPoints", |given| filled::<Vec<Any>>(given.read())),
-        (oid::AUTHORITY_ACCESS, "AuthorityInfoAccess", |given| filled::<AttributeTypeAndValue>(given.read())),
-    ];
-    let Some((oid, name, check)) = CHECKS.iter().find(|row| row.0 == extension.oid) else { return Ok(()) };
-    check(extension).map_err(|error| {
-        format!(
-            "has an invalid value for the extension {name}, {oid} ({error}): encode it as RFC 5280 defines it"
-        )
-    })
+}
+
+fn non_empty<T>(list: Vec<T>) -> der::Result<()> {
+    if list.is_empty() { Err(Tag::Sequence.length_error().into()) } else { Ok(()) }
 }

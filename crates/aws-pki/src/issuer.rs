@@ -1,52 +1,51 @@
-//! Issues certificates.
+//! Builds a new certificate from a CSR, a template and the other members of `IssueCertificate`.
 
 use der::asn1::Int;
 use der::{Decode, Encode};
-use strongroom_aws::shown;
 
-use crate::asn1::{SubjectPublicKeyInfo, date, find};
+use crate::asn1::{Extension, SubjectPublicKeyInfo, date, find_extension};
 use crate::certificate::{TbsCertificate, ValidityPeriod};
-use crate::chain::{check_names, levels_below};
+use crate::chain::{check_names, remaining_levels};
 use crate::csr::{self, Csr};
-use crate::names::AlternativeName;
+use crate::names::{AlternativeName, Name};
 use crate::{
     ApiPassthrough, AuthorityType, Chain, Configuration, PkiError, Result, Serial, SigningAlgorithm,
     Template, Unsigned, Validity, extensions, oid, validity,
 };
 
-/// An authority, without its private key.
+/// The public data of a CA, from which certificates, CRLs and OCSP responses are built.
 #[derive(Debug, Clone, Copy)]
 pub struct Issuer<'a> {
-    /// Its algorithms.
+    /// The CA's key algorithm and signing algorithm.
     pub configuration: &'a Configuration,
-    /// Whether it's a root.
+    /// Whether the CA is a root or a subordinate.
     pub kind: AuthorityType,
-    /// The SubjectPublicKeyInfo of its key, in DER.
+    /// The CA's SubjectPublicKeyInfo, in DER.
     pub public_key_info: &'a [u8],
-    /// Its certificates; `None` before the first import.
+    /// The CA's certificate chain, or `None` before the first import.
     pub chain: Option<&'a Chain>,
 }
 
-/// The members of `IssueCertificate`, and what the service adds to them.
+/// A request for a certificate: the members of `IssueCertificate`, and the values that the service adds.
 #[derive(Debug, Clone, Copy)]
 pub struct Order<'a> {
     /// The CSR, in PEM.
     pub csr: &'a [u8],
     /// The algorithm of the certificate's signature.
     pub signing_algorithm: SigningAlgorithm,
-    /// The template.
+    /// The template that `TemplateArn` names.
     pub template: Template,
-    /// The member `ApiPassthrough`.
+    /// The `ApiPassthrough` member, which is ignored unless the template allows API passthrough.
     pub passthrough: Option<&'a ApiPassthrough>,
-    /// The end of the validity.
+    /// The end of the validity period.
     pub validity: &'a Validity,
-    /// The member `ValidityNotBefore`.
+    /// The start of the validity period. The default is one hour before `now`.
     pub not_before: Option<&'a Validity>,
-    /// The serial number.
+    /// The serial number of the new certificate.
     pub serial: Serial,
-    /// The time of issue.
+    /// The time of issue, in seconds since 1970.
     pub now: i64,
-    /// Whether the authority's `UsageMode` is `SHORT_LIVED_CERTIFICATE`.
+    /// Whether the CA's `UsageMode` is `SHORT_LIVED_CERTIFICATE`.
     pub is_short_lived: bool,
     /// The URL of the CRL that will list the certificate, in ASCII.
     pub crl_url: Option<&'a str>,
@@ -55,46 +54,39 @@ pub struct Order<'a> {
 }
 
 impl<'a> Issuer<'a> {
-    /// Creates a certificate. The templates for roots are for a root's own key, and ignore its chain.
+    /// Creates a certificate that is ready to be signed. A root template creates the CA's own self-signed
+    /// certificate, and ignores any chain that the CA already has.
     ///
     /// # Errors
-    /// `MalformedCsr`, `InvalidArgs`, and `Validation` for the limits on validity, path length and names.
+    /// Returns [`PkiError::MalformedCsr`] or [`PkiError::InvalidArgs`] for an invalid member, and
+    /// [`PkiError::Validation`] if the certificate would violate a limit on validity, path length or names.
     pub fn certificate(&self, order: &Order<'_>) -> Result<Unsigned> {
         let template = order.template;
-        self.configuration.key_algorithm.check_signs(order.signing_algorithm, "SigningAlgorithm")?;
+        self.configuration.key_algorithm.check_can_sign(order.signing_algorithm, "SigningAlgorithm")?;
         let csr = Csr::read(order.csr)?;
         let chain = self.chain_for(template, &csr)?;
         let (not_before, not_after) = validity::period(order, chain.map(Chain::not_after))?;
 
-        let passthrough = order.passthrough.filter(|_| template.passes_api());
-        let (subject, subject_member) = match passthrough.map(ApiPassthrough::subject).transpose()?.flatten()
-        {
+        let (api_subject, api_extensions) = passthrough_content(order)?;
+        let (subject, subject_member) = match api_subject {
             Some(subject) => (subject, "ApiPassthrough.Subject"),
             None => (csr.subject.clone(), "Csr"),
         };
-        let from_api = passthrough.map(ApiPassthrough::extensions).transpose()?.unwrap_or_default();
-        let mut extensions = extensions::merged(order, chain.map(Chain::own), &csr, &from_api)?;
-        let has_api_names = find(&from_api, &oid::ALTERNATIVE_NAMES).is_some();
+        let has_api_names = find_extension(&api_extensions, &oid::SUBJECT_ALT_NAME).is_some();
+        let mut extensions = extensions::merged(order, chain.map(Chain::own), &csr, &api_extensions)?;
+
         if subject.is_empty() {
             if template.is_authority() {
                 return Err(csr::malformed("has no subject, and a CA needs one: create it with a subject"));
             }
-            // RFC 5280 section 4.2.1.6. AWS doesn't repair a CSR, but ApiPassthrough has no member for the flag.
-            for names in extensions.iter_mut().filter(|extension| extension.oid == oid::ALTERNATIVE_NAMES) {
-                if !names.critical && !has_api_names {
-                    return Err(csr::malformed(
-                        "must mark the SAN extension critical when it has an empty subject: create it with a subject, or \
-                         with OpenSSL's -addext subjectAltName=critical,DNS:NAME",
-                    ));
-                }
-                names.critical = true;
-            }
+            make_names_critical(&mut extensions, has_api_names)?;
         }
+
         if let Some(chain) = chain {
             check_path_length(chain, template)?;
-            let names_member = if has_api_names { "ApiPassthrough.Extensions" } else { "Csr" };
             let names = AlternativeName::all_in(&extensions)?;
-            check_names(&chain.links, &subject, &names, [subject_member, names_member])?;
+            let names_member = if has_api_names { "ApiPassthrough.Extensions" } else { "Csr" };
+            check_names(&chain.links, &subject, subject_member, &names, names_member)?;
         }
 
         let signing = order.signing_algorithm.signing()?;
@@ -113,8 +105,8 @@ impl<'a> Issuer<'a> {
         Unsigned::new(&content, signing, self.public_key_info)
     }
 
-    /// Returns the chain, which everything but a root's own certificate needs.
-    pub(crate) fn imported(&self) -> Result<&'a Chain> {
+    /// Returns the CA's chain, without which the CA can sign nothing but a root's own certificate.
+    pub(crate) fn imported_chain(&self) -> Result<&'a Chain> {
         self.chain.ok_or_else(|| {
             PkiError::InvalidRequest(
                 "The CA has no certificate: call ImportCertificateAuthorityCertificate first.".to_owned(),
@@ -122,11 +114,13 @@ impl<'a> Issuer<'a> {
         })
     }
 
-    /// Returns the chain above a new certificate; `None` for a root's own.
+    /// Returns the chain above a new certificate, or `None` for a root's own certificate. Checks that a root
+    /// template is used only by a root CA, and only for that CA's key.
     fn chain_for(&self, template: Template, csr: &Csr) -> Result<Option<&'a Chain>> {
         if !template.is_root() {
-            return self.imported().map(Some);
+            return self.imported_chain().map(Some);
         }
+
         if self.kind != AuthorityType::Root {
             return Err(PkiError::InvalidArgs(format!(
                 "TemplateArn names {template}, and the CA is a subordinate: let its parent issue its certificate with \
@@ -143,19 +137,48 @@ impl<'a> Issuer<'a> {
     }
 }
 
+/// Returns the subject and the extensions from `ApiPassthrough`, if the template allows API passthrough.
+fn passthrough_content(order: &Order<'_>) -> Result<(Option<Name>, Vec<Extension>)> {
+    match order.passthrough {
+        Some(passthrough) if order.template.passes_api() => {
+            Ok((passthrough.subject()?, passthrough.extensions()?))
+        }
+        _ => Ok((None, Vec::new())),
+    }
+}
+
+/// Makes SubjectAltName critical, as RFC 5280 section 4.2.1.6 requires in a certificate with an empty
+/// subject.
+///
+/// Like AWS, this function rejects a CSR whose extension isn't critical already. The flag is set only for
+/// names from `ApiPassthrough`, because `SubjectAlternativeNames` has no member for it.
+fn make_names_critical(extensions: &mut [Extension], has_api_names: bool) -> Result<()> {
+    for names in extensions.iter_mut().filter(|extension| extension.oid == oid::SUBJECT_ALT_NAME) {
+        if !names.critical && !has_api_names {
+            return Err(csr::malformed(
+                "must mark the SAN extension critical when it has an empty subject: create it with a subject, or \
+                 with OpenSSL's -addext subjectAltName=critical,DNS:NAME",
+            ));
+        }
+        names.critical = true;
+    }
+    Ok(())
+}
+
+/// Checks that the chain leaves enough levels for the path length of a CA template.
 fn check_path_length(chain: &Chain, template: Template) -> Result<()> {
-    let (Some(wanted), Some((left, limiting))) = (template.path_length, levels_below(&chain.links)) else {
-        return Ok(());
-    };
-    if i128::from(wanted) < left {
+    let Some(requested) = template.path_length else { return Ok(()) };
+    let Some((remaining, limiting)) = remaining_levels(&chain.links) else { return Ok(()) };
+    if i128::from(requested) < remaining {
         return Ok(());
     }
-    let advice = match left {
+
+    let hint = match remaining {
         ..=0 => "this CA can issue only end-entity certificates, so use one above it".to_owned(),
-        _ => format!("use a template with at most PathLen{}", left - 1),
+        _ => format!("use a template with at most PathLen{}", remaining - 1),
     };
     Err(PkiError::Validation(format!(
-        "TemplateArn names {template}, which breaks the path length of {}: {advice}.",
-        shown(&limiting.subject.to_string())
+        "TemplateArn names {template}, which breaks the path length of {}: {hint}.",
+        limiting.subject.quoted()
     )))
 }

@@ -1,9 +1,9 @@
-//! Certificates, CRLs and OCSP responses by the rules of AWS Private CA
+//! Builds and checks certificates, CRLs and OCSP responses by the rules of AWS Private CA
 //! (<https://docs.aws.amazon.com/privateca/latest/userguide/>).
 //!
-//! This crate has no keys, no clock and no randomness, and does no I/O. An [`Issuer`] creates an [`Unsigned`]
-//! object, the caller has a cluster sign it, and [`Unsigned::finish`] adds the signature. Times are seconds
-//! since 1970.
+//! This crate has no private keys, no clock and no randomness, and does no I/O. An [`Issuer`] creates an
+//! [`Unsigned`] object, the caller has a cluster sign that object, and [`Unsigned::finish`] attaches the
+//! signature. All times are seconds since 1970.
 
 #![forbid(unsafe_code)]
 

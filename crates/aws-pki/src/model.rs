@@ -1,11 +1,12 @@
-//! The limits of the API's published model on the structures that this crate reads
+//! The shapes of the request structures that this crate reads, with the limits of Private CA's published
+//! model
 //! (<https://github.com/boto/botocore>, botocore/data/acm-pca/2017-08-22/service-2.json).
 
 use strongroom_aws::{Shape, Text, optional, required};
 
 use crate::configuration::AccessMethodType;
 use crate::usage::Purpose;
-use crate::validity::Unit;
+use crate::validity::ValidityType;
 use crate::{KeyAlgorithm, SigningAlgorithm};
 
 static UP_TO_3: Text = Text::new(0, 3, None, "");
@@ -38,10 +39,10 @@ static BASE64: Text = Text::new(
     "Base64 in one line",
 );
 
-/// The greatest number of entries in `SubjectInformationAccess`, which the model doesn't limit.
-const MAX_PLACES: usize = 150;
+/// The maximum number of entries in `SubjectInformationAccess`. The published model sets no limit.
+const MAX_ACCESS_DESCRIPTIONS: usize = 150;
 
-/// `CertificateAuthorityConfiguration`, for [`Configuration`](crate::Configuration).
+/// The shape of [`Configuration`](crate::Configuration), which AWS calls `CertificateAuthorityConfiguration`.
 pub const CONFIGURATION: Shape = Shape::Structure(&[
     required("KeyAlgorithm", Shape::Choice(KeyAlgorithm::TEXTS)),
     required("SigningAlgorithm", Shape::Choice(SigningAlgorithm::TEXTS)),
@@ -56,7 +57,7 @@ pub const API_PASSTHROUGH: Shape =
 /// The shape of [`Validity`](crate::Validity).
 pub const VALIDITY: Shape = Shape::Structure(&[
     required("Value", Shape::Long(1, i64::MAX)),
-    required("Type", Shape::Choice(Unit::TEXTS)),
+    required("Type", Shape::Choice(ValidityType::TEXTS)),
 ]);
 
 const SUBJECT: Shape = Shape::Structure(&[
@@ -115,7 +116,7 @@ const KEY_USAGE: Shape = Shape::Structure(&[
 
 const CSR_EXTENSIONS: Shape = Shape::Structure(&[
     optional("KeyUsage", KEY_USAGE),
-    optional("SubjectInformationAccess", Shape::List(&ACCESS_DESCRIPTION, 0, MAX_PLACES)),
+    optional("SubjectInformationAccess", Shape::List(&ACCESS_DESCRIPTION, 0, MAX_ACCESS_DESCRIPTIONS)),
 ]);
 
 const ACCESS_DESCRIPTION: Shape =

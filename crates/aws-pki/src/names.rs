@@ -1,14 +1,17 @@
-//! The names in CSRs and certificates (RFC 5280 sections 4.1.2.4 and 4.2.1.6).
+//! Decodes, compares and formats the distinguished names and alternative names in CSRs and certificates (RFC
+//! 5280 sections 4.1.2.4 and 4.2.1.6).
 
 use std::borrow::Cow;
 use std::fmt::{self, Write};
 
 use der::{Any, Decode, Encode, Tag, Tagged};
+use strongroom_aws::shown;
+use strongroom_model::hex;
 
-use crate::asn1::{AttributeTypeAndValue, Extension, constructed, elements, find, primitive};
+use crate::asn1::{AttributeTypeAndValue, Extension, constructed, elements, find_extension, primitive};
 use crate::oid::{self, Oid};
 
-// The tags of a GeneralName.
+// The tags that distinguish the forms of a GeneralName.
 pub(crate) const OTHER_NAME: Tag = constructed(0);
 pub(crate) const EMAIL: Tag = primitive(1);
 pub(crate) const DNS: Tag = primitive(2);
@@ -19,13 +22,14 @@ pub(crate) const URI: Tag = primitive(6);
 pub(crate) const IP: Tag = primitive(7);
 pub(crate) const REGISTERED_ID: Tag = primitive(8);
 
-/// The attributes that have a keyword (RFC 4514 section 3).
+/// The attribute types that have a short name in the string form of a distinguished name (RFC 4514 section
+/// 3).
 static KEYWORDS: [(Oid, &str); 9] = [
     (oid::COMMON_NAME, "CN"),
     (oid::LOCALITY, "L"),
     (oid::STATE, "ST"),
     (oid::ORGANIZATION, "O"),
-    (oid::UNIT, "OU"),
+    (oid::ORGANIZATIONAL_UNIT, "OU"),
     (oid::COUNTRY, "C"),
     (oid::known!("2.5.4.9"), "STREET"),
     (oid::DOMAIN_COMPONENT, "DC"),
@@ -35,63 +39,74 @@ static KEYWORDS: [(Oid, &str); 9] = [
 /// A distinguished name.
 #[derive(Debug, Clone)]
 pub(crate) struct Name {
-    /// The name as it came.
+    /// The name's original encoding.
     pub(crate) encoded: Any,
-    parts: Vec<Vec<AttributeTypeAndValue>>,
+    /// The relative distinguished names, each of which is a non-empty set of attributes.
+    rdns: Vec<Vec<AttributeTypeAndValue>>,
 }
 
 impl Name {
     pub(crate) fn read(encoded: Any) -> der::Result<Self> {
         let sets: Vec<Any> = elements(&encoded, Tag::Sequence)?;
-        let parts = sets
-            .iter()
-            .map(|set| elements(set, Tag::Set))
-            .collect::<der::Result<Vec<Vec<AttributeTypeAndValue>>>>()?;
-        if parts.iter().any(Vec::is_empty) {
+        let rdns: Vec<Vec<AttributeTypeAndValue>> =
+            sets.iter().map(|set| elements(set, Tag::Set)).collect::<der::Result<_>>()?;
+
+        if rdns.iter().any(Vec::is_empty) {
             return Err(Tag::Set.length_error().into());
         }
-        if let Some(damaged) = parts.iter().flatten().find(|attribute| is_damaged(&attribute.value)) {
-            return Err(damaged.value.tag().value_error().into());
+        if let Some(corrupt) = rdns.iter().flatten().find(|attribute| is_corrupt_string(&attribute.value)) {
+            return Err(corrupt.value.tag().value_error().into());
         }
-        Ok(Self { encoded, parts })
+        Ok(Self { encoded, rdns })
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.parts.is_empty()
+        self.rdns.is_empty()
     }
 
-    /// Returns the values of the attribute emailAddress.
+    /// Returns the name in quotes and shortened, for an error message.
+    pub(crate) fn quoted(&self) -> String {
+        shown(&self.to_string())
+    }
+
+    /// Returns the values of all `emailAddress` attributes.
     pub(crate) fn email_addresses(&self) -> impl Iterator<Item = Cow<'_, str>> {
-        let addresses = self.parts.iter().flatten().filter(|attribute| attribute.oid == oid::EMAIL_ADDRESS);
-        addresses.map(|attribute| text(&attribute.value).unwrap_or_default())
+        let addresses = self.rdns.iter().flatten().filter(|attribute| attribute.oid == oid::EMAIL_ADDRESS);
+        addresses.map(|attribute| decode_string(&attribute.value).unwrap_or_default())
     }
 
-    /// Returns bytes that are the same for names that match, whatever their case, blanks and types of text
-    /// (RFC 5280 section 7.1). They begin with those of each name above this one.
+    /// Returns a canonical form that ignores letter case, extra whitespace and ASN.1 string types (RFC 5280
+    /// section 7.1).
+    ///
+    /// The result starts with the canonical form of each of the name's ancestors in the directory tree, so a
+    /// name constraint can be checked as a prefix.
     pub(crate) fn comparable(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
-        for part in &self.parts {
-            let mut attributes: Vec<_> = part.iter().map(comparable).collect();
+        for rdn in &self.rdns {
+            let mut attributes: Vec<_> = rdn.iter().map(canonical_attribute).collect();
             attributes.sort_unstable();
+
             bytes.extend(attributes.len().to_be_bytes());
-            for piece in attributes.iter().flatten() {
-                bytes.extend(piece.len().to_be_bytes());
-                bytes.extend(piece);
+            for field in attributes.iter().flatten() {
+                bytes.extend(field.len().to_be_bytes());
+                bytes.extend(field);
             }
         }
         bytes
     }
 }
 
-/// The format of RFC 4514, which begins with the last part.
+/// Formats the name according to RFC 4514, which starts with the last RDN.
 impl fmt::Display for Name {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, part) in self.parts.iter().rev().enumerate() {
-            for (place, attribute) in part.iter().enumerate() {
-                match (index, place) {
-                    (0, 0) => {}
-                    (_, 0) => out.write_char(',')?,
-                    _ => out.write_char('+')?,
+        for (rdn_index, rdn) in self.rdns.iter().rev().enumerate() {
+            if rdn_index > 0 {
+                out.write_char(',')?;
+            }
+
+            for (attribute_index, attribute) in rdn.iter().enumerate() {
+                if attribute_index > 0 {
+                    out.write_char('+')?;
                 }
                 write_attribute(attribute, out)?;
             }
@@ -100,53 +115,59 @@ impl fmt::Display for Name {
     }
 }
 
-/// A name in the extension SubjectAltName.
+/// A name in the SubjectAltName extension.
 #[derive(Debug, Clone)]
 pub(crate) enum AlternativeName {
     Email(String),
     Dns(String),
     Directory(Name),
     Uri(String),
-    /// 4 or 16 bytes.
+    /// An IPv4 address of 4 bytes, or an IPv6 address of 16 bytes.
     Ip(Vec<u8>),
-    /// A form that has no name constraints.
+    /// A form to which name constraints aren't applied.
     Other,
 }
 
 impl AlternativeName {
-    /// Returns the names in a list of extensions.
+    /// Returns the names in the SubjectAltName among `extensions`, or an empty list if that extension is
+    /// absent.
     pub(crate) fn all_in(extensions: &[Extension]) -> der::Result<Vec<Self>> {
-        find(extensions, &oid::ALTERNATIVE_NAMES).map_or(Ok(Vec::new()), Self::list)
+        find_extension(extensions, &oid::SUBJECT_ALT_NAME).map_or(Ok(Vec::new()), Self::list)
     }
 
-    /// Reads the extension. AWS doesn't check the names, so this refuses only what clients can't decode.
+    /// Decodes a SubjectAltName extension. AWS doesn't validate the names, so this function rejects only
+    /// names that clients can't decode.
     pub(crate) fn list(extension: &Extension) -> der::Result<Vec<Self>> {
         extension.read::<Vec<Any>>()?.iter().map(Self::read).collect()
     }
 
     pub(crate) fn read(name: &Any) -> der::Result<Self> {
-        let ascii = || match str::from_utf8(name.value()) {
-            Ok(text) if text.is_ascii() => Ok(text.to_owned()),
-            _ => Err(der::Error::from(Tag::Ia5String.value_error())),
-        };
+        let bytes = name.value();
         match name.tag() {
-            EMAIL => ascii().map(Self::Email),
-            DNS => ascii().map(Self::Dns),
-            URI => ascii().map(Self::Uri),
-            DIRECTORY => Name::read(Any::from_der(name.value())?).map(Self::Directory),
-            IP if matches!(name.value().len(), 4 | 16) => Ok(Self::Ip(name.value().to_vec())),
+            EMAIL => decode_ascii(bytes).map(Self::Email),
+            DNS => decode_ascii(bytes).map(Self::Dns),
+            URI => decode_ascii(bytes).map(Self::Uri),
+            DIRECTORY => Name::read(Any::from_der(bytes)?).map(Self::Directory),
+            IP if matches!(bytes.len(), 4 | 16) => Ok(Self::Ip(bytes.to_vec())),
             OTHER_NAME | X400 | EDI_PARTY | REGISTERED_ID => Ok(Self::Other),
-            other => Err(other.value_error().into()),
+            tag => Err(tag.value_error().into()),
         }
     }
 }
 
-/// Decodes the value of an attribute, if it's a text.
-fn text(value: &Any) -> Option<Cow<'_, str>> {
+fn decode_ascii(bytes: &[u8]) -> der::Result<String> {
+    match str::from_utf8(bytes) {
+        Ok(text) if text.is_ascii() => Ok(text.to_owned()),
+        _ => Err(Tag::Ia5String.value_error().into()),
+    }
+}
+
+/// Decodes an attribute's value. Returns `None` if the value isn't a valid string.
+fn decode_string(value: &Any) -> Option<Cow<'_, str>> {
     let bytes = value.value();
     match value.tag() {
         Tag::Utf8String | Tag::PrintableString | Tag::Ia5String => str::from_utf8(bytes).ok().map(Cow::from),
-        // Programs write Latin 1 into this type.
+        // In practice, a TeletexString contains Latin-1.
         Tag::TeletexString => Some(bytes.iter().copied().map(char::from).collect()),
         Tag::BmpString => {
             let (units, []) = bytes.as_chunks::<2>() else { return None };
@@ -156,39 +177,43 @@ fn text(value: &Any) -> Option<Cow<'_, str>> {
     }
 }
 
-fn is_damaged(value: &Any) -> bool {
+/// Returns whether a value has a string type, but bytes that aren't valid in the type's encoding.
+fn is_corrupt_string(value: &Any) -> bool {
     matches!(value.tag(), Tag::Utf8String | Tag::PrintableString | Tag::Ia5String | Tag::BmpString)
-        && text(value).is_none()
+        && decode_string(value).is_none()
 }
 
-fn comparable(attribute: &AttributeTypeAndValue) -> [Vec<u8>; 2] {
-    let value = match text(&attribute.value) {
+/// Returns an attribute's type and value in the form that [`Name::comparable`] uses.
+fn canonical_attribute(attribute: &AttributeTypeAndValue) -> [Vec<u8>; 2] {
+    let value = match decode_string(&attribute.value) {
         Some(text) => text.to_lowercase().split_whitespace().collect::<Vec<_>>().join(" ").into_bytes(),
-        // No text in UTF-8 begins with this byte.
+        // The byte 0xff never occurs in UTF-8, so this value can't equal a string.
         None => [vec![0xff], attribute.value.to_der().unwrap_or_default()].concat(),
     };
     [attribute.oid.0.to_vec(), value]
 }
 
+/// Writes `KEYWORD=text`. An attribute without a keyword or a string value is written as `OID=#hex` instead.
 fn write_attribute(attribute: &AttributeTypeAndValue, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let keyword = KEYWORDS.iter().find(|(oid, _)| *oid == attribute.oid);
-    let (Some((_, keyword)), Some(text)) = (keyword, text(&attribute.value)) else {
-        write!(out, "{}=#", attribute.oid)?;
-        return attribute
-            .value
-            .to_der()
-            .unwrap_or_default()
-            .iter()
-            .try_for_each(|byte| write!(out, "{byte:02x}"));
-    };
-    write!(out, "{keyword}=")?;
-    for (at, character) in text.char_indices() {
+    if let Some((_, keyword)) = KEYWORDS.iter().find(|(oid, _)| *oid == attribute.oid)
+        && let Some(text) = decode_string(&attribute.value)
+    {
+        write!(out, "{keyword}=")?;
+        return write_escaped(&text, out);
+    }
+
+    write!(out, "{}=#{}", attribute.oid, hex(&attribute.value.to_der().unwrap_or_default()))
+}
+
+/// Writes an attribute's value with the escapes of RFC 4514 section 2.4.
+fn write_escaped(text: &str, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+    for (offset, character) in text.char_indices() {
         match character {
             '"' | '+' | ',' | ';' | '<' | '>' | '\\' => write!(out, "\\{character}")?,
-            '#' if at == 0 => out.write_str("\\#")?,
-            ' ' if at == 0 || at + 1 == text.len() => out.write_str("\\ ")?,
-            control if control.is_ascii_control() => write!(out, "\\{:02x}", u32::from(control))?,
-            other => out.write_char(other)?,
+            '#' if offset == 0 => out.write_str("\\#")?,
+            ' ' if offset == 0 || offset + 1 == text.len() => out.write_str("\\ ")?,
+            _ if character.is_ascii_control() => write!(out, "\\{:02x}", u32::from(character))?,
+            _ => out.write_char(character)?,
         }
     }
     Ok(())

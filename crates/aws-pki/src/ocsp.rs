@@ -1,4 +1,5 @@
-//! Requests and responses of OCSP (RFC 6960), in the profile of RFC 5019: one certificate, and no nonce.
+//! Parses OCSP requests and builds their responses (RFC 6960). The responder follows the lightweight profile
+//! of RFC 5019: one certificate in each request, and no nonce.
 
 use std::hash::{Hash as StdHash, Hasher};
 
@@ -8,26 +9,26 @@ use strongroom_crypto::digest::digest;
 use strongroom_model::Hash;
 use x509_cert::ext::pkix::CrlReason;
 
-use crate::algorithms::hash_named;
+use crate::algorithms::hash_from_oid;
 use crate::asn1::{AlgorithmIdentifier, Extension, SubjectPublicKeyInfo, constructed, date, primitive};
 use crate::oid::Oid;
 use crate::{Chain, Issuer, Result, Revoked, Serial, Unsigned, oid};
 
-/// The hashes by which a request can name an issuer.
+/// The hash algorithms with which a request can identify an issuer.
 const HASHES: [Hash; 4] = [Hash::Sha1, Hash::Sha256, Hash::Sha384, Hash::Sha512];
 
-/// The certificate that a request asks about. Equal requests can have the same response.
+/// An OCSP request, reduced to the certificate that it identifies. Equal requests can share a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OcspRequest(CertId);
 
-/// The status of an error response, which has no signature and says nothing about a certificate.
+/// The status of an OCSP error response, which is unsigned and contains no certificate status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OcspResponseStatus {
-    /// The request can't be read.
+    /// The request can't be parsed.
     MalformedRequest = 1,
-    /// The responder can't sign now.
+    /// The responder is temporarily unable to sign.
     TryLater = 3,
-    /// The responder doesn't answer for this certificate.
+    /// The responder isn't responsible for the certificate.
     Unauthorized = 6,
 }
 
@@ -39,7 +40,7 @@ struct CertId {
     serial: Int,
 }
 
-/// The OCSPRequest of RFC 6960, of which [`OcspRequest`] keeps the only `CertID`.
+/// The complete OCSPRequest structure of RFC 6960. [`OcspRequest`] keeps only its single `CertID`.
 #[derive(Sequence)]
 struct OcspRequestMessage {
     tbs_request: TbsRequest,
@@ -103,31 +104,37 @@ struct RevokedInfo {
 }
 
 impl OcspRequest {
-    /// Reads a request about exactly one certificate. Ignores its extensions and its signature.
+    /// Parses a request for exactly one certificate. The request's extensions and signature are ignored.
     pub fn read(der: &[u8]) -> Option<Self> {
         let content = OcspRequestMessage::from_der(der).ok()?.tbs_request;
         let [Request { cert_id, .. }] = content.request_list.try_into().ok()?;
-        // The response repeats the parameters, so each new value would cost a signature.
-        (content.version == 0 && cert_id.algorithm.is_plain()).then_some(Self(cert_id))
+
+        // A response must repeat the hash algorithm's parameters. If arbitrary parameters were accepted, a
+        // client could force a new signature with each new value.
+        if content.version != 0 || !cert_id.algorithm.has_no_parameters() {
+            return None;
+        }
+        Some(Self(cert_id))
     }
 
-    /// Returns the hash of the issuer's key: one of [`key_hashes`].
+    /// Returns the hash of the issuer's key, for comparison with each CA's [`key_hashes`].
     pub fn issuer_key_hash(&self) -> &[u8] {
         self.0.key_hash.as_bytes()
     }
 
-    /// Returns the serial number; `None` if no authority issues such a number.
+    /// Returns the certificate's serial number, or `None` if the number is outside the range that CAs here
+    /// issue.
     pub fn serial(&self) -> Option<Serial> {
         Serial::from_integer(&self.0.serial)
     }
 
-    /// Returns whether it has the hashes of an authority's name and key.
+    /// Returns whether the request's hashes match both the name and the key of the CA with this chain.
     pub fn names_issuer(&self, chain: &Chain) -> bool {
-        let own = chain.own();
-        let (Some(hash), Ok(name)) = (hash_named(&self.0.algorithm.oid), own.subject.encoded.to_der()) else {
-            return false;
-        };
-        self.issuer_key_hash() == own.content.key.hash(hash)
+        let ca_certificate = chain.own();
+        let Some(hash) = hash_from_oid(&self.0.algorithm.oid) else { return false };
+        let Ok(name) = ca_certificate.subject.encoded.to_der() else { return false };
+
+        self.issuer_key_hash() == ca_certificate.content.key.hash(hash)
             && self.0.name_hash.as_bytes() == digest(hash, &[&name])
     }
 }
@@ -139,20 +146,21 @@ impl StdHash for OcspRequest {
 }
 
 impl OcspResponseStatus {
-    /// Returns the OCSPResponse.
+    /// Returns the DER of an OCSPResponse with this status.
     pub fn der(self) -> Vec<u8> {
+        // SEQUENCE { ENUMERATED status }
         vec![0x30, 3, 0x0a, 1, self as u8]
     }
 }
 
 impl Issuer<'_> {
-    /// Creates the response about a certificate that the authority has issued.
+    /// Creates the response for a certificate that the CA has issued, ready to be signed.
     ///
-    /// The response has no certificates: the client has the issuer's, and Go's library would take one for
-    /// that of a delegate.
+    /// The response includes no certificates. The client already has the issuer's certificate, and Go's OCSP
+    /// library treats an included certificate as that of a delegated responder.
     ///
     /// # Errors
-    /// `InvalidRequest` if the authority has no certificate.
+    /// Returns [`InvalidRequest`](crate::PkiError::InvalidRequest) if the CA has no certificate yet.
     pub fn ocsp(
         &self,
         request: &OcspRequest,
@@ -161,38 +169,45 @@ impl Issuer<'_> {
         next_update: i64,
         now: i64,
     ) -> Result<Unsigned> {
-        let time = |seconds| GeneralizedTime::from_date_time(date(seconds));
-        let status = match revoked {
-            None => Any::new(primitive(0), [])?,
-            Some(revoked) => {
-                let info = RevokedInfo { time: time(revoked.time), reason: revoked.reason.code() };
-                Any::new(constructed(1), Any::encode_from(&info)?.value())?
-            }
+        let response = SingleResponse {
+            cert_id: request.0.clone(),
+            status: cert_status(revoked)?,
+            this_update: generalized_time(this_update),
+            next_update: generalized_time(next_update),
         };
-        let (this_update, next_update) = (time(this_update), time(next_update));
         let content = ResponseData {
-            responder_key_hash: OctetString::new(self.imported()?.own().content.key.hash(Hash::Sha1))?,
-            produced_at: time(now),
-            responses: vec![SingleResponse { cert_id: request.0.clone(), status, this_update, next_update }],
+            responder_key_hash: OctetString::new(self.imported_chain()?.own().content.key.hash(Hash::Sha1))?,
+            produced_at: generalized_time(now),
+            responses: vec![response],
         };
+
         let signing = self.configuration.signing_algorithm.signing()?;
         Ok(Unsigned::new(&content, signing, self.public_key_info)?.in_ocsp_response())
     }
 }
 
-/// Returns the hashes by which a request can name the key of a SubjectPublicKeyInfo: SHA-1, SHA-256, SHA-384
-/// and SHA-512.
+/// Encodes a CertStatus, which is either `good [0]` or `revoked [1]`.
+fn cert_status(revoked: Option<Revoked>) -> der::Result<Any> {
+    let Some(revoked) = revoked else { return Any::new(primitive(0), []) };
+
+    let info = RevokedInfo { time: generalized_time(revoked.time), reason: revoked.reason.code() };
+    Any::new(constructed(1), Any::encode_from(&info)?.value())
+}
+
+fn generalized_time(seconds: i64) -> GeneralizedTime {
+    GeneralizedTime::from_date_time(date(seconds))
+}
+
+/// Returns the SHA-1, SHA-256, SHA-384 and SHA-512 hashes by which a request can identify a CA's key. The
+/// list is empty if `public_key_info` isn't a valid SubjectPublicKeyInfo.
 pub fn key_hashes(public_key_info: &[u8]) -> Vec<Vec<u8>> {
     SubjectPublicKeyInfo::from_der(public_key_info)
         .map(|key| HASHES.map(|hash| key.hash(hash)).to_vec())
         .unwrap_or_default()
 }
 
-/// Returns the successful OCSPResponse with a BasicOCSPResponse.
-pub(crate) fn response(basic: Vec<u8>) -> der::Result<Vec<u8>> {
-    let response_bytes = ResponseBytes {
-        response_type: oid::known!("1.3.6.1.5.5.7.48.1.1"),
-        response: OctetString::new(basic)?,
-    };
+/// Wraps the DER of a signed BasicOCSPResponse in an OCSPResponse with the status `successful`.
+pub(crate) fn successful_response(basic: Vec<u8>) -> der::Result<Vec<u8>> {
+    let response_bytes = ResponseBytes { response_type: oid::OCSP_BASIC, response: OctetString::new(basic)? };
     OcspResponse { status: Any::new(Tag::Enumerated, [0])?, response_bytes }.to_der()
 }

@@ -1,7 +1,7 @@
-//! Object identifiers.
+//! Object identifiers of any size, and the identifiers that this crate uses.
 //!
-//! The type of the crate `der` holds arcs of 32 bits only, and no identifier below 2.999. Certificates also
-//! have those, and UUIDs below 2.25.
+//! The `der` crate's type is limited to 32-bit arcs, and doesn't cover the identifiers under 2.999.
+//! Certificates can contain both those identifiers and the 128-bit UUID arcs under 2.25.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -11,14 +11,14 @@ use strongroom_aws::shown;
 
 use crate::{PkiError, Result};
 
-/// The longest identifier, in bytes. Printing one takes quadratic time.
-const MAX_OID: usize = 128;
+/// The maximum length of an identifier, in bytes. The limit exists because formatting takes quadratic time.
+const MAX_OID_LEN: usize = 128;
 
-/// An object identifier, as the content of its encoding.
+/// An object identifier, stored as the content bytes of its DER encoding.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Oid(pub(crate) Cow<'static, [u8]>);
 
-/// Creates a constant identifier from its text.
+/// Creates a constant [`Oid`] from its dotted form.
 macro_rules! known {
     ($text:literal) => {{
         const PARSED: &der::asn1::ObjectIdentifier = &der::asn1::ObjectIdentifier::new_unwrap($text);
@@ -45,31 +45,35 @@ pub(crate) const COUNTRY: Oid = known!("2.5.4.6");
 pub(crate) const LOCALITY: Oid = known!("2.5.4.7");
 pub(crate) const STATE: Oid = known!("2.5.4.8");
 pub(crate) const ORGANIZATION: Oid = known!("2.5.4.10");
-pub(crate) const UNIT: Oid = known!("2.5.4.11");
-pub(crate) const QUALIFIER: Oid = known!("2.5.4.46");
+pub(crate) const ORGANIZATIONAL_UNIT: Oid = known!("2.5.4.11");
+pub(crate) const DN_QUALIFIER: Oid = known!("2.5.4.46");
 
 // Extensions (RFC 5280 sections 4.2, 5.2 and 5.3).
 pub(crate) const DIRECTORY_ATTRIBUTES: Oid = known!("2.5.29.9");
 pub(crate) const SUBJECT_KEY_ID: Oid = known!("2.5.29.14");
 pub(crate) const KEY_USAGE: Oid = known!("2.5.29.15");
-pub(crate) const ALTERNATIVE_NAMES: Oid = known!("2.5.29.17");
-pub(crate) const ISSUER_NAMES: Oid = known!("2.5.29.18");
+pub(crate) const SUBJECT_ALT_NAME: Oid = known!("2.5.29.17");
+pub(crate) const ISSUER_ALT_NAME: Oid = known!("2.5.29.18");
 pub(crate) const BASIC_CONSTRAINTS: Oid = known!("2.5.29.19");
 pub(crate) const CRL_NUMBER: Oid = known!("2.5.29.20");
-pub(crate) const REASON: Oid = known!("2.5.29.21");
-pub(crate) const ISSUING_POINT: Oid = known!("2.5.29.28");
+pub(crate) const CRL_REASON: Oid = known!("2.5.29.21");
+pub(crate) const ISSUING_DISTRIBUTION_POINT: Oid = known!("2.5.29.28");
 pub(crate) const NAME_CONSTRAINTS: Oid = known!("2.5.29.30");
-pub(crate) const DISTRIBUTION_POINTS: Oid = known!("2.5.29.31");
-pub(crate) const POLICIES: Oid = known!("2.5.29.32");
+pub(crate) const CRL_DISTRIBUTION_POINTS: Oid = known!("2.5.29.31");
+pub(crate) const CERTIFICATE_POLICIES: Oid = known!("2.5.29.32");
 pub(crate) const POLICY_MAPPINGS: Oid = known!("2.5.29.33");
 pub(crate) const AUTHORITY_KEY_ID: Oid = known!("2.5.29.35");
 pub(crate) const EXTENDED_KEY_USAGE: Oid = known!("2.5.29.37");
 pub(crate) const INHIBIT_ANY_POLICY: Oid = known!("2.5.29.54");
-pub(crate) const AUTHORITY_ACCESS: Oid = known!("1.3.6.1.5.5.7.1.1");
-pub(crate) const SUBJECT_ACCESS: Oid = known!("1.3.6.1.5.5.7.1.11");
+pub(crate) const AUTHORITY_INFO_ACCESS: Oid = known!("1.3.6.1.5.5.7.1.1");
+pub(crate) const SUBJECT_INFO_ACCESS: Oid = known!("1.3.6.1.5.5.7.1.11");
+
+// Online Certificate Status Protocol (RFC 6960).
+pub(crate) const OCSP: Oid = known!("1.3.6.1.5.5.7.48.1");
+pub(crate) const OCSP_BASIC: Oid = known!("1.3.6.1.5.5.7.48.1.1");
 
 impl Oid {
-    /// Reads the dotted text in a member.
+    /// Parses the dotted form of an identifier. `member` is the request member that an error names.
     pub(crate) fn read(text: &str, member: &str) -> Result<Self> {
         Self::parse(text).ok_or_else(|| {
             PkiError::InvalidArgs(format!(
@@ -80,27 +84,29 @@ impl Oid {
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let is_number = |arc: &str| {
-            arc == "0"
-                || (!arc.is_empty() && !arc.starts_with('0') && arc.bytes().all(|byte| byte.is_ascii_digit()))
-        };
-        if text.len() > MAX_OID || !text.split('.').all(is_number) {
+        if text.len() > MAX_OID_LEN || !text.split('.').all(is_canonical_number) {
             return None;
         }
+
         let mut arcs = text.split('.');
-        let (first, second) = (arcs.next()?.parse::<u8>().ok()?, arcs.next()?.parse::<u8>().ok()?);
+        let first: u8 = arcs.next()?.parse().ok()?;
+        let second: u8 = arcs.next()?.parse().ok()?;
         if first > 2 || second > 39 {
             return None;
         }
+
+        // The first two arcs share a byte. Each further arc is written in base 128, with the high bit set in
+        // all but its last byte.
         let mut bytes = vec![40 * first + second];
         for arc in arcs {
-            let digits = rebased(arc.bytes().map(|digit| digit - b'0'), 10, 128);
+            let digits = convert_base(arc.bytes().map(|digit| digit - b'0'), 10, 128);
             let (last, leading) = digits.split_last()?;
             bytes.extend(leading.iter().map(|digit| digit | 0x80).chain([*last]));
         }
         Some(Self(bytes.into()))
     }
 
+    /// Returns the encoded bytes of each arc. The first item holds the first two arcs.
     fn arcs(&self) -> impl Iterator<Item = &[u8]> {
         self.0.split_inclusive(|byte| *byte < 0x80)
     }
@@ -115,10 +121,12 @@ impl<'a> DecodeValue<'a> for Oid {
 
     fn decode_value<R: Reader<'a>>(reader: &mut R, header: Header) -> der::Result<Self> {
         let oid = Self(reader.read_slice(header.length())?.to_vec().into());
-        let is_whole = oid.0.len() <= MAX_OID && oid.0.last().is_some_and(|last| *last < 0x80);
-        // With leading zeros, an extension would have two identifiers, and could pass the template under the
-        // second.
-        if !is_whole || oid.arcs().any(|arc| arc.starts_with(&[0x80])) {
+        let is_complete = oid.0.last().is_some_and(|last| *last < 0x80);
+
+        // Leading zeros would give one identifier two encodings. A CSR could then use the second encoding to
+        // pass through an extension that the template is supposed to control.
+        let has_leading_zeros = oid.arcs().any(|arc| arc.starts_with(&[0x80]));
+        if oid.0.len() > MAX_OID_LEN || !is_complete || has_leading_zeros {
             return Err(reader.error(Self::TAG.value_error()));
         }
         Ok(oid)
@@ -139,7 +147,8 @@ impl fmt::Display for Oid {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, arc) in self.arcs().enumerate() {
             let number = decimal(arc.iter().map(|byte| byte & 0x7f), 128);
-            // The first number holds two arcs (X.690 section 8.19.4).
+
+            // The first number encodes two arcs (X.690 section 8.19.4).
             match number.parse::<u128>() {
                 Ok(both @ ..80) if index == 0 => write!(out, "{}.{}", both / 40, both % 40)?,
                 Ok(both) if index == 0 => write!(out, "2.{}", both - 80)?,
@@ -156,19 +165,26 @@ impl fmt::Debug for Oid {
     }
 }
 
-/// Returns the decimal text of a number with digits in a base of at most 256.
-pub(crate) fn decimal(digits: impl Iterator<Item = u8>, base: u32) -> String {
-    rebased(digits, base, 10).into_iter().map(|digit| char::from(b'0' + digit)).collect()
+/// Returns whether a string is a decimal number without leading zeros.
+fn is_canonical_number(arc: &str) -> bool {
+    arc == "0" || (!arc.is_empty() && !arc.starts_with('0') && arc.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// Converts a number of any length to another base. Both begin with the highest digit.
-fn rebased(digits: impl Iterator<Item = u8>, from: u32, to: u32) -> Vec<u8> {
+/// Formats a number of any length in decimal. `digits` are its big-endian digits in a `base` of at most 256.
+pub(crate) fn decimal(digits: impl Iterator<Item = u8>, base: u32) -> String {
+    convert_base(digits, base, 10).into_iter().map(|digit| char::from(b'0' + digit)).collect()
+}
+
+/// Converts a number of any length to another base. Both input and output start with the most significant
+/// digit.
+fn convert_base(digits: impl Iterator<Item = u8>, from: u32, to: u32) -> Vec<u8> {
+    // For each input digit, compute `result * from + digit`. The result is little-endian until the end.
     let mut result = vec![0];
     for digit in digits {
         let mut carry = u32::from(digit);
-        for place in &mut result {
-            carry += u32::from(*place) * from;
-            *place = (carry % to) as u8;
+        for result_digit in &mut result {
+            carry += u32::from(*result_digit) * from;
+            *result_digit = (carry % to) as u8;
             carry /= to;
         }
         while carry > 0 {
@@ -176,6 +192,7 @@ fn rebased(digits: impl Iterator<Item = u8>, from: u32, to: u32) -> Vec<u8> {
             carry /= to;
         }
     }
+
     result.reverse();
     result
 }

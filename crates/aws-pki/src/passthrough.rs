@@ -1,21 +1,26 @@
-//! `ApiPassthrough`: the subject and the extensions that a call adds to a certificate.
+//! The `ApiPassthrough` member of `IssueCertificate`, which supplies a subject and extensions for a
+//! certificate.
 
 use base64ct::{Base64, Encoding};
 use der::asn1::OctetString;
 use der::{AnyRef, Decode, Sequence, Tag};
 use serde::Deserialize;
 
-use crate::asn1::{AttributeTypeAndValue, Extension, find};
-use crate::extensions::check_readable;
+use crate::asn1::{AttributeTypeAndValue, Extension, find_extension};
+use crate::extensions::check_decodable;
 use crate::names::Name;
 use crate::oid::{self, Oid};
-use crate::subject::{GeneralName, Subject, ascii};
+use crate::subject::{GeneralName, Subject, encode_ascii};
 use crate::usage::{KeyUsage, Purpose};
 use crate::{PkiError, Result};
 
+/// The request member that holds the extensions, for error messages.
 const EXTENSIONS: &str = "ApiPassthrough.Extensions";
+/// The policy qualifier for a certification practice statement (`id-qt-cps`).
+const CPS_QUALIFIER: Oid = oid::known!("1.3.6.1.5.5.7.2.1");
 
-/// The subject and the extensions that a call adds to a certificate, if its template lets them pass.
+/// The subject and the extensions that a call supplies. They are used only if the template allows API
+/// passthrough.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ApiPassthrough {
@@ -42,7 +47,7 @@ struct Policy {
     policy_qualifiers: Vec<PolicyQualifier>,
 }
 
-/// Its `PolicyQualifierId` can only be `CPS`.
+/// A policy qualifier. Its `PolicyQualifierId` member isn't kept, because the model allows only `CPS`.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct PolicyQualifier {
@@ -55,7 +60,7 @@ struct Qualifier {
     cps_uri: String,
 }
 
-/// RFC 5280 section 4.2.1.4.
+/// The ASN.1 form of a certificate policy (RFC 5280 section 4.2.1.4).
 #[derive(Sequence)]
 struct PolicyInformation {
     oid: Oid,
@@ -79,52 +84,61 @@ struct CustomExtension {
 }
 
 impl ApiPassthrough {
-    /// Returns the subject, unless it's absent or empty.
+    /// Encodes the subject. Returns `None` if the subject is absent or empty.
     pub(crate) fn subject(&self) -> Result<Option<Name>> {
         let name = self.subject.as_ref().map(|subject| subject.name("ApiPassthrough.Subject")).transpose()?;
         Ok(name.filter(|name| !name.is_empty()))
     }
 
-    /// Encodes the extensions. None of them occurs twice.
+    /// Encodes the extensions. Fails if an extension would occur twice.
     pub(crate) fn extensions(&self) -> Result<Vec<Extension>> {
-        let given = &self.extensions;
-        let mut all = Vec::new();
-        let names = each(&given.subject_alternative_names, "SubjectAlternativeNames", GeneralName::encode)?;
-        if !names.is_empty() {
-            all.push(Extension::new(oid::ALTERNATIVE_NAMES, false, &names)?);
-        }
-        all.extend(given.key_usage.as_ref().and_then(KeyUsage::extension).transpose()?);
-        let purposes = each(&given.extended_key_usage, "ExtendedKeyUsage", ExtendedKeyUsage::oid)?;
-        if !purposes.is_empty() {
-            // Clients refuse time stamps from a certificate whose extension isn't critical (RFC 3161 section
-            // 2.3).
-            let is_critical = purposes == [Purpose::TimeStamps.oid()];
-            all.push(Extension::new(oid::EXTENDED_KEY_USAGE, is_critical, &purposes)?);
-        }
-        let policies = each(&given.certificate_policies, "CertificatePolicies", Policy::encode)?;
-        if let Some(index) =
-            (1..policies.len()).find(|at| policies[..*at].iter().any(|p| p.oid == policies[*at].oid))
-        {
-            return Err(PkiError::InvalidArgs(format!(
-                "{EXTENSIONS}.CertificatePolicies[{index}] repeats the policy {}: give each policy once.",
-                policies[index].oid
-            )));
-        }
-        if !policies.is_empty() {
-            all.push(Extension::new(oid::POLICIES, false, &policies)?);
-        }
-        let custom = each(&given.custom_extensions, "CustomExtensions", CustomExtension::encode)?;
+        let mut extensions = self.extensions.encode_standard()?;
+
+        let custom =
+            encode_list(&self.extensions.custom_extensions, "CustomExtensions", CustomExtension::encode)?;
         for (index, extension) in custom.into_iter().enumerate() {
-            if find(&all, &extension.oid).is_some() {
+            if find_extension(&extensions, &extension.oid).is_some() {
                 return Err(PkiError::InvalidArgs(format!(
                     "{EXTENSIONS}.CustomExtensions[{index}] repeats the extension {}, which {EXTENSIONS} already has: give each \
                      extension once.",
                     extension.oid
                 )));
             }
-            all.push(extension);
+            extensions.push(extension);
         }
-        Ok(all)
+        Ok(extensions)
+    }
+}
+
+impl Extensions {
+    /// Encodes the extensions that have their own member, which are all but `CustomExtensions`.
+    fn encode_standard(&self) -> Result<Vec<Extension>> {
+        let mut extensions = Vec::new();
+
+        let names =
+            encode_list(&self.subject_alternative_names, "SubjectAlternativeNames", GeneralName::encode)?;
+        if !names.is_empty() {
+            extensions.push(Extension::new(oid::SUBJECT_ALT_NAME, false, &names)?);
+        }
+
+        if let Some(key_usage) = &self.key_usage {
+            extensions.extend(key_usage.extension()?);
+        }
+
+        let purposes = encode_list(&self.extended_key_usage, "ExtendedKeyUsage", ExtendedKeyUsage::oid)?;
+        if !purposes.is_empty() {
+            // Clients accept time stamps only from a certificate in which this extension is critical (RFC
+            // 3161 section 2.3).
+            let is_critical = purposes == [Purpose::TimeStamping.oid()];
+            extensions.push(Extension::new(oid::EXTENDED_KEY_USAGE, is_critical, &purposes)?);
+        }
+
+        let policies = encode_list(&self.certificate_policies, "CertificatePolicies", Policy::encode)?;
+        check_unique_policies(&policies)?;
+        if !policies.is_empty() {
+            extensions.push(Extension::new(oid::CERTIFICATE_POLICIES, false, &policies)?);
+        }
+        Ok(extensions)
     }
 }
 
@@ -144,14 +158,15 @@ impl ExtendedKeyUsage {
 impl Policy {
     fn encode(&self, member: &str) -> Result<PolicyInformation> {
         let mut qualifiers = Vec::new();
-        for (index, given) in self.policy_qualifiers.iter().enumerate() {
+        for (index, entry) in self.policy_qualifiers.iter().enumerate() {
             let member = format!("{member}.PolicyQualifiers[{index}].Qualifier.CpsUri");
-            let value = ascii(Tag::Ia5String, &given.qualifier.cps_uri, &member)?;
-            qualifiers.push(AttributeTypeAndValue { oid: oid::known!("1.3.6.1.5.5.7.2.1"), value });
+            let value = encode_ascii(Tag::Ia5String, &entry.qualifier.cps_uri, &member)?;
+            qualifiers.push(AttributeTypeAndValue { oid: CPS_QUALIFIER, value });
         }
+
         Ok(PolicyInformation {
             oid: Oid::read(&self.cert_policy_id, &format!("{member}.CertPolicyId"))?,
-            qualifiers: (!qualifiers.is_empty()).then_some(qualifiers),
+            qualifiers: if qualifiers.is_empty() { None } else { Some(qualifiers) },
         })
     }
 }
@@ -165,14 +180,29 @@ impl CustomExtension {
                 "{member}.Value must be one Base64-encoded DER value: BQA= is NULL, and DAJoaQ== the text \"hi\"."
             )));
         };
+
         let extension = Extension { oid, critical: self.critical, value: OctetString::new(value)? };
-        check_readable(&extension).map_err(|why| PkiError::InvalidArgs(format!("{member}.Value {why}.")))?;
+        check_decodable(&extension)
+            .map_err(|error| PkiError::InvalidArgs(format!("{member}.Value {error}.")))?;
         Ok(extension)
     }
 }
 
-/// Encodes each entry of a list in `Extensions`. The function also gets the name of the entry.
-fn each<T, U>(list: &[T], name: &str, encode: impl Fn(&T, &str) -> Result<U>) -> Result<Vec<U>> {
+fn check_unique_policies(policies: &[PolicyInformation]) -> Result<()> {
+    for (index, policy) in policies.iter().enumerate() {
+        if policies[..index].iter().any(|earlier| earlier.oid == policy.oid) {
+            return Err(PkiError::InvalidArgs(format!(
+                "{EXTENSIONS}.CertificatePolicies[{index}] repeats the policy {}: give each policy once.",
+                policy.oid
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Encodes each entry of the list `Extensions.{name}`. `encode` also receives the entry's path, for its
+/// errors.
+fn encode_list<T, U>(list: &[T], name: &str, encode: impl Fn(&T, &str) -> Result<U>) -> Result<Vec<U>> {
     list.iter()
         .enumerate()
         .map(|(index, entry)| encode(entry, &format!("{EXTENSIONS}.{name}[{index}]")))

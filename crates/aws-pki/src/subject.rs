@@ -1,4 +1,4 @@
-//! Names as the API has them: `ASN1Subject` and `GeneralName`.
+//! Encodes the API's name structures, `ASN1Subject` and `GeneralName`, as DER.
 
 use std::net::IpAddr;
 
@@ -12,8 +12,8 @@ use crate::names::{self, Name};
 use crate::oid::{self, Oid};
 use crate::{PkiError, Result};
 
-/// Defines a structure of the API whose members are all optional. Absent members stay absent when it's stored
-/// or returned.
+/// Defines an API structure whose members are all optional. An absent member is also omitted when the
+/// structure is stored or returned.
 macro_rules! optional_members {
     ($(#[$meta:meta])* $name:ident { $($(#[$about:meta])* $member:ident: $kind:ty,)+ }) => {
         $(#[$meta])*
@@ -27,7 +27,7 @@ macro_rules! optional_members {
 pub(crate) use optional_members;
 
 optional_members! {
-    /// A distinguished name.
+    /// A distinguished name, which the API calls `ASN1Subject`.
     Subject {
         country: String,
         organization: String,
@@ -55,7 +55,7 @@ struct CustomAttribute {
 }
 
 optional_members! {
-    /// A name in one of several forms.
+    /// An alternative name or an access location. Exactly one member must be set.
     GeneralName {
         other_name: OtherName,
         rfc822_name: String,
@@ -84,15 +84,41 @@ struct EdiPartyName {
 }
 
 impl Subject {
-    /// Encodes the name in a member. Empty texts count as absent, so the name can be empty.
+    /// Encodes the subject. Empty strings count as absent, so the resulting name can be empty. `member` is
+    /// the request member that an error names.
     pub(crate) fn name(&self, member: &str) -> Result<Name> {
-        // This is the order of AWS's certificates:
-        // <https://docs.aws.amazon.com/privateca/latest/userguide/PCACertInstall.html>.
-        let standard = [
+        let mut rdns = Vec::new();
+        for (oid, value) in self.standard_attributes() {
+            if let Some(value) = value.as_deref().filter(|value| !value.is_empty()) {
+                rdns.push(encode_rdn(oid, value, member)?);
+            }
+        }
+
+        let custom = self.custom_attributes.as_deref().unwrap_or_default();
+        if !custom.is_empty() && !rdns.is_empty() {
+            return Err(PkiError::InvalidArgs(format!(
+                "{member} has CustomAttributes and other members, which exclude each other: give all as CustomAttributes, \
+                 such as 2.5.4.3 for CommonName."
+            )));
+        }
+        for (index, attribute) in custom.iter().enumerate() {
+            let member = format!("{member}.CustomAttributes[{index}]");
+            let oid = Oid::read(&attribute.object_identifier, &format!("{member}.ObjectIdentifier"))?;
+            rdns.push(encode_rdn(oid, &attribute.value, &format!("{member}.Value"))?);
+        }
+
+        Ok(Name::read(Any::encode_from(&rdns)?)?)
+    }
+
+    /// Returns the attributes that have their own member, in the order in which AWS puts them into
+    /// certificates
+    /// (<https://docs.aws.amazon.com/privateca/latest/userguide/PCACertInstall.html>).
+    fn standard_attributes(&self) -> [(Oid, &Option<String>); 14] {
+        [
             (oid::COUNTRY, &self.country),
             (oid::ORGANIZATION, &self.organization),
-            (oid::UNIT, &self.organizational_unit),
-            (oid::QUALIFIER, &self.distinguished_name_qualifier),
+            (oid::ORGANIZATIONAL_UNIT, &self.organizational_unit),
+            (oid::DN_QUALIFIER, &self.distinguished_name_qualifier),
             (oid::STATE, &self.state),
             (oid::COMMON_NAME, &self.common_name),
             (oid::SERIAL_NUMBER, &self.serial_number),
@@ -103,29 +129,10 @@ impl Subject {
             (oid::known!("2.5.4.43"), &self.initials),
             (oid::known!("2.5.4.65"), &self.pseudonym),
             (oid::known!("2.5.4.44"), &self.generation_qualifier),
-        ];
-        let mut parts = Vec::new();
-        for (oid, value) in standard {
-            if let Some(value) = value.as_deref().filter(|value| !value.is_empty()) {
-                parts.push(part(oid, value, member)?);
-            }
-        }
-        let custom = self.custom_attributes.as_deref().unwrap_or_default();
-        if !custom.is_empty() && !parts.is_empty() {
-            return Err(PkiError::InvalidArgs(format!(
-                "{member} has CustomAttributes and other members, which exclude each other: give all as CustomAttributes, \
-                 such as 2.5.4.3 for CommonName."
-            )));
-        }
-        for (index, attribute) in custom.iter().enumerate() {
-            let member = format!("{member}.CustomAttributes[{index}]");
-            let oid = Oid::read(&attribute.object_identifier, &format!("{member}.ObjectIdentifier"))?;
-            parts.push(part(oid, &attribute.value, &format!("{member}.Value"))?);
-        }
-        Ok(Name::read(Any::encode_from(&parts)?)?)
+        ]
     }
 
-    /// As [`Self::name`], but refuses an empty name.
+    /// Like [`Self::name`], but rejects an empty name.
     pub(crate) fn required_name(&self, member: &str) -> Result<Name> {
         let name = self.name(member)?;
         if name.is_empty() {
@@ -138,28 +145,30 @@ impl Subject {
 }
 
 impl GeneralName {
-    /// Encodes the name in a member.
+    /// Encodes the one form of name that is set. `member` is the request member that an error names.
     pub(crate) fn encode(&self, member: &str) -> Result<Any> {
-        let at = |form: &str| format!("{member}.{form}");
+        let path = |form: &str| format!("{member}.{form}");
         let forms = [
-            self.other_name.as_ref().map(|name| name.encode(&at("OtherName.TypeId"))),
-            self.rfc822_name.as_ref().map(|name| ascii(names::EMAIL, name, &at("Rfc822Name"))),
-            self.dns_name.as_ref().map(|name| ascii(names::DNS, name, &at("DnsName"))),
-            self.directory_name.as_ref().map(|name| directory(name, &at("DirectoryName"))),
+            self.other_name.as_ref().map(|name| name.encode(&path("OtherName.TypeId"))),
+            self.rfc822_name.as_ref().map(|name| encode_ascii(names::EMAIL, name, &path("Rfc822Name"))),
+            self.dns_name.as_ref().map(|name| encode_ascii(names::DNS, name, &path("DnsName"))),
+            self.directory_name.as_ref().map(|name| encode_directory_name(name, &path("DirectoryName"))),
             self.edi_party_name.as_ref().map(EdiPartyName::encode),
-            (self.uniform_resource_identifier.as_ref())
-                .map(|name| ascii(names::URI, name, &at("UniformResourceIdentifier"))),
-            self.ip_address.as_ref().map(|address| ip(address, &at("IpAddress"))),
-            self.registered_id.as_ref().map(|id| registered(id, &at("RegisteredId"))),
+            self.uniform_resource_identifier
+                .as_ref()
+                .map(|uri| encode_ascii(names::URI, uri, &path("UniformResourceIdentifier"))),
+            self.ip_address.as_ref().map(|address| encode_ip_address(address, &path("IpAddress"))),
+            self.registered_id.as_ref().map(|id| encode_registered_id(id, &path("RegisteredId"))),
         ];
-        let mut given: Vec<_> = forms.into_iter().flatten().collect();
-        if given.len() != 1 {
+
+        let mut present: Vec<_> = forms.into_iter().flatten().collect();
+        if present.len() != 1 {
             return Err(PkiError::InvalidArgs(format!(
                 "{member} must have exactly one member, such as DnsName, and has {}: give each name an entry of its own.",
-                given.len()
+                present.len()
             )));
         }
-        given.remove(0)
+        present.remove(0)
     }
 }
 
@@ -184,8 +193,8 @@ impl EdiPartyName {
     }
 }
 
-/// Encodes a text that can only have ASCII characters.
-pub(crate) fn ascii(tag: Tag, text: &str, member: &str) -> Result<Any> {
+/// Encodes a string under `tag`. The string must be non-empty and consist of printable ASCII characters.
+pub(crate) fn encode_ascii(tag: Tag, text: &str, member: &str) -> Result<Any> {
     if text.is_empty() {
         return Err(PkiError::InvalidArgs(format!("{member} is empty: give it a value, or remove it.")));
     }
@@ -195,36 +204,40 @@ pub(crate) fn ascii(tag: Tag, text: &str, member: &str) -> Result<Any> {
             shown(text)
         )));
     }
+
     Ok(Any::new(tag, text.as_bytes())?)
 }
 
-/// Encodes a relative distinguished name with one attribute. RFC 5280, appendix A.1, gives the types of text.
-fn part(oid: Oid, text: &str, member: &str) -> Result<Any> {
-    let (tag, is_valid) = if [oid::COUNTRY, oid::SERIAL_NUMBER, oid::QUALIFIER].contains(&oid) {
+/// Encodes a relative distinguished name with one attribute, in the string type that RFC 5280 appendix A.1
+/// prescribes for the attribute.
+fn encode_rdn(oid: Oid, text: &str, member: &str) -> Result<Any> {
+    let (tag, is_valid) = if [oid::COUNTRY, oid::SERIAL_NUMBER, oid::DN_QUALIFIER].contains(&oid) {
         (Tag::PrintableString, PrintableStringRef::new(text).is_ok())
     } else if [oid::EMAIL_ADDRESS, oid::DOMAIN_COMPONENT].contains(&oid) {
         (Tag::Ia5String, Ia5StringRef::new(text).is_ok())
     } else {
         (Tag::Utf8String, true)
     };
+
     if !is_valid {
         return Err(PkiError::InvalidArgs(format!(
             "{member} is {}, but the attribute {oid} takes only the characters of the type {tag}: remove the others.",
             shown(text)
         )));
     }
+
     Ok(wrapped(Tag::Set, &AttributeTypeAndValue { oid, value: Any::new(tag, text.as_bytes())? })?)
 }
 
-fn directory(name: &Subject, member: &str) -> Result<Any> {
+fn encode_directory_name(name: &Subject, member: &str) -> Result<Any> {
     Ok(wrapped(names::DIRECTORY, &name.required_name(member)?.encoded)?)
 }
 
-fn registered(id: &str, member: &str) -> Result<Any> {
+fn encode_registered_id(id: &str, member: &str) -> Result<Any> {
     Ok(Any::new(names::REGISTERED_ID, Oid::read(id, member)?.0.into_owned())?)
 }
 
-fn ip(address: &str, member: &str) -> Result<Any> {
+fn encode_ip_address(address: &str, member: &str) -> Result<Any> {
     match address.parse() {
         Ok(IpAddr::V4(address)) => Ok(Any::new(names::IP, address.octets())?),
         Ok(IpAddr::V6(address)) => Ok(Any::new(names::IP, address.octets())?),

@@ -1,4 +1,4 @@
-//! The templates of certificates
+//! The certificate templates of AWS Private CA
 //! (<https://docs.aws.amazon.com/privateca/latest/userguide/template-definitions.html>).
 
 use std::fmt;
@@ -8,31 +8,34 @@ use x509_cert::ext::pkix::KeyUsages::{self, CRLSign, DigitalSignature, KeyCertSi
 
 use self::Role::{CriticalLeaf, Leaf, Root, Subordinate};
 use self::Variety::{Api, ApiAndCsr, Base, Csr};
-use crate::usage::Purpose::{self, Client, Code, Ocsp, Server};
+use crate::usage::Purpose::{self, ClientAuth, CodeSigning, OcspSigning, ServerAuth};
 use crate::{PkiError, Result};
 
-/// The templates that differ only in their path length and in what passes through.
+/// A group of templates that differ only in their path length and their passthrough variety.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Family {
     name: &'static str,
     pub(crate) role: Role,
-    /// If this or the next list is empty, its extension can pass through.
-    pub(crate) uses: &'static [KeyUsages],
+    /// The content of KeyUsage. If the list is empty, the extension can be passed through instead.
+    pub(crate) key_usages: &'static [KeyUsages],
+    /// The content of ExtendedKeyUsage. If the list is empty, the extension can be passed through instead.
     pub(crate) purposes: &'static [Purpose],
     path_lengths: &'static [Option<u8>],
     varieties: &'static [Variety],
 }
 
-/// What BasicConstraints says. The extension is critical, except in a `Leaf`.
+/// The kind of certificate that a template issues, which determines its BasicConstraints extension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
+    /// An end entity. This is the only role in which BasicConstraints isn't critical.
     Leaf,
+    /// An end entity with critical BasicConstraints.
     CriticalLeaf,
     Subordinate,
     Root,
 }
 
-/// The sources whose extensions pass through.
+/// The sources from which a template passes extensions through: none, the CSR, `ApiPassthrough`, or both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Variety {
     Base,
@@ -41,6 +44,7 @@ enum Variety {
     ApiAndCsr,
 }
 
+// The key usages, path lengths and varieties that several rows of `FAMILIES` share.
 const TLS: &[KeyUsages] = &[DigitalSignature, KeyEncipherment];
 const ISSUING: &[KeyUsages] = &[DigitalSignature, KeyCertSign, CRLSign];
 const NO_LENGTH: &[Option<u8>] = &[None];
@@ -50,11 +54,11 @@ const ALL: &[Variety] = &[Base, Csr, Api, ApiAndCsr];
 const PASSING: &[Variety] = &[Csr, Api, ApiAndCsr];
 
 macro_rules! families {
-    ($($name:literal: $role:expr, $uses:expr, $purposes:expr, $path_lengths:expr, $varieties:expr;)+) => {
+    ($($name:literal: $role:expr, $key_usages:expr, $purposes:expr, $path_lengths:expr, $varieties:expr;)+) => {
         &[$(Family {
             name: $name,
             role: $role,
-            uses: $uses,
+            key_usages: $key_usages,
             purposes: $purposes,
             path_lengths: $path_lengths,
             varieties: $varieties,
@@ -62,12 +66,13 @@ macro_rules! families {
     };
 }
 
+/// All templates. The columns are: name, role, key usages, extended key usages, path lengths and varieties.
 static FAMILIES: &[Family] = families! {
-    "EndEntityCertificate": Leaf, TLS, &[Server, Client], NO_LENGTH, ALL;
-    "EndEntityClientAuthCertificate": Leaf, TLS, &[Client], NO_LENGTH, ALL;
-    "EndEntityServerAuthCertificate": Leaf, TLS, &[Server], NO_LENGTH, ALL;
-    "CodeSigningCertificate": Leaf, &[DigitalSignature], &[Code], NO_LENGTH, ALL;
-    "OCSPSigningCertificate": Leaf, &[DigitalSignature], &[Ocsp], NO_LENGTH, ALL;
+    "EndEntityCertificate": Leaf, TLS, &[ServerAuth, ClientAuth], NO_LENGTH, ALL;
+    "EndEntityClientAuthCertificate": Leaf, TLS, &[ClientAuth], NO_LENGTH, ALL;
+    "EndEntityServerAuthCertificate": Leaf, TLS, &[ServerAuth], NO_LENGTH, ALL;
+    "CodeSigningCertificate": Leaf, &[DigitalSignature], &[CodeSigning], NO_LENGTH, ALL;
+    "OCSPSigningCertificate": Leaf, &[DigitalSignature], &[OcspSigning], NO_LENGTH, ALL;
     "BlankEndEntityCertificate": Leaf, &[], &[], NO_LENGTH, PASSING;
     "BlankEndEntityCertificate_CriticalBasicConstraints": CriticalLeaf, &[], &[], NO_LENGTH, PASSING;
     "SubordinateCACertificate": Subordinate, ISSUING, &[], LENGTHS, ALL;
@@ -76,7 +81,7 @@ static FAMILIES: &[Family] = families! {
     "BlankRootCACertificate": Root, &[], &[], ANY_LENGTH, &[Api];
 };
 
-/// The templates that a policy can allow to other accounts
+/// The templates that a CA's resource policy can make available to other accounts
 /// (<https://docs.aws.amazon.com/privateca/latest/userguide/pca-rbp.html>).
 const FOR_OTHER_ACCOUNTS: [&str; 6] = [
     "EndEntityCertificate",
@@ -87,8 +92,8 @@ const FOR_OTHER_ACCOUNTS: [&str; 6] = [
     "SubordinateCACertificate_PathLen0",
 ];
 
-/// A template: the extensions that a certificate must have, and the sources of the others. The default is
-/// `EndEntityCertificate`.
+/// A certificate template, which fixes some extensions and says where the other extensions may come from. The
+/// default template is `EndEntityCertificate`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Template {
     pub(crate) family: &'static Family,
@@ -97,49 +102,35 @@ pub struct Template {
 }
 
 impl Template {
-    /// Reads the ARN of a template in a partition.
+    /// Looks up a template by its ARN in the given partition.
     ///
     /// # Errors
-    /// `InvalidArgs`.
+    /// Returns [`PkiError::InvalidArgs`] if the ARN is malformed or names no template.
     pub fn read(arn: &str, partition: &str) -> Result<Self> {
-        let name = arn.strip_prefix(&prefix(partition)).and_then(|rest| rest.strip_suffix("/V1"));
-        let Some(name) = name else {
+        let prefix = arn_prefix(partition);
+        let Some(name) = arn.strip_prefix(&prefix).and_then(|rest| rest.strip_suffix("/V1")) else {
             return Err(PkiError::InvalidArgs(format!(
-                "TemplateArn must begin with {} and end with /V1, and is {}.",
-                prefix(partition),
+                "TemplateArn must begin with {prefix} and end with /V1, and is {}.",
                 shown(arn)
             )));
         };
-        let like =
-            || FAMILIES.iter().filter(|family| name.starts_with(family.name)).flat_map(Family::templates);
-        like().find(|template| template.to_string() == name).ok_or_else(|| {
-            let mut others: Vec<_> = like().map(|template| template.to_string()).collect();
-            if others.is_empty() {
-                others = FAMILIES
-                    .iter()
-                    .flat_map(|family| family.templates().take(1))
-                    .map(|one| one.to_string())
-                    .collect();
-            }
-            PkiError::InvalidArgs(format!(
-                "TemplateArn names the template {}, which doesn't exist: use one such as {}.",
-                shown(name),
-                others.join(", ")
-            ))
-        })
+
+        templates_like(name)
+            .find(|template| template.to_string() == name)
+            .ok_or_else(|| unknown_template(name))
     }
 
-    /// Returns its ARN in a partition.
+    /// Returns the template's ARN in the given partition.
     pub fn arn(self, partition: &str) -> String {
-        format!("{}{self}/V1", prefix(partition))
+        format!("{}{self}/V1", arn_prefix(partition))
     }
 
-    /// Returns whether it's for a root's own certificate.
+    /// Returns whether the template issues a root CA's own certificate.
     pub fn is_root(self) -> bool {
         self.family.role == Root
     }
 
-    /// Returns whether a policy can allow it to other accounts.
+    /// Returns whether a CA's resource policy can make the template available to other accounts.
     pub fn is_for_other_accounts(self) -> bool {
         FOR_OTHER_ACCOUNTS.contains(&self.to_string().as_str())
     }
@@ -156,15 +147,17 @@ impl Template {
         matches!(self.variety, Csr | ApiAndCsr)
     }
 
-    /// Returns whether its ExtendedKeyUsage is critical.
+    /// Returns whether the template marks ExtendedKeyUsage as critical.
     pub(crate) fn has_critical_purposes(self) -> bool {
-        matches!(self.family.purposes, [Code | Ocsp])
+        matches!(self.family.purposes, [CodeSigning | OcspSigning])
     }
 
-    /// Returns whether a certificate can name a CRL. Nobody can revoke a root, but mobile driving licences
-    /// (ISO/IEC 18013-5) want the extension, and AWS has the blank templates for them.
+    /// Returns whether the certificate may have the CRLDistributionPoints extension.
+    ///
+    /// A root can't be revoked, so root templates normally exclude the extension. AWS's blank root templates
+    /// allow it, because mobile driver's licenses (ISO/IEC 18013-5) require it.
     pub(crate) fn can_name_crl(self) -> bool {
-        !self.is_root() || self.family.uses.is_empty()
+        !self.is_root() || self.family.key_usages.is_empty()
     }
 }
 
@@ -174,7 +167,7 @@ impl Default for Template {
     }
 }
 
-/// Its name, such as `SubordinateCACertificate_PathLen0_APIPassthrough`.
+/// Formats the template's name, such as `SubordinateCACertificate_PathLen0_APIPassthrough`.
 impl fmt::Display for Template {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(self.family.name)?;
@@ -198,6 +191,27 @@ impl Family {
     }
 }
 
-fn prefix(partition: &str) -> String {
+/// Returns the templates of each family whose name is a prefix of `name`.
+fn templates_like(name: &str) -> impl Iterator<Item = Template> {
+    FAMILIES.iter().filter(move |family| name.starts_with(family.name)).flat_map(Family::templates)
+}
+
+/// Returns the error for an unknown template name. The message suggests similar templates, or else one
+/// template of each family.
+fn unknown_template(name: &str) -> PkiError {
+    let mut suggestions: Vec<_> = templates_like(name).collect();
+    if suggestions.is_empty() {
+        suggestions = FAMILIES.iter().filter_map(|family| family.templates().next()).collect();
+    }
+
+    let suggestions: Vec<_> = suggestions.iter().map(Template::to_string).collect();
+    PkiError::InvalidArgs(format!(
+        "TemplateArn names the template {}, which doesn't exist: use one such as {}.",
+        shown(name),
+        suggestions.join(", ")
+    ))
+}
+
+fn arn_prefix(partition: &str) -> String {
     format!("arn:{partition}:acm-pca:::template/")
 }

@@ -1,4 +1,5 @@
-//! Objects that wait for the signature of a cluster.
+//! The step between building an object and signing it: what the cluster must sign, and how the signature is
+//! attached.
 
 use der::asn1::BitStringRef;
 use der::{AnyRef, Decode, Encode};
@@ -17,43 +18,40 @@ use crate::{PkiError, Result, ocsp};
 pub struct Unsigned {
     content: Vec<u8>,
     signing: Signing,
-    /// The digest of the content, or its mu.
+    /// The digest of the content, or for ML-DSA the message representative mu.
     representative: Vec<u8>,
     is_ocsp: bool,
 }
 
-/// What a node must sign. The data is short even for a long CRL.
+/// The input of a signing request to a cluster. The data is short even for a large CRL.
 #[derive(Debug, Clone)]
 pub struct ToSign {
-    /// The mechanism.
+    /// The PKCS#11 mechanism to sign with.
     pub mechanism: Mechanism,
-    /// A digest, or the mu of ML-DSA.
+    /// A digest, or for ML-DSA the message representative mu.
     pub data: Vec<u8>,
-    /// Whether the data takes the place of the digest that the mechanism computes.
+    /// Whether `data` is already a digest, so that the mechanism must skip its own hashing.
     pub digested: bool,
 }
 
 impl Unsigned {
-    /// `signer` is the SubjectPublicKeyInfo of the key that will sign.
+    /// Encodes `content` and prepares it for signing. `signer` is the SubjectPublicKeyInfo of the signing
+    /// key.
     pub(crate) fn new(content: &impl Encode, signing: Signing, signer: &[u8]) -> Result<Self> {
         let content = content.to_der()?;
         let representative = match signing.digest {
             Some((_, hash)) => digest(hash, &[&content]),
-            None => {
-                // FIPS 204, algorithms 2 and 7, with an empty context.
-                let key_hash = shake(&[SubjectPublicKeyInfo::from_der(signer)?.key.raw_bytes()]);
-                shake(&[&key_hash, &[0, 0], &content]).to_vec()
-            }
+            None => ml_dsa_mu(&content, &SubjectPublicKeyInfo::from_der(signer)?).to_vec(),
         };
         Ok(Self { content, signing, representative, is_ocsp: false })
     }
 
-    /// Makes [`Self::finish`] return an OCSPResponse around the signed object.
+    /// Makes [`Self::finish`] wrap the signed object in an OCSPResponse.
     pub(crate) fn in_ocsp_response(self) -> Self {
         Self { is_ocsp: true, ..self }
     }
 
-    /// Returns what the authority's key must sign.
+    /// Returns what the CA's key must sign.
     pub fn to_sign(&self) -> ToSign {
         ToSign {
             mechanism: self.signing.mechanism.clone(),
@@ -62,10 +60,10 @@ impl Unsigned {
         }
     }
 
-    /// Adds a signature in the format of PKCS#11, and returns the object in DER.
+    /// Attaches a signature in PKCS#11 format, and returns the signed object in DER.
     ///
     /// # Errors
-    /// `Internal`.
+    /// Returns [`PkiError::Internal`] if the signature is malformed.
     pub fn finish(self, signature: &[u8]) -> Result<Vec<u8>> {
         let signature = match self.signing.digest {
             Some((Scheme::Ecdsa, _)) => ecdsa_der(signature).ok_or_else(|| {
@@ -73,20 +71,29 @@ impl Unsigned {
             })?,
             _ => signature.to_vec(),
         };
+
         let signed = Signed {
             content: AnyRef::from_der(&self.content)?,
             algorithm: self.signing.identifier,
             signature: BitStringRef::from_bytes(&signature)?,
         };
-        Ok(if self.is_ocsp { ocsp::response(signed.to_der()?)? } else { signed.to_der()? })
+        let der = signed.to_der()?;
+        Ok(if self.is_ocsp { ocsp::successful_response(der)? } else { der })
     }
 }
 
-fn shake(parts: &[&[u8]]) -> [u8; 64] {
+/// Computes the message representative of ML-DSA for an empty context (FIPS 204, algorithms 2 and 7).
+fn ml_dsa_mu(message: &[u8], signer: &SubjectPublicKeyInfo) -> [u8; 64] {
+    let key_hash = shake256(&[signer.key.raw_bytes()]);
+    shake256(&[&key_hash, &[0, 0], message])
+}
+
+fn shake256(parts: &[&[u8]]) -> [u8; 64] {
     let mut sponge = Shake256::default();
     for part in parts {
         sponge.update(part);
     }
+
     let mut result = [0; 64];
     sponge.finalize_xof_into(&mut result);
     result

@@ -1,4 +1,4 @@
-//! The uses of a key: the extensions KeyUsage and ExtendedKeyUsage (RFC 5280 sections 4.2.1.3 and 4.2.1.12).
+//! The KeyUsage and ExtendedKeyUsage extensions (RFC 5280 sections 4.2.1.3 and 4.2.1.12).
 
 use der::flagset::FlagSet;
 use strongroom_aws::choices;
@@ -9,7 +9,7 @@ use crate::oid::{self, Oid};
 use crate::subject::optional_members;
 
 optional_members! {
-    /// The uses of a key.
+    /// The flags of the KeyUsage extension, as the API represents them.
     KeyUsage {
         digital_signature: bool,
         non_repudiation: bool,
@@ -27,38 +27,39 @@ optional_members! {
 choices! {
     /// An extended key usage that has a name in the API.
     Purpose {
-        Server = "SERVER_AUTH",
-        Client = "CLIENT_AUTH",
-        Code = "CODE_SIGNING",
-        Email = "EMAIL_PROTECTION",
-        TimeStamps = "TIME_STAMPING",
-        Ocsp = "OCSP_SIGNING",
-        SmartCard = "SMART_CARD_LOGIN",
-        Documents = "DOCUMENT_SIGNING",
-        Transparency = "CERTIFICATE_TRANSPARENCY",
+        ServerAuth = "SERVER_AUTH",
+        ClientAuth = "CLIENT_AUTH",
+        CodeSigning = "CODE_SIGNING",
+        EmailProtection = "EMAIL_PROTECTION",
+        TimeStamping = "TIME_STAMPING",
+        OcspSigning = "OCSP_SIGNING",
+        SmartCardLogin = "SMART_CARD_LOGIN",
+        DocumentSigning = "DOCUMENT_SIGNING",
+        CertificateTransparency = "CERTIFICATE_TRANSPARENCY",
     }
 }
 
 impl Purpose {
     pub(crate) fn oid(self) -> Oid {
         match self {
-            Self::Server => oid::known!("1.3.6.1.5.5.7.3.1"),
-            Self::Client => oid::known!("1.3.6.1.5.5.7.3.2"),
-            Self::Code => oid::known!("1.3.6.1.5.5.7.3.3"),
-            Self::Email => oid::known!("1.3.6.1.5.5.7.3.4"),
-            Self::TimeStamps => oid::known!("1.3.6.1.5.5.7.3.8"),
-            Self::Ocsp => oid::known!("1.3.6.1.5.5.7.3.9"),
-            Self::SmartCard => oid::known!("1.3.6.1.4.1.311.20.2.2"),
-            Self::Documents => oid::known!("1.3.6.1.4.1.311.10.3.12"),
-            Self::Transparency => oid::known!("1.3.6.1.4.1.11129.2.4.4"),
+            Self::ServerAuth => oid::known!("1.3.6.1.5.5.7.3.1"),
+            Self::ClientAuth => oid::known!("1.3.6.1.5.5.7.3.2"),
+            Self::CodeSigning => oid::known!("1.3.6.1.5.5.7.3.3"),
+            Self::EmailProtection => oid::known!("1.3.6.1.5.5.7.3.4"),
+            Self::TimeStamping => oid::known!("1.3.6.1.5.5.7.3.8"),
+            Self::OcspSigning => oid::known!("1.3.6.1.5.5.7.3.9"),
+            Self::SmartCardLogin => oid::known!("1.3.6.1.4.1.311.20.2.2"),
+            Self::DocumentSigning => oid::known!("1.3.6.1.4.1.311.10.3.12"),
+            Self::CertificateTransparency => oid::known!("1.3.6.1.4.1.11129.2.4.4"),
         }
     }
 }
 
 impl KeyUsage {
-    /// Returns `None` if no use is set, because the extension can't be empty (RFC 5280 section 4.2.1.3).
-    pub(crate) fn extension(&self) -> Option<der::Result<Extension>> {
-        let given = [
+    /// Encodes the extension. Returns `None` if no flag is set, because the extension must not be empty (RFC
+    /// 5280 section 4.2.1.3).
+    pub(crate) fn extension(&self) -> der::Result<Option<Extension>> {
+        let flags = [
             (self.digital_signature, KeyUsages::DigitalSignature),
             (self.non_repudiation, KeyUsages::NonRepudiation),
             (self.key_encipherment, KeyUsages::KeyEncipherment),
@@ -69,14 +70,18 @@ impl KeyUsage {
             (self.encipher_only, KeyUsages::EncipherOnly),
             (self.decipher_only, KeyUsages::DecipherOnly),
         ];
-        let uses: Vec<_> =
-            given.into_iter().filter(|(is_set, _)| *is_set == Some(true)).map(|row| row.1).collect();
-        (!uses.is_empty()).then(|| key_usage(&uses))
+        let usages: Vec<_> =
+            flags.into_iter().filter(|(flag, _)| *flag == Some(true)).map(|(_, usage)| usage).collect();
+
+        if usages.is_empty() {
+            return Ok(None);
+        }
+        key_usage(&usages).map(Some)
     }
 }
 
-/// Creates the extension KeyUsage, which is critical.
-pub(crate) fn key_usage(uses: &[KeyUsages]) -> der::Result<Extension> {
-    let all = uses.iter().fold(FlagSet::<KeyUsages>::default(), |all, one| all | *one);
-    Extension::new(oid::KEY_USAGE, true, &all)
+/// Creates a critical KeyUsage extension.
+pub(crate) fn key_usage(usages: &[KeyUsages]) -> der::Result<Extension> {
+    let flags = usages.iter().fold(FlagSet::<KeyUsages>::default(), |flags, usage| flags | *usage);
+    Extension::new(oid::KEY_USAGE, true, &flags)
 }

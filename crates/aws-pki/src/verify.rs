@@ -4,76 +4,91 @@ use der::Encode;
 use strongroom_crypto::x509::{SignatureAlgorithm, SignatureScheme as Scheme, ecdsa_numbers};
 use strongroom_crypto::{Input, Key, from_public_key_info, verify};
 use strongroom_model::{Hash, Mechanism, MechanismType, ObjectClass, Params};
+use thiserror::Error;
 
-use crate::algorithms::hash_named;
+use crate::algorithms::hash_from_oid;
 use crate::asn1::{AlgorithmIdentifier, RsassaPssParams, Signed, SubjectPublicKeyInfo};
-use crate::oid;
+use crate::oid::{self, Oid};
 
-/// Why a signature isn't accepted.
-#[derive(Debug)]
-pub(crate) enum Unverified {
-    /// The key or the algorithm is unknown or damaged. The text continues a sentence that begins with the
-    /// name of the signed object.
-    Unsupported(String),
-    /// Another key has signed, or the content has changed.
-    Wrong,
+/// Why a signature isn't accepted. The message completes a sentence whose subject is the signed object.
+#[derive(Debug, Error)]
+pub(crate) enum SignatureError {
+    #[error(
+        "is signed with an algorithm that Strongroom doesn't accept ({0}): sign it with RSA or ECDSA and \
+         SHA-256, with EdDSA or with ML-DSA"
+    )]
+    UnsupportedAlgorithm(Oid),
+    #[error("is signed by a key that Strongroom can't use ({}): use an RSA, EC, EdDSA or ML-DSA key", .0.message)]
+    UnusableKey(strongroom_model::Error),
+    /// Another key made the signature, or the content has changed since it was signed.
+    #[error("has a signature that doesn't verify")]
+    Mismatch,
 }
 
-/// Checks that a key has signed an object.
-pub(crate) fn check(signed: &Signed<'_>, signer: &SubjectPublicKeyInfo) -> Result<(), Unverified> {
-    let (scheme, mechanism) = mechanism(&signed.algorithm).ok_or_else(|| {
-        Unverified::Unsupported(format!(
-            "is signed with an algorithm that Strongroom doesn't accept ({}): sign it with RSA or ECDSA and \
-             SHA-256, with EdDSA or with ML-DSA",
-            signed.algorithm.oid
-        ))
-    })?;
-    // This comes first, because the checks of some other keys take long.
+/// Checks that `signer` is the key that has signed an object.
+pub(crate) fn verify_signature(
+    signed: &Signed<'_>,
+    signer: &SubjectPublicKeyInfo,
+) -> Result<(), SignatureError> {
+    let (scheme, mechanism) = mechanism_for(&signed.algorithm)
+        .ok_or_else(|| SignatureError::UnsupportedAlgorithm(signed.algorithm.oid.clone()))?;
+
+    // Compare the key's type with the algorithm before loading the key, because validating some types of keys
+    // is slow.
     let key_algorithm = &signer.algorithm.oid;
-    let suits_key = match scheme {
+    let is_matching_key_type = match scheme {
         Some(Scheme::Pkcs1) => *key_algorithm == oid::RSA,
         Some(Scheme::Pss) => [oid::RSA, oid::PSS].contains(key_algorithm),
         Some(Scheme::Ecdsa) => *key_algorithm == oid::EC,
         None => *key_algorithm == signed.algorithm.oid,
     };
-    let signature = signed.signature.as_bytes().filter(|_| suits_key).ok_or(Unverified::Wrong)?;
-    let (key_type, attributes) = from_public_key_info(&for_any_use(signer)).map_err(unusable)?;
-    let key = Key::from_attributes(ObjectClass::PublicKey, key_type, &attributes).map_err(unusable)?;
+    if !is_matching_key_type {
+        return Err(SignatureError::Mismatch);
+    }
+
+    let signature = signed.signature.as_bytes().ok_or(SignatureError::Mismatch)?;
+    let key = load_key(signer).map_err(SignatureError::UnusableKey)?;
     let signature = match &key {
-        Key::EcPublic(key) => ecdsa_numbers(signature, key.curve().bits).ok_or(Unverified::Wrong)?.to_vec(),
+        Key::EcPublic(key) => {
+            ecdsa_numbers(signature, key.curve().bits).ok_or(SignatureError::Mismatch)?.to_vec()
+        }
         _ => signature.to_vec(),
     };
-    let content = signed.content.to_der().map_err(|_| Unverified::Wrong)?;
-    verify(&key, &mechanism, Input::Message(&content), &signature).map_err(|_| Unverified::Wrong)
+
+    let content = signed.content.to_der().map_err(|_| SignatureError::Mismatch)?;
+    verify(&key, &mechanism, Input::Message(&content), &signature).map_err(|_| SignatureError::Mismatch)
 }
 
-/// Encodes a key. An RSA key that is only for PSS (RFC 4055 section 1.2) becomes an ordinary one.
-fn for_any_use(key: &SubjectPublicKeyInfo) -> Vec<u8> {
-    let encoded = if key.algorithm.oid == oid::PSS {
-        SubjectPublicKeyInfo {
-            algorithm: AlgorithmIdentifier { oid: oid::RSA, parameters: None },
-            key: key.key.clone(),
-        }
-        .to_der()
+/// Loads a public key. An RSA key that is restricted to PSS (RFC 4055 section 1.2) is loaded as a plain RSA
+/// key.
+fn load_key(info: &SubjectPublicKeyInfo) -> strongroom_model::Result<Key> {
+    let der = if info.algorithm.oid == oid::PSS {
+        let algorithm = AlgorithmIdentifier { oid: oid::RSA, parameters: None };
+        SubjectPublicKeyInfo { algorithm, key: info.key.clone() }.to_der()
     } else {
-        key.to_der()
+        info.to_der()
     };
-    encoded.unwrap_or_default()
+
+    let (key_type, attributes) = from_public_key_info(&der.unwrap_or_default())?;
+    Key::from_attributes(ObjectClass::PublicKey, key_type, &attributes)
 }
 
-/// Returns the mechanism of an algorithm, and its scheme if it signs a digest. AWS documents no minimum
-/// strength for CSRs and imported chains, so those can have SHA-1.
-fn mechanism(algorithm: &AlgorithmIdentifier) -> Option<(Option<Scheme>, Mechanism)> {
+/// Returns the mechanism that verifies a signature algorithm, and the algorithm's scheme if it signs a
+/// digest. SHA-1 is accepted, because AWS documents no minimum strength for CSRs and imported chains.
+fn mechanism_for(algorithm: &AlgorithmIdentifier) -> Option<(Option<Scheme>, Mechanism)> {
     if algorithm.oid == oid::PSS {
-        return Some((Some(Scheme::Pss), pss(&algorithm.parameters.as_ref()?.decode_as().ok()?)?));
+        let parameters = algorithm.parameters.as_ref()?.decode_as().ok()?;
+        return Some((Some(Scheme::Pss), pss_mechanism(&parameters)?));
     }
-    if !algorithm.is_plain() {
+    if !algorithm.has_no_parameters() {
         return None;
     }
+
     if let Some(known) = SignatureAlgorithm::with_oid(&algorithm.oid.0) {
         return Some((Some(known.scheme), Mechanism::plain(known.mechanism)));
     }
-    // 1.3.101.N (RFC 8410), and 2.16.840.1.101.3.4.3.N (RFC 9881, RFC 9909).
+
+    // The patterns are the DER of 1.3.101.N (RFC 8410) and of 2.16.840.1.101.3.4.3.N (RFC 9881, RFC 9909).
     let kind = match *algorithm.oid.0 {
         [0x2b, 101, 112 | 113] => MechanismType::EDDSA,
         [0x60, 0x86, 0x48, 1, 101, 3, 4, 3, 17..=19] => MechanismType::ML_DSA,
@@ -83,24 +98,24 @@ fn mechanism(algorithm: &AlgorithmIdentifier) -> Option<(Option<Scheme>, Mechani
     Some((None, Mechanism::plain(kind)))
 }
 
-/// The defaults are those of RFC 4055 section 3.1.
-fn pss(parameters: &RsassaPssParams) -> Option<Mechanism> {
-    let hash = parameters.hash.as_ref().map_or(Some(Hash::Sha1), |hash| hash_named(&hash.oid))?;
+/// Converts PSS parameters to a mechanism. Absent parameters get the defaults of RFC 4055 section 3.1.
+fn pss_mechanism(parameters: &RsassaPssParams) -> Option<Mechanism> {
+    if parameters.trailer.is_some_and(|trailer| trailer != 1) {
+        return None;
+    }
+
+    let hash = match &parameters.hash {
+        None => Hash::Sha1,
+        Some(hash) => hash_from_oid(&hash.oid)?,
+    };
     let mgf = match &parameters.mask {
         None => Hash::Sha1,
         Some(mask) if mask.oid == oid::MGF1 => {
-            hash_named(&mask.parameters.as_ref()?.decode_as::<AlgorithmIdentifier>().ok()?.oid)?
+            hash_from_oid(&mask.parameters.as_ref()?.decode_as::<AlgorithmIdentifier>().ok()?.oid)?
         }
         Some(_) => return None,
     };
-    let kind = SignatureAlgorithm::of(Scheme::Pss, hash)?.mechanism;
-    let params = Params::Pss { hash, mgf, salt: parameters.salt.unwrap_or(20) };
-    parameters.trailer.is_none_or(|trailer| trailer == 1).then_some(Mechanism { kind, params })
-}
 
-fn unusable(error: strongroom_model::Error) -> Unverified {
-    Unverified::Unsupported(format!(
-        "is signed by a key that Strongroom can't use ({}): use an RSA, EC, EdDSA or ML-DSA key",
-        error.message
-    ))
+    let kind = SignatureAlgorithm::of(Scheme::Pss, hash)?.mechanism;
+    Some(Mechanism { kind, params: Params::Pss { hash, mgf, salt: parameters.salt.unwrap_or(20) } })
 }

@@ -1,73 +1,70 @@
-//! Parses resource policies, and evaluates them.
+//! The resource policy that shares a backup with other accounts.
+//!
+//! [`strongroom_aws::policy`] parses principals and evaluates statements. This module adds CloudHSM's
+//! restrictions: a policy can only allow CloudHSM actions to whole accounts.
 
-use serde::Deserialize;
+mod schema;
+#[cfg(test)]
+mod tests;
+
 use serde_json::Value;
-use strongroom_aws::policy::{OneOrMore, Principal, matches};
-use strongroom_aws::{AccountId, Caller, Exception, Region};
+use strongroom_aws::policy::{self as iam, AccessRequest, Decision, OneOrMore, Principal};
+use strongroom_aws::{Caller, Exception, Region};
 
 use crate::errors;
 
-/// Something that a policy can allow other accounts.
+/// The resource policy of a backup.
+#[derive(Debug)]
+pub(super) struct Policy(iam::Policy);
+
+/// An action on a backup that a policy can allow to other accounts.
 pub(super) enum SharedAction {
     /// Listing the backup.
     Describe,
-    /// Creating a cluster from it.
+    /// Creating a cluster from the backup.
     Restore,
 }
 
-/// A resource policy.
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "PascalCase", deny_unknown_fields)]
-pub(super) struct Policy {
-    #[serde(default, rename = "Version")]
-    _version: Option<String>,
-    #[serde(default, rename = "Id")]
-    _id: Option<String>,
-    statement: OneOrMore<Statement>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "PascalCase", deny_unknown_fields)]
-struct Statement {
-    #[serde(default, rename = "Sid")]
-    _sid: Option<String>,
-    effect: String,
-    principal: Value,
-    action: OneOrMore<String>,
-    #[serde(default)]
-    resource: Option<OneOrMore<String>>,
-}
-
 impl SharedAction {
-    /// Returns the names of the action, in lower case. AWS's guide and its API have different names for
-    /// creating a cluster.
+    /// Returns the IAM actions of which a policy must allow at least one. AWS's user guide and its API use
+    /// different names for creating a cluster from a backup.
     fn names(&self) -> &'static [&'static str] {
         match self {
-            Self::Describe => &["cloudhsm:describebackups"],
-            Self::Restore => &["cloudhsm:createcluster", "cloudhsm:restorebackup"],
+            Self::Describe => &["cloudhsm:DescribeBackups"],
+            Self::Restore => &["cloudhsm:CreateCluster", "cloudhsm:RestoreBackup"],
         }
     }
 }
 
 impl Policy {
-    /// Parses the policy of a backup in a region. Rejects one that does anything else than allow actions to
-    /// accounts.
+    /// Parses the policy of a backup in `region`, and checks CloudHSM's restrictions.
     pub(super) fn read(text: &str, region: &Region) -> Result<Self, Exception> {
-        let policy: Self = serde_json::from_str(text)
+        let document: schema::Policy = serde_json::from_str(text)
             .map_err(|error| errors::invalid(format!("the policy can't be read: {error}")))?;
-        if policy.statement.all().is_empty() {
+        let statements = document.statement.into_vec();
+        if statements.is_empty() {
             return Err(errors::invalid("the policy has no Statement: add one with what it allows"));
         }
-        for statement in policy.statement.all() {
-            statement.check(region)?;
+
+        let mut policy = iam::Policy::default();
+        for statement in statements {
+            check_effect(&statement.effect)?;
+            let principals = account_principals(&statement.principal, region)?;
+            let actions = statement.action.into_vec();
+            check_actions(&actions)?;
+
+            // In CloudHSM, unlike in KMS, a statement without `Resource` applies to the policy's own
+            // resource.
+            let resources = statement.resource.map_or_else(|| vec!["*".to_owned()], OneOrMore::into_vec);
+            policy.add_allow_statement(principals, actions, resources);
         }
-        Ok(policy)
+        Ok(Self(policy))
     }
 
-    /// Rejects a new policy with a principal that AWS refuses in the region.
+    /// Checks that AWS would accept every principal in a new policy in `region`. [`Self::read`] skips this
+    /// check, because a stored policy can contain principals that a new policy can't.
     pub(super) fn check_principals(&self, region: &Region) -> Result<(), Exception> {
-        let mut principals = self.statement.all().iter().flat_map(|statement| statement.principals(region));
-        match principals.find_map(|principal| principal.violation(region)) {
+        match self.0.invalid_principal(region) {
             None => Ok(()),
             Some(violation) => {
                 Err(errors::invalid(format!("the policy has an invalid Principal: {violation}")))
@@ -75,75 +72,53 @@ impl Policy {
         }
     }
 
-    /// Returns whether the policy allows the caller's account an action on the resource with this ARN.
+    /// Returns whether the policy allows the caller's account to perform an action on the backup with this
+    /// ARN.
     pub(super) fn allows(&self, caller: &Caller, action: &SharedAction, arn: &str) -> bool {
-        self.statement.all().iter().any(|statement| {
-            statement.is_of(arn)
-                && statement
-                    .principals(&caller.region)
-                    .iter()
-                    .any(|principal| is_of(principal, &caller.account))
-                && statement.action.all().iter().any(|pattern| {
-                    action.names().iter().any(|name| matches(&pattern.to_ascii_lowercase(), name))
-                })
+        // Backups are shared with whole accounts. A caller without an identity matches a statement for any
+        // user or role of its account.
+        let account = Caller::new(caller.account.clone(), caller.region.clone(), "");
+
+        action.names().iter().any(|action| {
+            let request = AccessRequest { caller: &account, action, resource: arn, facts: &|_| None };
+            self.0.decide(&request) == Decision::Allowed
         })
     }
 }
 
-impl Statement {
-    fn check(&self, region: &Region) -> Result<(), Exception> {
-        if self.effect != "Allow" {
-            return Err(errors::invalid(format!(
-                "the policy has Effect {:?}: use Allow, the only possible one",
-                self.effect
-            )));
-        }
-        if self.principals(region).is_empty() {
-            return Err(errors::invalid(
-                "the policy's Principal must select accounts: use \"*\", or {\"AWS\": ...} with account numbers or IAM ARNs",
-            ));
-        }
-        let foreign = self.action.all().iter().find(|action| {
-            let action = action.to_ascii_lowercase();
-            action != "*" && !action.starts_with("cloudhsm:")
-        });
-        if let Some(action) = foreign {
+fn check_effect(effect: &str) -> Result<(), Exception> {
+    if effect != "Allow" {
+        return Err(errors::invalid(format!(
+            "the policy has Effect {effect:?}: use Allow, the only possible one"
+        )));
+    }
+    Ok(())
+}
+
+/// Parses a `Principal` element, which must be `"*"` or list at least one principal under the key `AWS` only.
+fn account_principals(element: &Value, region: &Region) -> Result<Vec<Principal>, Exception> {
+    let has_other_kinds = element.as_object().is_some_and(|kinds| kinds.keys().any(|kind| kind != "AWS"));
+
+    match Principal::read_all(element, region) {
+        Ok(principals) if !principals.is_empty() && !has_other_kinds => Ok(principals),
+        _ => Err(errors::invalid(
+            "the policy's Principal must select accounts: use \"*\", or {\"AWS\": ...} with account numbers or IAM ARNs",
+        )),
+    }
+}
+
+/// Checks that a statement has actions, and that each action is `*` or belongs to CloudHSM.
+fn check_actions(actions: &[String]) -> Result<(), Exception> {
+    if actions.is_empty() {
+        return Err(errors::invalid("the policy's Action is empty: add the actions to allow"));
+    }
+
+    for action in actions {
+        if action != "*" && !action.to_ascii_lowercase().starts_with("cloudhsm:") {
             return Err(errors::invalid(format!(
                 "the policy's Action {action:?} isn't an action of CloudHSM: use one such as cloudhsm:DescribeBackups"
             )));
         }
-        if self.action.all().is_empty() {
-            return Err(errors::invalid("the policy's Action is empty: add the actions to allow"));
-        }
-        Ok(())
     }
-
-    /// Returns the accounts of the statement, or none if one is invalid.
-    fn principals(&self, region: &Region) -> Vec<Principal> {
-        let texts = match &self.principal {
-            Value::Object(kinds) if kinds.len() == 1 => match kinds.get("AWS") {
-                Some(Value::Array(texts)) => texts.iter().collect(),
-                Some(text) => vec![text],
-                None => Vec::new(),
-            },
-            text @ Value::String(_) if text == "*" => vec![text],
-            _ => Vec::new(),
-        };
-        let all: Option<Vec<_>> = texts.iter().map(|text| Principal::read(text.as_str()?, region)).collect();
-        all.unwrap_or_default()
-    }
-
-    fn is_of(&self, arn: &str) -> bool {
-        self.resource
-            .as_ref()
-            .is_none_or(|resource| resource.all().iter().any(|pattern| matches(pattern, arn)))
-    }
+    Ok(())
 }
-
-/// Returns whether a principal includes an account. A user or a role stands for its account.
-fn is_of(principal: &Principal, account: &AccountId) -> bool {
-    *principal == Principal::All || principal.account() == Some(account)
-}
-
-#[cfg(test)]
-mod tests;

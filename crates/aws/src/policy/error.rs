@@ -25,7 +25,7 @@ pub(crate) enum PolicyError {
 
 /// A violation of IAM's grammar for policies.
 #[derive(Debug, Error)]
-pub(crate) enum SyntaxError {
+pub enum SyntaxError {
     /// The text isn't JSON, or an element is missing, unknown or of the wrong type.
     #[error("can't be read: {0}")]
     Json(serde_json::Error),

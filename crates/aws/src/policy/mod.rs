@@ -14,16 +14,16 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::{Caller, Region};
-use error::{PolicyError, SyntaxError};
-use statement::Statement;
+use error::PolicyError;
+use statement::{Selection, Statement};
 
+pub use error::SyntaxError;
 pub use global::GlobalFacts;
 pub use layout::formatted;
-pub use pattern::matches;
 pub use principal::Principal;
 
-/// A parsed resource policy.
-#[derive(Debug)]
+/// A parsed resource policy. The default policy has no statements, and allows nothing.
+#[derive(Debug, Default)]
 pub struct Policy {
     statements: Vec<Statement>,
 }
@@ -79,15 +79,8 @@ pub enum OneOrMore<T> {
 }
 
 impl<T> OneOrMore<T> {
-    /// Returns the values as a slice.
-    pub fn all(&self) -> &[T] {
-        match self {
-            Self::One(value) => std::slice::from_ref(value),
-            Self::More(values) => values,
-        }
-    }
-
-    fn into_vec(self) -> Vec<T> {
+    /// Returns the values as a list, whichever form the policy used.
+    pub fn into_vec(self) -> Vec<T> {
         match self {
             Self::One(value) => vec![value],
             Self::More(values) => values,
@@ -140,6 +133,24 @@ impl Policy {
             statements.push(Statement::parse(element, index + 1, has_variables, region)?);
         }
         Ok(Self { statements })
+    }
+
+    /// Appends an `Allow` statement without conditions, for a service that accepts only part of IAM's
+    /// grammar. `actions` and `resources` are patterns with wildcards.
+    pub fn add_allow_statement(
+        &mut self,
+        principals: Vec<Principal>,
+        actions: Vec<String>,
+        resources: Vec<String>,
+    ) {
+        self.statements.push(Statement {
+            name: (self.statements.len() + 1).to_string(),
+            allows: true,
+            principals: Selection::Only(principals),
+            actions: Selection::Only(actions),
+            resources: Selection::Only(resources),
+            conditions: Vec::new(),
+        });
     }
 
     /// Evaluates the policy for a request. An explicit denial overrides any statement that allows the

@@ -81,7 +81,7 @@ impl Token {
 }
 
 /// Returns whether `text` matches a pattern in which `*` matches any sequence and `?` matches one character.
-pub fn matches(pattern: &str, text: &str) -> bool {
+pub(super) fn matches(pattern: &str, text: &str) -> bool {
     Pattern::new(pattern).matches(text)
 }
 

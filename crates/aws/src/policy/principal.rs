@@ -62,7 +62,11 @@ impl Principal {
     }
 
     /// Parses the `Principal` or `NotPrincipal` element of a statement.
-    pub(super) fn read_all(element: &Value, region: &Region) -> Result<Vec<Self>, SyntaxError> {
+    ///
+    /// # Errors
+    ///
+    /// Returns [`SyntaxError::InvalidPrincipal`] with the first value that names no principal.
+    pub fn read_all(element: &Value, region: &Region) -> Result<Vec<Self>, SyntaxError> {
         let by_kind = match element {
             Value::String(text) if text == "*" => return Ok(vec![Self::All]),
             Value::Object(by_kind) if !by_kind.is_empty() => by_kind,

@@ -68,7 +68,7 @@ fn one_value_is_a_list_of_one() {
     for (json, all) in
         [(r#""a""#, &["a"][..]), (r#"["a"]"#, &["a"]), (r#"["a","b"]"#, &["a", "b"]), ("[]", &[])]
     {
-        assert_eq!(serde_json::from_str::<OneOrMore<String>>(json).unwrap().all(), all, "{json}");
+        assert_eq!(serde_json::from_str::<OneOrMore<String>>(json).unwrap().into_vec(), all, "{json}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! The constraints of the API's model on texts: lengths and patterns, in one table.
+//! The length limits and patterns that the API's model sets for strings.
 
 use strongroom_aws::tags::{TAG_CHARACTERS, TAG_PATTERN};
 use strongroom_aws::{MAX_TEXT, Text, texts};
@@ -37,9 +37,10 @@ texts! {
     TAG_KEY = Text::new(1, 128, Some(TAG_PATTERN), TAG_CHARACTERS);
     TAG_VALUE = Text::new(0, 256, Some(TAG_PATTERN), TAG_CHARACTERS);
     RESOURCE_POLICY = Text::new(1, MAX_TEXT, None, "a policy");
-    /// The texts of a filter, which have no limit in the model.
+    /// A value in a filter. The published model sets no limit for these values.
     FILTER_VALUE = Text::new(0, MAX_TEXT, None, "a text");
-    /// The model has 256, which is too short for the place of a tag with the longest key there may be.
+    /// The published model allows 256 characters, which is too short for a token that contains a tag key of
+    /// maximum length.
     NEXT_TOKEN = Text::new(0, 1024, None, "a token");
 }
 

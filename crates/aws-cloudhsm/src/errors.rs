@@ -1,10 +1,11 @@
-//! The seven exceptions of the API's model. Clients generate their exception classes from the names.
+//! Constructors for the seven exceptions in the API's model. SDKs choose an exception class by the name.
 
 use strongroom_aws::Exception;
 
 use crate::API;
 
-/// Returns the exception for a request with a wrong member, or one that the resource's state doesn't allow.
+/// Returns the exception for a request with an invalid member, or a request that the resource's state
+/// forbids.
 pub fn invalid(message: impl Into<String>) -> Exception {
     API.invalid(message)
 }
@@ -14,7 +15,7 @@ pub fn denied(message: impl Into<String>) -> Exception {
     API.denied(message)
 }
 
-/// Returns the exception for a failure of Strongroom. Clients retry.
+/// Returns the exception for an internal failure. Its status is 500, so SDKs retry the call.
 pub fn internal(message: impl Into<String>) -> Exception {
     API.internal(message)
 }
@@ -34,7 +35,7 @@ pub fn tag(message: impl Into<String>) -> Exception {
     Exception::new(400, "CloudHsmTagException", message)
 }
 
-/// Returns the exception for other mistakes of the caller.
+/// Returns the exception for a client error that no other exception describes.
 pub fn service(message: impl Into<String>) -> Exception {
     Exception::new(400, "CloudHsmServiceException", message)
 }

@@ -1,7 +1,7 @@
-//! The AWS API `cloudhsmv2`: its operations, and the clusters, HSMs and backups behind them.
+//! The AWS CloudHSM API (`cloudhsmv2`), which manages clusters, HSMs and backups.
 //!
-//! [`shapes`] has the inputs and outputs of the 18 operations. [`resources::ResourceManager`] carries them
-//! out, as a [`Service`](strongroom_aws::Service) with the table [`OPERATIONS`].
+//! [`shapes`] has the inputs and outputs of the 18 operations. [`resources::ResourceManager`] implements the
+//! operations, as a [`Service`](strongroom_aws::Service) with the table [`OPERATIONS`].
 
 #![forbid(unsafe_code)]
 
@@ -15,5 +15,5 @@ mod service;
 pub mod shapes;
 
 pub use resources::RECORD_KINDS;
-pub use response::{Output, answer};
+pub use response::{Output, respond};
 pub use service::{API, OPERATIONS, unserved};

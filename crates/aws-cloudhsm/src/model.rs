@@ -1,4 +1,4 @@
-//! The inputs of all operations in the API's published model: members, types and limits, in one table
+//! The input members of every operation, with the types and limits of the API's published model
 //! (<https://github.com/boto/botocore>, botocore/data/cloudhsmv2/2017-04-28/service-2.json).
 
 use strongroom_aws::{Member, Shape, optional, required};
@@ -17,7 +17,7 @@ const RETENTION: Shape = Shape::Structure(&[
     required("Type", Shape::Choice(BackupRetentionType::TEXTS)),
     required("Value", Shape::TextOfNumber(7, 379)),
 ]);
-const ANY: Shape = Shape::Text(&FILTER_VALUE);
+const ANY_TEXT: Shape = Shape::Text(&FILTER_VALUE);
 
 pub(crate) static COPY_BACKUP_TO_REGION: &[Member] = &[
     required("DestinationRegion", Shape::Text(&REGION)),
@@ -41,7 +41,7 @@ pub(crate) static CREATE_HSM: &[Member] = &[
     optional("IpAddress", Shape::Text(&IP_ADDRESS)),
 ];
 
-/// `DeleteBackup` and `RestoreBackup`.
+/// The input of `DeleteBackup` and `RestoreBackup`.
 pub(crate) static ONE_BACKUP: &[Member] = &[required("BackupId", Shape::Text(&BACKUP_ID))];
 
 pub(crate) static DELETE_CLUSTER: &[Member] = &[required("ClusterId", Shape::Text(&CLUSTER_ID))];
@@ -53,8 +53,8 @@ pub(crate) static DELETE_HSM: &[Member] = &[
     optional("EniIp", Shape::Text(&IP_ADDRESS)),
 ];
 
-/// `GetResourcePolicy` and `DeleteResourcePolicy`. The member is optional in the model, but a call without it
-/// has no effect.
+/// The input of `GetResourcePolicy` and `DeleteResourcePolicy`. The published model makes `ResourceArn`
+/// optional, but Strongroom requires it, because a call without an ARN would have no effect.
 pub(crate) static ONE_RESOURCE: &[Member] = &[required("ResourceArn", Shape::Text(&CLOUDHSM_ARN))];
 
 pub(crate) static PUT_RESOURCE_POLICY: &[Member] =
@@ -66,9 +66,9 @@ pub(crate) static DESCRIBE_BACKUPS: &[Member] = &[
     optional(
         "Filters",
         Shape::Filters(&[
-            ("backupIds", ANY),
-            ("sourceBackupIds", ANY),
-            ("clusterIds", ANY),
+            ("backupIds", ANY_TEXT),
+            ("sourceBackupIds", ANY_TEXT),
+            ("clusterIds", ANY_TEXT),
             ("states", Shape::Choice(BackupState::TEXTS)),
             ("neverExpires", Shape::TextOfBoolean),
         ]),
@@ -81,8 +81,8 @@ pub(crate) static DESCRIBE_CLUSTERS: &[Member] = &[
     optional(
         "Filters",
         Shape::Filters(&[
-            ("clusterIds", ANY),
-            ("vpcIds", ANY),
+            ("clusterIds", ANY_TEXT),
+            ("vpcIds", ANY_TEXT),
             ("states", Shape::Choice(ClusterState::TEXTS)),
         ]),
     ),

@@ -1,4 +1,4 @@
-//! Converts between `NextToken` and the position of a page's end.
+//! Converts the `NextToken` of a request to the position at which the previous page ended.
 
 use serde_json::Value;
 use strongroom_aws::paging::List;
@@ -7,29 +7,32 @@ use strongroom_aws::{Caller, Exception};
 use crate::errors;
 use crate::shapes::Position;
 
-/// Returns the list that a request asks for: its operation, account, region and filters, without the page.
-pub(crate) fn list_of(operation: &str, caller: &Caller, request: &Value) -> List {
-    let mut request = request.clone();
-    if let Value::Object(members) = &mut request {
+/// Returns the identity of the list that a request pages through. The identity consists of the operation, the
+/// account, the region, and all members other than those that select the page.
+pub(crate) fn requested_list(operation: &str, caller: &Caller, input: &Value) -> List {
+    let mut input = input.clone();
+    if let Value::Object(members) = &mut input {
         members.remove("NextToken");
         members.remove("MaxResults");
     }
-    List(format!("{operation}\n{}\n{}\n{request}", caller.account, caller.region))
+
+    List(format!("{operation}\n{}\n{}\n{input}", caller.account, caller.region))
 }
 
-/// Replaces the token in a request by its position.
-pub(crate) fn open_token(list: &List, request: &mut Value) -> Result<(), Exception> {
-    let Some(token) = request.get_mut("NextToken") else { return Ok(()) };
-    let position =
-        list.key(token.as_str().unwrap_or_default()).ok().filter(|key| key.parse::<Position>().is_ok());
-    let position = position.ok_or_else(|| {
-        errors::invalid(
+/// Replaces the `NextToken` in an input with the text of the [`Position`] that the token contains.
+pub(crate) fn replace_with_position(list: &List, input: &mut Value) -> Result<(), Exception> {
+    let Some(token) = input.get_mut("NextToken") else { return Ok(()) };
+
+    match list.key(token.as_str().unwrap_or_default()) {
+        Ok(position) if position.parse::<Position>().is_ok() => {
+            *token = Value::String(position);
+            Ok(())
+        }
+        _ => Err(errors::invalid(
             "NextToken belongs to another request. Request the first page without it, and don't change Filters or the \
              order between pages.",
-        )
-    })?;
-    *token = Value::String(position);
-    Ok(())
+        )),
+    }
 }
 
 #[cfg(test)]
@@ -43,7 +46,7 @@ mod tests {
     #[test]
     fn the_longest_key_has_a_token() {
         let caller = Caller::new("123456789012".parse().unwrap(), "us-east-1".parse().unwrap(), "");
-        let list = list_of("ListTags", &caller, &json!({"ResourceId": "x", "MaxResults": 1}));
+        let list = requested_list("ListTags", &caller, &json!({"ResourceId": "x", "MaxResults": 1}));
         for id in ["a".to_owned(), "\u{10330}".repeat(128)] {
             let position = Position { created: Timestamp::from_millis(-1), id };
             let token = list.token(&String::from(position.clone()));

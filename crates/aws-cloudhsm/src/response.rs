@@ -1,6 +1,7 @@
-//! Decodes the input of an operation, and encodes its output.
+//! Decodes the input of an operation, and encodes its output as a response.
 //!
-//! Outputs are typed, because a time is a tagged number in CBOR, which a [`Value`] can't hold.
+//! Outputs are serialized directly from their types. They can't pass through a JSON [`Value`], because CBOR
+//! encodes a timestamp as a tagged number, which a `Value` can't represent.
 
 use serde::de::DeserializeOwned;
 use serde::ser::SerializeMap;
@@ -9,18 +10,18 @@ use serde_json::Value;
 use strongroom_aws::{Caller, Exception, Protocol};
 
 use crate::shapes::*;
-use crate::{errors, next_token as tokens};
+use crate::{errors, next_token};
 
-/// What an operation returns.
+/// The result of an operation, which can be written as the members of a response.
 pub trait Output {
-    /// Writes the members of the answer.
+    /// Writes the top-level members of the response, apart from `NextToken`.
     ///
     /// # Errors
     ///
-    /// The encoder's.
+    /// Returns the serializer's error.
     fn write<M: SerializeMap>(&self, members: &mut M) -> Result<(), M::Error>;
 
-    /// Returns the position of the page's end, if there are more pages.
+    /// Returns the position of the page's last item, if the output is a page and more pages follow.
     fn page_end(&self) -> Option<&Position> {
         None
     }
@@ -32,38 +33,41 @@ struct PagedOutput<O> {
     next_token: Option<String>,
 }
 
-/// Calls `method` with the checked input of an operation, and encodes its output.
+/// Calls `method` with the validated input of an operation, and encodes the method's output.
 ///
 /// # Errors
 ///
-/// Those of `method`, and the one for a `NextToken` of another request.
-pub fn answer<I: DeserializeOwned, O: Output>(
+/// Returns the error of `method`. Also fails if `NextToken` belongs to another request.
+pub fn respond<I: DeserializeOwned, O: Output>(
     caller: &Caller,
     operation: &str,
     mut input: Value,
     protocol: Protocol,
     method: impl FnOnce(I) -> Result<O, Exception>,
 ) -> Result<Vec<u8>, Exception> {
-    let list = tokens::list_of(operation, caller, &input);
-    tokens::open_token(&list, &mut input)?;
-    // This fails only if the model and the shapes disagree.
+    let list = next_token::requested_list(operation, caller, &input);
+    next_token::replace_with_position(&list, &mut input)?;
+
+    // The input is validated, so deserializing fails only if the model and the shapes disagree.
     let input = serde_json::from_value(input)
         .map_err(|error| errors::internal(format!("The request can't be read: {error}.")))?;
     let output = method(input)?;
+
     let next_token = output.page_end().map(|position| list.token(&String::from(position.clone())));
     protocol.write(&PagedOutput { output, next_token }).map_err(errors::internal)
 }
 
 impl<O: Output> Serialize for PagedOutput<O> {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let mut members = to.serialize_map(None)?;
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut members = serializer.serialize_map(None)?;
         self.output.write(&mut members)?;
-        optional(&mut members, "NextToken", &self.next_token)?;
+        write_optional(&mut members, "NextToken", &self.next_token)?;
         members.end()
     }
 }
 
-/// Defines outputs that are the only member of their answer, under the name of their type.
+/// Implements [`Output`] for types that are the only member of their response. The member has the type's
+/// name.
 macro_rules! only_member {
     ($($output:ident),+) => {$(
         impl Output for $output {
@@ -76,7 +80,8 @@ macro_rules! only_member {
 
 only_member!(Backup, Cluster, DestinationBackup, Hsm, HsmId);
 
-/// Defines pages by the type of their items, and the name of the list.
+/// Implements [`Output`] for pages. Each entry is an item type, and the name of the member that lists the
+/// items.
 macro_rules! pages {
     ($($item:ident $name:literal),+) => {$(
         impl Output for Page<$item> {
@@ -102,7 +107,7 @@ impl Output for () {
 impl Output for InitializeClusterOutput {
     fn write<M: SerializeMap>(&self, members: &mut M) -> Result<(), M::Error> {
         members.serialize_entry("State", &self.state)?;
-        optional(members, "StateMessage", &self.state_message)
+        write_optional(members, "StateMessage", &self.state_message)
     }
 }
 
@@ -120,10 +125,13 @@ impl Output for PolicyOutput {
 }
 
 /// Writes a member if it has a value.
-fn optional<M: SerializeMap>(
+fn write_optional<M: SerializeMap>(
     members: &mut M,
     name: &str,
     value: &Option<impl Serialize>,
 ) -> Result<(), M::Error> {
-    value.iter().try_for_each(|value| members.serialize_entry(name, value))
+    match value {
+        Some(value) => members.serialize_entry(name, value),
+        None => Ok(()),
+    }
 }

@@ -1,4 +1,4 @@
-//! The API as a service of the server: its names, and the table of operations.
+//! Connects the CloudHSM API to the server: the API's wire names, and the method for each operation.
 
 use std::sync::Arc;
 
@@ -9,9 +9,9 @@ use strongroom_aws::{
 };
 
 use crate::resources::ResourceManager;
-use crate::{Output, answer, model};
+use crate::{Output, model, respond};
 
-/// The names of the API.
+/// The names that identify the CloudHSM API and its common exceptions on the wire.
 pub static API: Api = Api {
     name: "cloudhsmv2",
     target: "BaldrApiService",
@@ -46,7 +46,7 @@ operations! {
     UntagResource untag_resource UNTAG_RESOURCE true,
 }
 
-/// Returns a stand-in for the API, which fails every call with this cause.
+/// Returns a stand-in for the API that fails every call with `cause`, for when the records can't be opened.
 pub fn unserved(cause: String) -> Arc<dyn Service> {
     Arc::new(Unserved::new(&API, OPERATIONS, cause))
 }
@@ -75,10 +75,11 @@ impl Service for ResourceManager {
     }
 }
 
+/// Calls one method of the resource manager, with its input decoded and its output encoded.
 fn invoke<I: DeserializeOwned, O: Output>(
     manager: &ResourceManager,
     (caller, operation, input, protocol): (&Caller, &str, Value, Protocol),
     method: fn(&ResourceManager, &Caller, I) -> Result<O, Exception>,
 ) -> Result<Vec<u8>, Exception> {
-    answer(caller, operation, input, protocol, |input| method(manager, caller, input))
+    respond(caller, operation, input, protocol, |input| method(manager, caller, input))
 }

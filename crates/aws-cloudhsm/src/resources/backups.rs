@@ -1,118 +1,118 @@
-//! DescribeBackups, ModifyBackupAttributes, DeleteBackup and RestoreBackup.
+//! The operations `DescribeBackups`, `ModifyBackupAttributes`, `DeleteBackup` and `RestoreBackup`.
+//!
+//! A backup of the API is a view of an archive in the data plane, combined with the tags in the API's
+//! records.
 
 use std::sync::Arc;
 
-use strongroom_aws::{Caller, Exception};
+use strongroom_aws::{Caller, DAY, Exception};
 use strongroom_model::BackupInfo;
 
+use super::ResourceManager;
+use super::data_plane::{from_unix_seconds, to_unix_seconds};
+use super::pages::{page, page_size, passes_filter};
 use super::policy::SharedAction;
-use super::reconcile::DELETION_WINDOW;
 use super::records::{Kind, Owner, tag_list};
 use super::stored::Resources;
-use super::work::{instant, seconds};
-use super::{ResourceManager, pages};
 use crate::errors;
 use crate::shapes::*;
 
-/// The greatest number of backups in a page, as in the API's model.
-const PAGE: u32 = 50;
+/// The maximum number of backups in a page, as in the API's model.
+const MAX_PAGE_SIZE: u32 = 50;
+/// How long the deletion of a backup can be undone, in seconds (AWS CloudHSM User Guide, "Deleting and
+/// Restoring an AWS CloudHSM Cluster Backup": <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
+pub(super) const DELETION_WINDOW: i64 = 7 * DAY;
 
 impl Resources {
-    /// Returns the owner of a backup, or `None` if the API didn't create its cluster.
-    pub(super) fn owner_of(&self, image: &BackupInfo) -> Option<Owner> {
-        match &image.origin {
+    /// Returns the owner of a backup. Returns `None` for an archive that the API doesn't show: a new
+    /// cluster's seed, or the backup of a cluster that wasn't created through the API.
+    pub(super) fn owner_of(&self, archive: &BackupInfo) -> Option<Owner> {
+        match &archive.origin {
             Some(origin) if origin.seed_of.is_some() => None,
             Some(origin) => {
                 Some(Owner { account: origin.account.parse().ok()?, region: origin.region.parse().ok()? })
             }
-            None => self.clusters.get(&image.cluster).map(|record| record.owner.clone()),
+            None => self.clusters.get(&archive.cluster).map(|record| record.owner.clone()),
         }
     }
 }
 
 impl ResourceManager {
-    /// Lists the caller's backups, or those that are shared with them.
+    /// Lists the caller's own backups, or the backups that other accounts share with the caller.
     pub(crate) fn describe_backups(
         &self,
         caller: &Caller,
         input: DescribeBackupsInput,
     ) -> Result<Page<Backup>, Exception> {
-        self.with(caller, |resources, now| {
-            let me = Owner::of(caller);
-            let is_for_me = |owner: &Owner, image: &BackupInfo| {
-                if input.shared == Some(true) {
-                    self.is_shared(resources, caller, owner, image, now, &SharedAction::Describe)
+        self.with_records(caller, |resources, now| {
+            let requester = Owner::from(caller);
+            let mut backups = Vec::new();
+            for archive in self.plane.images() {
+                let Some(owner) = resources.owner_of(&archive) else { continue };
+                let is_listed = if input.shared == Some(true) {
+                    self.is_shared(resources, caller, &owner, &archive, now, &SharedAction::Describe)
                 } else {
-                    *owner == me
+                    owner == requester
+                };
+
+                if is_listed
+                    && let Some(backup) = self.backup_view(resources, &owner, &archive, now)
+                    && passes_filters(&input.filters, &backup)
+                {
+                    backups.push((list_position(&archive), backup));
                 }
-            };
-            let all = self.plane.images().into_iter().filter_map(|image| {
-                let owner = resources.owner_of(&image)?;
-                if !is_for_me(&owner, &image) {
-                    return None;
-                }
-                // Scripts rely on the order of creation when they use the first or the last backup.
-                let position =
-                    Position { created: created(&image), id: format!("{:016x} {}", image.number, image.id) };
-                Some((position, self.backup_view(resources, &owner, &image, now)?))
-            });
-            let backups = all.filter(|(_, backup)| fits(&input.filters, backup)).collect();
-            let size = pages::size(input.max_results, PAGE);
-            // The API's model doesn't say which order is the default. This is newest first.
+            }
+
+            // The API's model doesn't specify a default order. Strongroom lists the newest backup first.
             let is_ascending = input.sort_ascending == Some(true);
-            let Page { items, next_token } =
-                pages::page(backups, is_ascending, input.next_token.as_ref(), size, |(position, _)| {
-                    position.clone()
-                });
-            Ok(Page { items: items.into_iter().map(|(_, backup)| backup).collect(), next_token })
+            let size = page_size(input.max_results, MAX_PAGE_SIZE);
+            Ok(page(backups, is_ascending, input.next_token.as_ref(), size))
         })
     }
 
-    /// Sets whether a backup expires.
+    /// Sets whether a backup is exempt from the retention policy.
     pub(crate) fn modify_backup_attributes(
         &self,
         caller: &Caller,
         input: ModifyBackupAttributesInput,
     ) -> Result<Backup, Exception> {
-        self.with(caller, |resources, now| {
-            let image = self.own_ready(resources, now, caller, &input.backup_id, "be modified")?;
-            let image = self.plane.keep_image(&image.id, input.never_expires)?;
-            self.shown(resources, caller, &image, now)
+        self.with_records(caller, |resources, now| {
+            let archive = self.own_ready_backup(resources, now, caller, &input.backup_id, "be modified")?;
+            let archive = self.plane.keep_image(&archive.id, input.never_expires)?;
+            self.own_backup_view(resources, caller, &archive, now)
         })
     }
 
-    /// Schedules the deletion of a backup in seven days.
+    /// Schedules a backup for deletion in seven days.
     pub(crate) fn delete_backup(
         &self,
         caller: &Caller,
         input: DeleteBackupInput,
     ) -> Result<Backup, Exception> {
-        self.with(caller, |resources, now| {
-            let image = self.own_ready(resources, now, caller, &input.backup_id, "be deleted")?;
-            let at = seconds(now.plus_seconds(DELETION_WINDOW));
-            let image = self.plane.delete_image(&image.id, at)?;
-            self.shown(resources, caller, &image, now)
+        self.with_records(caller, |resources, now| {
+            let archive = self.own_ready_backup(resources, now, caller, &input.backup_id, "be deleted")?;
+            let delete_at = to_unix_seconds(now.plus_seconds(DELETION_WINDOW));
+            let archive = self.plane.delete_image(&archive.id, delete_at)?;
+            self.own_backup_view(resources, caller, &archive, now)
         })
     }
 
-    /// Cancels the deletion of a backup.
+    /// Cancels the scheduled deletion of a backup.
     pub(crate) fn restore_backup(
         &self,
         caller: &Caller,
         input: RestoreBackupInput,
     ) -> Result<Backup, Exception> {
-        self.with(caller, |resources, now| {
-            let image = self.own_backup(resources, now, caller, &input.backup_id)?;
-            let is = self.backup_state(&image, now);
-            if is != BackupState::PendingDeletion {
-                return Err(wrong_state(&image, is, "be restored", BackupState::PendingDeletion));
-            }
-            let image = self.plane.undelete_image(&image.id)?;
-            self.shown(resources, caller, &image, now)
+        self.with_records(caller, |resources, now| {
+            let archive = self.own_backup(resources, now, caller, &input.backup_id)?;
+            self.require_backup_state(&archive, now, BackupState::PendingDeletion, "be restored")?;
+
+            let archive = self.plane.undelete_image(&archive.id)?;
+            self.own_backup_view(resources, caller, &archive, now)
         })
     }
 
-    /// Returns a backup of the caller.
+    /// Finds one of the caller's backups. A deleted backup isn't found.
     pub(super) fn own_backup(
         &self,
         resources: &Resources,
@@ -120,114 +120,147 @@ impl ResourceManager {
         caller: &Caller,
         id: &BackupId,
     ) -> Result<BackupInfo, Exception> {
-        let me = Owner::of(caller);
-        let own = self.plane.images().into_iter().find(|image| {
-            image.id == id.as_str()
-                && resources.owner_of(image).as_ref() == Some(&me)
-                && self.backup_state(image, now) != BackupState::Deleted
+        let requester = Owner::from(caller);
+        let found = self.plane.images().into_iter().find(|archive| {
+            archive.id == id.as_str()
+                && resources.owner_of(archive).as_ref() == Some(&requester)
+                && self.backup_state(archive, now) != BackupState::Deleted
         });
-        own.map(Arc::unwrap_or_clone).ok_or_else(|| {
+
+        found.map(Arc::unwrap_or_clone).ok_or_else(|| {
             errors::not_found(format!("there is no backup {id} in region {} of your account", caller.region))
         })
     }
 
-    /// Returns a backup of the caller that is `READY`.
-    pub(super) fn own_ready(
+    /// Finds one of the caller's backups, and checks that its state is `READY`. `action` is a phrase for the
+    /// error message, such as "be deleted".
+    pub(super) fn own_ready_backup(
         &self,
         resources: &Resources,
         now: Timestamp,
         caller: &Caller,
         id: &BackupId,
-        what: &str,
+        action: &str,
     ) -> Result<BackupInfo, Exception> {
-        let image = self.own_backup(resources, now, caller, id)?;
-        match self.backup_state(&image, now) {
-            BackupState::Ready => Ok(image),
-            is => Err(wrong_state(&image, is, what, BackupState::Ready)),
+        let archive = self.own_backup(resources, now, caller, id)?;
+        self.require_backup_state(&archive, now, BackupState::Ready, action)?;
+        Ok(archive)
+    }
+
+    /// Returns the state that the API reports for a backup.
+    pub(super) fn backup_state(&self, archive: &BackupInfo, now: Timestamp) -> BackupState {
+        // A copy keeps its source's creation time, so its `CREATE_IN_PROGRESS` starts at the time of copying.
+        let started = match &archive.origin {
+            Some(origin) => from_unix_seconds(origin.copied),
+            None => creation_time(archive),
+        };
+
+        match archive.delete_at {
+            Some(delete_at) if self.clock.confirmed() >= from_unix_seconds(delete_at) => BackupState::Deleted,
+            Some(_) => BackupState::PendingDeletion,
+            None if !self.is_transition_over(self.transition_end(started), now) => {
+                BackupState::CreateInProgress
+            }
+            None => BackupState::Ready,
         }
     }
 
-    /// Deletes an image at once. If that fails, a later sweep deletes it.
-    pub(super) fn drop_image(&self, id: &str, now: Timestamp) {
-        if let Err(error) = self.plane.delete_image(id, seconds(now.min(self.clock.confirmed()))) {
+    /// Deletes an archive without the seven-day window, after the operation that created it has failed. If
+    /// the deletion fails too, a later sweep deletes the archive.
+    pub(super) fn discard_archive(&self, id: &str, now: Timestamp) {
+        if let Err(error) = self.plane.delete_image(id, to_unix_seconds(now.min(self.clock.confirmed()))) {
             tracing::warn!("the unneeded image {id} can't be deleted, retrying: {error}");
         }
     }
 
-    fn shown(
+    fn require_backup_state(
+        &self,
+        archive: &BackupInfo,
+        now: Timestamp,
+        required: BackupState,
+        action: &str,
+    ) -> Result<(), Exception> {
+        let state = self.backup_state(archive, now);
+        if state != required {
+            return Err(errors::invalid(format!(
+                "the backup {} is {state}: it can {action} only in state {required}",
+                archive.id
+            )));
+        }
+        Ok(())
+    }
+
+    /// Returns the API's view of a backup that the caller has just changed.
+    fn own_backup_view(
         &self,
         resources: &Resources,
         caller: &Caller,
-        image: &BackupInfo,
+        archive: &BackupInfo,
         now: Timestamp,
     ) -> Result<Backup, Exception> {
-        self.backup_view(resources, &Owner::of(caller), image, now).ok_or_else(|| {
+        self.backup_view(resources, &Owner::from(caller), archive, now).ok_or_else(|| {
             errors::internal(format!(
                 "the entry of backup {} in the catalog is invalid: see the daemon's log",
-                image.id
+                archive.id
             ))
         })
     }
 
-    /// Returns a backup as the API shows it, or `None` if it's deleted.
+    /// Returns the API's view of a backup, or `None` if the backup is deleted or has an invalid ID.
     fn backup_view(
         &self,
         resources: &Resources,
         owner: &Owner,
-        image: &BackupInfo,
+        archive: &BackupInfo,
         now: Timestamp,
     ) -> Option<Backup> {
-        let state = self.backup_state(image, now);
+        let state = self.backup_state(archive, now);
         if state == BackupState::Deleted {
             return None;
         }
-        let origin = image.origin.as_ref();
-        let kind = image.cloudhsm_options.map(Kind::of);
-        let tags = resources.backups.get(&image.id).map(|notes| tag_list(&notes.tags)).unwrap_or_default();
+
+        let origin = archive.origin.as_ref();
+        let kind = archive.cloudhsm_options.map(Kind::from);
         Some(Backup {
-            backup_id: image.id.parse().ok()?,
-            backup_arn: Some(owner.arn_of_backup(&image.id)),
+            backup_id: archive.id.parse().ok()?,
+            backup_arn: Some(owner.backup_arn(&archive.id)),
             backup_state: state,
-            cluster_id: Some(image.cluster.parse().ok()?),
-            create_timestamp: Some(created(image)),
-            copy_timestamp: origin.map(|origin| instant(origin.copied)),
-            never_expires: Some(never_expires(image)),
+            cluster_id: Some(archive.cluster.parse().ok()?),
+            create_timestamp: Some(creation_time(archive)),
+            copy_timestamp: origin.map(|origin| from_unix_seconds(origin.copied)),
+            never_expires: Some(never_expires(archive)),
             source_region: origin.and_then(|origin| origin.source_region.parse().ok()),
-            source_backup: origin.and(image.source.as_ref()).and_then(|source| source.parse().ok()),
+            source_backup: origin.and(archive.source.as_ref()).and_then(|source| source.parse().ok()),
             source_cluster: origin.and_then(|origin| origin.source_cluster.parse().ok()),
-            delete_timestamp: image.delete_at.map(instant),
-            tag_list: tags,
+            delete_timestamp: archive.delete_at.map(from_unix_seconds),
+            tag_list: tag_list(&resources.backup_tags(&archive.id)),
             hsm_type: kind.map(|kind| kind.hsm),
             mode: kind.map(|kind| kind.mode),
         })
     }
 }
 
-/// Returns when a backup was made. A copy in another region has its source's time.
-pub(super) fn created(image: &BackupInfo) -> Timestamp {
-    Timestamp::from_millis(instant(image.created).millis().saturating_add(image.millis.into()))
+/// Returns when a backup was created. A copy in another region has the creation time of its source.
+pub(super) fn creation_time(archive: &BackupInfo) -> Timestamp {
+    Timestamp::from_millis(from_unix_seconds(archive.created).millis().saturating_add(archive.millis.into()))
 }
 
-/// Returns whether the retention policy ignores a backup. It also ignores a copy that
-/// `strongroom backup copy` made.
-pub(super) fn never_expires(image: &BackupInfo) -> bool {
-    image.never_expires || (image.source.is_some() && image.origin.is_none())
+/// Returns whether a backup is exempt from the retention policy. A copy from `strongroom backup copy` is
+/// always exempt.
+pub(super) fn never_expires(archive: &BackupInfo) -> bool {
+    archive.never_expires || (archive.source.is_some() && archive.origin.is_none())
 }
 
-fn fits(filters: &BackupFilters, backup: &Backup) -> bool {
-    let one_of = |wanted: &Option<Vec<String>>, value: Option<&str>| {
-        wanted.as_ref().is_none_or(|wanted| wanted.iter().any(|one| Some(one.as_str()) == value))
-    };
-    one_of(&filters.backup_ids, Some(backup.backup_id.as_str()))
-        && one_of(&filters.source_backup_ids, backup.source_backup.as_ref().map(BackupId::as_str))
-        && one_of(&filters.cluster_ids, backup.cluster_id.as_ref().map(ClusterId::as_str))
-        && filters.states.as_ref().is_none_or(|states| states.contains(&backup.backup_state))
-        && filters
-            .never_expires
-            .as_ref()
-            .is_none_or(|wanted| wanted.contains(&(backup.never_expires == Some(true))))
+/// Returns a backup's position in the list. The archive's sequence number orders backups with the same
+/// creation time, because scripts that take the first or the last backup rely on the order of creation.
+fn list_position(archive: &BackupInfo) -> Position {
+    Position { created: creation_time(archive), id: format!("{:016x} {}", archive.number, archive.id) }
 }
 
-fn wrong_state(image: &BackupInfo, is: BackupState, what: &str, wanted: BackupState) -> Exception {
-    errors::invalid(format!("the backup {} is {is}: it can {what} only in state {wanted}", image.id))
+fn passes_filters(filters: &BackupFilters, backup: &Backup) -> bool {
+    passes_filter(&filters.backup_ids, Some(backup.backup_id.as_str()))
+        && passes_filter(&filters.source_backup_ids, backup.source_backup.as_ref().map(BackupId::as_str))
+        && passes_filter(&filters.cluster_ids, backup.cluster_id.as_ref().map(ClusterId::as_str))
+        && passes_filter(&filters.states, Some(&backup.backup_state))
+        && passes_filter(&filters.never_expires, Some(&backup.never_expires.unwrap_or(false)))
 }

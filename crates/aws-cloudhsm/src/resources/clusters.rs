@@ -1,114 +1,114 @@
-//! The operations on clusters that exist.
+//! The operations `DescribeClusters`, `InitializeCluster`, `ModifyCluster` and `DeleteCluster`.
 
 use strongroom_aws::{Caller, Exception};
 use strongroom_model::BackupReason;
 
-use super::config::MAX_HSMS_OF_CLUSTER;
+use super::ResourceManager;
+use super::config::MAX_HSMS_PER_CLUSTER;
+use super::pages::{page, page_size, passes_filter};
 use super::reconcile::is_recently_deleted;
 use super::records::{ClusterRecord, Owner};
 use super::stored::{Resources, save_cluster};
-use super::{ResourceManager, pages};
 use crate::errors;
 use crate::shapes::*;
 
-/// The greatest number of clusters in a page, as in the API's model
+/// The maximum number of clusters in a page, as in the API's model
 /// (<https://github.com/boto/botocore>, botocore/data/cloudhsmv2/2017-04-28/service-2.json).
-const PAGE: u32 = 25;
+const MAX_PAGE_SIZE: u32 = 25;
 
 impl Resources {
-    /// Returns a cluster of the caller that isn't deleted.
+    /// Finds one of the caller's clusters. A deleted cluster isn't found.
     pub(super) fn cluster(&self, caller: &Caller, id: &ClusterId) -> Result<&ClusterRecord, Exception> {
-        let own = self
-            .clusters
-            .get(id.as_str())
-            .filter(|record| record.owner == Owner::of(caller) && record.state != ClusterState::Deleted);
-        own.ok_or_else(|| {
-            errors::not_found(format!(
+        match self.clusters.get(id.as_str()) {
+            Some(record) if record.owner == Owner::from(caller) && record.state != ClusterState::Deleted => {
+                Ok(record)
+            }
+            _ => Err(errors::not_found(format!(
                 "The resource '{id}' was not found. In region {} of your account, there is no cluster {id}",
                 caller.region
-            ))
-        })
+            ))),
+        }
+    }
+
+    /// Returns an owner's clusters, without the deleted clusters.
+    pub(super) fn live_clusters(&self, owner: &Owner) -> impl Iterator<Item = &ClusterRecord> {
+        self.clusters
+            .values()
+            .filter(move |record| record.owner == *owner && record.state != ClusterState::Deleted)
     }
 }
 
 impl ResourceManager {
-    /// Lists the caller's clusters.
+    /// Lists the caller's clusters, oldest first.
     ///
     /// # Errors
     ///
-    /// The exception for the caller.
+    /// Fails if the caller's region isn't available, or if the records can't be brought up to date.
     pub fn describe_clusters(
         &self,
         caller: &Caller,
         input: DescribeClustersInput,
     ) -> Result<Page<Cluster>, Exception> {
-        self.with(caller, |resources, now| {
-            let owner = Owner::of(caller);
-            let ClusterFilters { cluster_ids, vpc_ids, states } = &input.filters;
-            // Deleted clusters are listed only on request: by their state, or for a while by their ID.
-            let wants_deleted = states.as_ref().is_some_and(|states| states.contains(&ClusterState::Deleted));
-            let is_listed = |record: &ClusterRecord| {
-                record.state != ClusterState::Deleted
-                    || wants_deleted
-                    || (cluster_ids.is_some() && is_recently_deleted(record, now))
-            };
+        self.with_records(caller, |resources, now| {
+            let owner = Owner::from(caller);
+            let mut clusters = Vec::new();
+            for record in resources.clusters.values() {
+                if record.owner != owner || !is_selected(record, &input.filters, now) {
+                    continue;
+                }
 
-            let own = resources.clusters.values().filter(|record| record.owner == owner && is_listed(record));
-            let one_of = |wanted: &Option<Vec<String>>, value: &str| {
-                wanted.as_ref().is_none_or(|wanted| wanted.iter().any(|one| one == value))
-            };
-            let clusters = own
-                .filter(|record| one_of(cluster_ids, record.id.as_str()) && one_of(vpc_ids, &record.vpc))
-                .map(|record| self.cluster_view(record))
-                .filter(|cluster| states.as_ref().is_none_or(|states| states.contains(&cluster.state)))
-                .collect();
-            let size = pages::size(input.max_results, PAGE);
-            Ok(pages::page(clusters, true, input.next_token.as_ref(), size, |cluster: &Cluster| Position {
-                created: cluster.create_timestamp.unwrap_or(Timestamp::from_millis(0)),
-                id: cluster.cluster_id.as_str().to_owned(),
-            }))
+                // The state filter applies to the view, because `DEGRADED` is never stored in a record.
+                let cluster = self.cluster_view(record);
+                if passes_filter(&input.filters.states, Some(&cluster.state)) {
+                    clusters.push((Position { created: record.created, id: record.id.to_string() }, cluster));
+                }
+            }
+
+            let size = page_size(input.max_results, MAX_PAGE_SIZE);
+            Ok(page(clusters, true, input.next_token.as_ref(), size))
         })
     }
 
-    /// Installs the customer's certificates in a cluster.
+    /// Installs the signed cluster certificate and the customer's trust anchor in a cluster.
     pub(crate) fn initialize_cluster(
         &self,
         caller: &Caller,
         input: InitializeClusterInput,
     ) -> Result<InitializeClusterOutput, Exception> {
-        // If another machine is faster, the certificates stay installed, and a second attempt would find the
-        // wrong state.
+        // The closure is retried if another machine commits first. By then the certificates are installed,
+        // and the retry would fail on the cluster's new state. The first output is kept here for that case.
         let mut installed: Option<InitializeClusterOutput> = None;
-        let result = self.with(caller, |resources, now| {
+
+        let result = self.with_records(caller, |resources, now| {
             if let Some(output) = &installed {
                 return Ok(output.clone());
             }
+
             let record = resources.cluster(caller, &input.cluster_id)?.clone();
-            if record.state != ClusterState::Uninitialized {
-                return Err(wrong_state(&record, "be initialized", "UNINITIALIZED"));
+            check_can_initialize(&record)?;
+            let certificate = input.signed_cert.as_str();
+            self.plane.initialize(record.id.as_str(), certificate, input.trust_anchor.as_str())?;
+
+            let record = self.start_initialization(record, certificate.to_owned(), now);
+            let output = InitializeClusterOutput {
+                state: record.state,
+                state_message: record.state_message().map(str::to_owned),
+            };
+
+            // If saving fails, `next_transition` later finds the installed certificate and updates the
+            // record.
+            let saved = save_cluster(resources, record);
+            if resources.has_lost() {
+                installed = Some(output.clone());
             }
-            if !record.hsms.iter().any(|hsm| hsm.state == HsmState::Active) {
-                return Err(errors::invalid(format!(
-                    "cluster {} has no ACTIVE HSM: call CreateHsm, wait until the HSM is ACTIVE, and sign the ClusterCsr of \
-                     DescribeClusters",
-                    record.id
-                )));
-            }
-            let (signed, anchor) = (input.signed_cert.as_str(), input.trust_anchor.as_str());
-            self.plane.initialize(record.id.as_str(), signed, anchor)?;
-            let begun = self.initializing(record, signed.to_owned(), now);
-            let output =
-                InitializeClusterOutput { state: begun.state, state_message: begun.message().map(str::to_owned) };
-            // If this fails, `step` finds the certificate and continues.
-            let saved = save_cluster(resources, begun);
-            installed = resources.has_lost().then(|| output.clone());
             saved.map(|()| output)
         });
         installed.map_or(result, Ok)
     }
 
-    /// Returns a cluster after its certificate was installed.
-    pub(super) fn initializing(
+    /// Returns a cluster's record in the state `INITIALIZE_IN_PROGRESS`, after `certificate` has been
+    /// installed.
+    pub(super) fn start_initialization(
         &self,
         record: ClusterRecord,
         certificate: String,
@@ -116,80 +116,64 @@ impl ResourceManager {
     ) -> ClusterRecord {
         ClusterRecord {
             state: ClusterState::InitializeInProgress,
-            until: Some(self.end_of(now)),
+            until: Some(self.transition_end(now)),
             certificate: Some(certificate),
             ..record
         }
     }
 
-    /// Changes a cluster's retention of backups or its HSM type. A change of the type makes a backup first,
-    /// while other calls are answered. What was checked before is checked again after it.
+    /// Changes a cluster's backup retention or its HSM type.
+    ///
+    /// The cluster is backed up before its type changes. The records are unlocked during the backup, so the
+    /// request is checked both before and after.
     pub(crate) fn modify_cluster(
         &self,
         caller: &Caller,
         input: ModifyClusterInput,
     ) -> Result<Cluster, Exception> {
-        let changes_type = self.with(caller, |resources, _| {
-            let (record, target) = self.check_modify(resources, caller, &input)?;
-            Ok(target.map(|_| record.id))
+        let changes_type = self.with_records(caller, |resources, _| {
+            let (_, new_type) = check_modification(resources, caller, &input)?;
+            Ok(new_type.is_some())
         })?;
-        if let Some(id) = changes_type.filter(|id| self.plane.nodes(id.as_str()).is_some()) {
-            // Backups have no reason of their own for this.
-            self.plane.back_up(id.as_str(), BackupReason::NodeAdded)?;
+        let id = input.cluster_id.as_str();
+        if changes_type && self.plane.nodes(id).is_some() {
+            // `BackupReason` has no variant for a change of the HSM type.
+            self.plane.back_up(id, BackupReason::NodeAdded)?;
         }
-        self.with(caller, |resources, now| {
-            let (mut record, target) = self.check_modify(resources, caller, &input)?;
+
+        self.with_records(caller, |resources, now| {
+            let (mut record, new_type) = check_modification(resources, caller, &input)?;
             if let Some(policy) = input.backup_retention_policy {
                 record.retention = policy.value;
             }
-            if let Some(target) = target {
-                let is_back = record.rollback.is_some_and(|(former, _)| former == target);
-                record.state =
-                    if is_back { ClusterState::RollbackInProgress } else { ClusterState::ModifyInProgress };
-                record.target = Some(target);
-                record.until = Some(self.end_of(now));
+            if let Some(new_type) = new_type {
+                record.state = if record.can_roll_back_to(new_type) {
+                    ClusterState::RollbackInProgress
+                } else {
+                    ClusterState::ModifyInProgress
+                };
+                record.target = Some(new_type);
+                record.until = Some(self.transition_end(now));
             }
+
             let cluster = self.cluster_view(&record);
             save_cluster(resources, record)?;
-            // A new retention period applies at once.
-            self.progress.lock().swept = None;
+
+            // Make the next call sweep for expired backups, so that a new retention period applies at once.
+            self.progress.lock().last_sweep = None;
             Ok(cluster)
         })
     }
 
-    /// Returns the cluster that a ModifyCluster is for, and the new HSM type if it changes.
-    fn check_modify(
-        &self,
-        resources: &Resources,
-        caller: &Caller,
-        input: &ModifyClusterInput,
-    ) -> Result<(ClusterRecord, Option<HsmType>), Exception> {
-        let record = resources.cluster(caller, &input.cluster_id)?.clone();
-        if input.hsm_type.is_none() && input.backup_retention_policy.is_none() {
-            return Err(errors::invalid(
-                "there is nothing to modify: give HsmType, BackupRetentionPolicy or both",
-            ));
-        }
-
-        let target = input.hsm_type.filter(|target| *target != record.kind.hsm);
-        let is_new = matches!(record.state, ClusterState::Uninitialized | ClusterState::Initialized);
-        let only_sets_first_retention = is_new && input.hsm_type.is_none();
-        if record.state != ClusterState::Active && !only_sets_first_retention {
-            return Err(wrong_state(&record, "be modified", "ACTIVE"));
-        }
-        target.iter().try_for_each(|target| check_type_change(&record, *target))?;
-        Ok((record, target))
-    }
-
-    /// Deletes a cluster that has no HSMs.
+    /// Starts the deletion of a cluster, which must have no HSMs.
     pub(crate) fn delete_cluster(
         &self,
         caller: &Caller,
         input: DeleteClusterInput,
     ) -> Result<Cluster, Exception> {
-        self.with(caller, |resources, now| {
+        self.with_records(caller, |resources, now| {
             let mut record = resources.cluster(caller, &input.cluster_id)?.clone();
-            if record.is_in_motion() {
+            if record.is_in_transition() {
                 return Err(errors::invalid(format!(
                     "cluster {} is {}: wait until that has finished, then delete it",
                     record.id, record.state
@@ -202,8 +186,9 @@ impl ResourceManager {
                     record.hsms.len()
                 )));
             }
+
             record.state = ClusterState::DeleteInProgress;
-            record.until = Some(self.end_of(now));
+            record.until = Some(self.transition_end(now));
             let cluster = self.cluster_view(&record);
             save_cluster(resources, record)?;
             Ok(cluster)
@@ -211,22 +196,82 @@ impl ResourceManager {
     }
 }
 
-/// Checks that a cluster can change its HSM type.
+/// Returns whether a cluster passes the filters on its ID and VPC, and may be listed despite being deleted.
+fn is_selected(record: &ClusterRecord, filters: &ClusterFilters, now: Timestamp) -> bool {
+    let ClusterFilters { cluster_ids, vpc_ids, states } = filters;
+
+    // A deleted cluster is listed only on request: by its state, or by its ID for a while after the deletion.
+    if record.state == ClusterState::Deleted {
+        let is_requested_by_state =
+            states.as_ref().is_some_and(|states| states.contains(&ClusterState::Deleted));
+        let is_requested_by_id = cluster_ids.is_some() && is_recently_deleted(record, now);
+        if !is_requested_by_state && !is_requested_by_id {
+            return false;
+        }
+    }
+
+    passes_filter(cluster_ids, Some(record.id.as_str())) && passes_filter(vpc_ids, Some(&record.vpc))
+}
+
+fn check_can_initialize(record: &ClusterRecord) -> Result<(), Exception> {
+    if record.state != ClusterState::Uninitialized {
+        return Err(wrong_state(record, "be initialized", "UNINITIALIZED"));
+    }
+
+    if !record.has_active_hsm() {
+        return Err(errors::invalid(format!(
+            "cluster {} has no ACTIVE HSM: call CreateHsm, wait until the HSM is ACTIVE, and sign the ClusterCsr of \
+             DescribeClusters",
+            record.id
+        )));
+    }
+    Ok(())
+}
+
+/// Checks a `ModifyCluster` request. Returns the cluster's record, and the new HSM type if the type changes.
+fn check_modification(
+    resources: &Resources,
+    caller: &Caller,
+    input: &ModifyClusterInput,
+) -> Result<(ClusterRecord, Option<HsmType>), Exception> {
+    let record = resources.cluster(caller, &input.cluster_id)?.clone();
+    if input.hsm_type.is_none() && input.backup_retention_policy.is_none() {
+        return Err(errors::invalid(
+            "there is nothing to modify: give HsmType, BackupRetentionPolicy or both",
+        ));
+    }
+
+    // Before its activation, a cluster can change only its retention.
+    let awaits_activation = matches!(record.state, ClusterState::Uninitialized | ClusterState::Initialized);
+    let only_sets_first_retention = awaits_activation && input.hsm_type.is_none();
+    if record.state != ClusterState::Active && !only_sets_first_retention {
+        return Err(wrong_state(&record, "be modified", "ACTIVE"));
+    }
+
+    let new_type = input.hsm_type.filter(|hsm_type| *hsm_type != record.kind.hsm);
+    if let Some(new_type) = new_type {
+        check_type_change(&record, new_type)?;
+    }
+    Ok((record, new_type))
+}
+
+/// Checks that a cluster can change its HSM type to `target`.
 fn check_type_change(record: &ClusterRecord, target: HsmType) -> Result<(), Exception> {
-    let may_go_back = record.rollback.is_some_and(|(former, _)| former == target);
-    if target == HsmType::Hsm1Medium && !may_go_back {
+    if target == HsmType::Hsm1Medium && !record.can_roll_back_to(target) {
         return Err(errors::invalid(format!(
             "cluster {} has {} and can't change to {target}: that is possible only within 24 hours after the opposite change",
             record.id, record.kind.hsm
         )));
     }
-    if record.hsms.len() >= MAX_HSMS_OF_CLUSTER {
+
+    if record.hsms.len() >= MAX_HSMS_PER_CLUSTER {
         return Err(errors::invalid(format!(
             "cluster {} has {} HSMs, one too many for a change of HsmType: delete an HSM first",
             record.id,
             record.hsms.len()
         )));
     }
+
     if let Some(hsm) = record.hsms.iter().find(|hsm| hsm.state != HsmState::Active) {
         return Err(errors::invalid(format!(
             "{} of cluster {} is {}: wait until it's ACTIVE or gone",
@@ -236,10 +281,11 @@ fn check_type_change(record: &ClusterRecord, target: HsmType) -> Result<(), Exce
     Ok(())
 }
 
-/// Returns the error for an operation that a cluster's state doesn't allow.
-pub(super) fn wrong_state(record: &ClusterRecord, what: &str, wanted: &str) -> Exception {
+/// Returns the error for an operation that the cluster's state forbids. `action` is a phrase such as "be
+/// modified", and `required` lists the states that allow the action.
+pub(super) fn wrong_state(record: &ClusterRecord, action: &str, required: &str) -> Exception {
     errors::invalid(format!(
-        "cluster {} is {}: it can {what} only in state {wanted}",
+        "cluster {} is {}: it can {action} only in state {required}",
         record.id, record.state
     ))
 }

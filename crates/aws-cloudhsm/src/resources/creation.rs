@@ -1,187 +1,278 @@
-//! CreateCluster. Reading and copying the backup for a new cluster can take minutes, so other calls are
-//! answered meanwhile.
+//! The operation `CreateCluster`.
+//!
+//! A cluster that is created from a backup gets a private copy of that backup, called its seed. The cluster's
+//! first HSM is restored from the seed, even if the source has been deleted by then.
+
+use std::sync::Arc;
 
 use strongroom_aws::{Caller, Exception};
-use strongroom_model::BackupInfo;
+use strongroom_model::{BackupInfo, BackupOrigin};
 
-use super::data_plane::DataPlaneError;
-use super::random_ids::{hex_id, id};
+use super::data_plane::{DataPlaneError, to_unix_seconds};
+use super::policy::SharedAction;
+use super::random_ids::{random_hex_id, random_id};
 use super::records::{ClusterRecord, Kind, Owner};
 use super::stored::{Resources, save_cluster};
-use super::tags::checked;
+use super::tags::initial_tags;
 use super::{ResourceManager, network};
 use crate::errors;
 use crate::shapes::*;
 
-/// A cluster that can be created, and the backup that it's created from.
-struct Draft {
+/// A checked request: the new cluster's record, and the backup to create the cluster from.
+struct ClusterPlan {
     record: ClusterRecord,
     source: Option<BackupInfo>,
 }
 
-/// A new cluster's own copy of a backup, and the certificate of the cluster in it.
-#[derive(Clone)]
+/// A new cluster's private copy of its source backup.
 struct Seed {
-    image: BackupInfo,
+    archive: BackupInfo,
+    /// The cluster certificate in the backup, as PEM.
     certificate: Option<String>,
 }
 
 impl ResourceManager {
-    /// Creates a cluster without HSMs, empty or from a backup. What was checked before the backup was copied
-    /// is checked again after it.
+    /// Creates a cluster without HSMs, either empty or from a backup.
+    ///
+    /// Reading and copying the backup can take minutes. The records are unlocked in the meantime, so the
+    /// request is checked both before and after.
     pub(crate) fn create_cluster(
         &self,
         caller: &Caller,
         input: CreateClusterInput,
     ) -> Result<Cluster, Exception> {
-        let id: ClusterId = id("cluster")?;
-        let draft = self.with(caller, |resources, now| {
-            let draft = self.draft(resources, now, caller, &input, &id)?;
-            // Until there is a record of the cluster, nothing else says that its copy is needed.
+        let id: ClusterId = random_id("cluster")?;
+        let plan = self.with_records(caller, |resources, now| {
+            let plan = self.plan_cluster(resources, now, caller, &input, &id)?;
+            // Until the cluster's record is saved, only this entry keeps the sweep from deleting the seed.
             self.progress.lock().seeding.insert(id.as_str().to_owned());
-            Ok(draft)
+            Ok(plan)
         })?;
-        let seed = self.seed_of(&draft);
-        let created = seed.clone().map_err(Exception::from).and_then(|seed| {
-            self.with(caller, |resources, now| {
-                let draft = self.draft(resources, now, caller, &input, &id)?;
-                let certificate = seed.as_ref().and_then(|seed| seed.certificate.clone());
-                let record = ClusterRecord { certificate, ..draft.record };
-                let cluster = self.cluster_view(&record);
-                save_cluster(resources, record).map(|()| cluster)
-            })
-        });
+
+        let seed = self.create_seed(&plan);
+        let created = match &seed {
+            Ok(seed) => self.save_new_cluster(caller, &input, &id, seed.as_ref()),
+            Err(error) => Err(error.clone().into()),
+        };
         self.progress.lock().seeding.remove(id.as_str());
-        match (&created, seed) {
-            (Ok(_), _) => self.plane.govern(&[id.as_str().to_owned()]),
-            (Err(_), Ok(Some(seed))) => {
-                self.drop_image(&seed.image.id, self.clock.now());
-            }
-            (Err(_), _) => {}
+
+        if created.is_ok() {
+            self.plane.govern(&[id.as_str().to_owned()]);
+        } else if let Ok(Some(seed)) = seed {
+            self.discard_archive(&seed.archive.id, self.clock.now());
         }
         created
     }
 
-    /// Checks a request, and returns the cluster that it asks for.
-    fn draft(
+    /// Checks the request again, and saves the new cluster's record.
+    fn save_new_cluster(
+        &self,
+        caller: &Caller,
+        input: &CreateClusterInput,
+        id: &ClusterId,
+        seed: Option<&Seed>,
+    ) -> Result<Cluster, Exception> {
+        self.with_records(caller, |resources, now| {
+            let mut record = self.plan_cluster(resources, now, caller, input, id)?.record;
+            record.certificate = seed.and_then(|seed| seed.certificate.clone());
+
+            let cluster = self.cluster_view(&record);
+            save_cluster(resources, record)?;
+            Ok(cluster)
+        })
+    }
+
+    /// Checks a request, and builds the record of the requested cluster.
+    fn plan_cluster(
         &self,
         resources: &Resources,
         now: Timestamp,
         caller: &Caller,
         input: &CreateClusterInput,
         id: &ClusterId,
-    ) -> Result<Draft, Exception> {
-        let owner = Owner::of(caller);
-        let tags = checked(input.tag_list.as_deref().unwrap_or_default())?;
-        let subnets = network::zones(resources, &owner, &input.subnet_ids)?;
-        let (source, source_backup, kind) = match &input.source_backup_id {
-            Some(source) => {
-                let (image, backup) = self.source(resources, now, caller, source)?;
-                let kind = kind_from_backup(
-                    &image.id,
-                    image.cloudhsm_options.map(Kind::of),
-                    input.hsm_type,
-                    input.mode,
-                )?;
-                (Some(image), Some(backup), kind)
-            }
-            None => (None, None, new_kind(input.hsm_type, input.mode)?),
-        };
-        if kind.hsm == HsmType::Hsm1Medium && kind.mode == ClusterMode::NonFips {
-            return Err(errors::invalid(
-                "hsm1.medium has only the mode FIPS: choose that mode, or hsm2m.medium",
-            ));
-        }
-        if kind.hsm == HsmType::Hsm1Medium && !self.config.allow_hsm1 {
-            return Err(errors::invalid(
-                "Provided HsmType is not supported. AWS has ended hsm1.medium: use hsm2m.medium, or set allow_hsm1 = true in \
-                 the section [aws] of the daemon's configuration, or start Strongroom with STRONGROOM_ALLOW_HSM1=1",
-            ));
-        }
-        let own = resources.clusters.values();
-        let count =
-            own.filter(|record| record.owner == owner && record.state != ClusterState::Deleted).count();
-        if count >= self.config.clusters_per_account as usize {
-            return Err(self.config.limit("clusters", self.config.clusters_per_account));
-        }
+    ) -> Result<ClusterPlan, Exception> {
+        let owner = Owner::from(caller);
+        let tags = initial_tags(input.tag_list.as_deref().unwrap_or_default())?;
+        let subnets = network::assign_zones(resources, &owner, &input.subnet_ids)?;
 
-        let usual = kind.options();
-        let quirks = match source.as_ref().and_then(|image| image.cloudhsm_options) {
-            Some(backed_up) => backed_up.moved_to(usual.hsm, usual.mode).quirks,
-            None => usual.quirks.switched(&self.config.quirks),
+        let (source, source_backup, kind) = match &input.source_backup_id {
+            Some(reference) => {
+                let (archive, backup_id) = self.source_backup(resources, now, caller, reference)?;
+                let kind = kind_from_backup(&archive, input.hsm_type, input.mode)?;
+                (Some(archive), Some(backup_id), kind)
+            }
+            None => (None, None, kind_of_empty_cluster(input.hsm_type, input.mode)?),
         };
+        self.check_kind_is_available(kind)?;
+
+        if resources.live_clusters(&owner).count() >= self.config.clusters_per_account as usize {
+            return Err(self.config.quota_error("clusters", self.config.clusters_per_account));
+        }
 
         let record = ClusterRecord {
-            vpc: network::vpc(&owner),
+            vpc: network::vpc_id(&owner),
             owner,
             id: id.clone(),
             created: now,
             kind,
             network: input.network_type.unwrap_or(NetworkType::Ipv4),
-            retention: input
-                .backup_retention_policy
-                .as_ref()
-                .map_or(RetentionDays::DEFAULT, |policy| policy.value),
+            retention: input.backup_retention_policy.map_or(RetentionDays::DEFAULT, |policy| policy.value),
             subnets,
-            security_group: hex_id("sg")?,
+            security_group: random_hex_id("sg")?,
             source_backup,
             state: ClusterState::CreateInProgress,
-            until: Some(self.end_of(now)),
+            until: Some(self.transition_end(now)),
             hsms: Vec::new(),
             tags,
             certificate: None,
             target: None,
             rollback: None,
-            quirks: Some(quirks.words().into_iter().map(str::to_owned).collect()),
+            quirks: Some(self.initial_quirks(kind, source.as_ref())),
         };
-        Ok(Draft { record, source })
+        Ok(ClusterPlan { record, source })
     }
 
-    /// Copies the backup that a cluster is created from, if any.
-    fn seed_of(&self, draft: &Draft) -> Result<Option<Seed>, DataPlaneError> {
-        let Some(source) = &draft.source else { return Ok(None) };
+    fn check_kind_is_available(&self, kind: Kind) -> Result<(), Exception> {
+        if kind.hsm != HsmType::Hsm1Medium {
+            return Ok(());
+        }
+
+        if kind.mode == ClusterMode::NonFips {
+            return Err(errors::invalid(
+                "hsm1.medium has only the mode FIPS: choose that mode, or hsm2m.medium",
+            ));
+        }
+        if !self.config.allow_hsm1 {
+            return Err(errors::invalid(
+                "Provided HsmType is not supported. AWS has ended hsm1.medium: use hsm2m.medium, or set allow_hsm1 = true in \
+                 the section [aws] of the daemon's configuration, or start Strongroom with STRONGROOM_ALLOW_HSM1=1",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the names of a new cluster's quirks. A cluster from a backup inherits the backup's quirks, and
+    /// an empty cluster gets the configured quirks.
+    fn initial_quirks(&self, kind: Kind, source: Option<&BackupInfo>) -> Vec<String> {
+        let defaults = kind.options();
+        let quirks = match source.and_then(|archive| archive.cloudhsm_options) {
+            Some(backed_up) => backed_up.moved_to(defaults.hsm, defaults.mode).quirks,
+            None => defaults.quirks.switched(&self.config.quirks),
+        };
+        quirks.words().into_iter().map(str::to_owned).collect()
+    }
+
+    /// Finds the backup that `SourceBackupId` names, which the caller must own or another account must share.
+    fn source_backup(
+        &self,
+        resources: &Resources,
+        now: Timestamp,
+        caller: &Caller,
+        reference: &BackupRef,
+    ) -> Result<(BackupInfo, BackupId), Exception> {
+        let (location, id) = reference.parts();
+        let id: BackupId = id.parse().map_err(errors::invalid)?;
+        if let Some((region, _)) = location
+            && region != caller.region.as_str()
+        {
+            return Err(errors::invalid(format!(
+                "{reference} isn't in the region of the new cluster: call CopyBackupToRegion first, and use the copy"
+            )));
+        }
+
+        let archive = match location {
+            Some((_, account)) if account != caller.account.as_str() => {
+                self.shared_backup(resources, now, caller, reference, &id)?
+            }
+            _ => self.own_ready_backup(resources, now, caller, &id, "be the source of a cluster")?,
+        };
+
+        if archive.users == 0 {
+            return Err(errors::invalid(format!(
+                "the cluster of the backup {id} was never activated: use a later backup"
+            )));
+        }
+        Ok((archive, id))
+    }
+
+    /// Finds another account's backup from which the caller may create a cluster.
+    fn shared_backup(
+        &self,
+        resources: &Resources,
+        now: Timestamp,
+        caller: &Caller,
+        arn: &BackupRef,
+        id: &BackupId,
+    ) -> Result<BackupInfo, Exception> {
+        let shared = self.plane.images().into_iter().find(|archive| {
+            archive.id == id.as_str()
+                && resources.owner_of(archive).is_some_and(|owner| {
+                    owner.backup_arn(&archive.id) == arn.as_str()
+                        && self.is_shared(resources, caller, &owner, archive, now, &SharedAction::Restore)
+                })
+        });
+
+        shared.map(Arc::unwrap_or_clone).ok_or_else(|| {
+            errors::not_found(format!("there is no backup {arn} that is READY and shared with your account"))
+        })
+    }
+
+    /// Copies the plan's source backup for the new cluster. Returns `None` for an empty cluster.
+    fn create_seed(&self, plan: &ClusterPlan) -> Result<Option<Seed>, DataPlaneError> {
+        let Some(source) = &plan.source else { return Ok(None) };
         let certificate = self.plane.certificate_in(&source.id)?;
-        let image = self.seed(&draft.record, source)?;
-        Ok(Some(Seed { image, certificate }))
+
+        let Owner { account, region } = &plan.record.owner;
+        let origin = BackupOrigin {
+            account: account.as_str().to_owned(),
+            region: region.as_str().to_owned(),
+            source_region: region.as_str().to_owned(),
+            source_cluster: source.cluster.clone(),
+            copied: to_unix_seconds(plan.record.created),
+            seed_of: Some(plan.record.id.as_str().to_owned()),
+        };
+        let archive = self.plane.copy_image(&source.id, origin)?;
+        Ok(Some(Seed { archive, certificate }))
     }
 }
 
-/// Returns the kind of a new cluster. An hsm2m.medium has two modes, and AWS leaves the choice to the caller
-/// (Terraform's AWS provider, "aws_cloudhsm_v2_cluster":
+/// Returns the kind of a cluster without a source backup. The type `hsm2m.medium` has two modes, and AWS
+/// requires the caller to choose one (Terraform's AWS provider, "aws_cloudhsm_v2_cluster":
 /// <https://github.com/hashicorp/terraform-provider-aws>, website/docs/r/cloudhsm_v2_cluster.html.markdown).
-fn new_kind(hsm: HsmType, mode: Option<ClusterMode>) -> Result<Kind, Exception> {
-    match (hsm, mode) {
-        (_, Some(mode)) => Ok(Kind { hsm, mode }),
-        (HsmType::Hsm1Medium, None) => Ok(Kind { hsm, mode: ClusterMode::Fips }),
-        (HsmType::Hsm2mMedium, None) => Err(errors::invalid(
+fn kind_of_empty_cluster(hsm: HsmType, mode: Option<ClusterMode>) -> Result<Kind, Exception> {
+    match mode {
+        Some(mode) => Ok(Kind { hsm, mode }),
+        None if hsm == HsmType::Hsm1Medium => Ok(Kind { hsm, mode: ClusterMode::Fips }),
+        None => Err(errors::invalid(
             "Mode is a required argument for this hsm type. It can't change later: set it to FIPS or NON_FIPS",
         )),
     }
 }
 
-/// Returns the kind of a cluster that is created from a backup.
-fn kind_from_backup(
-    backup: &str,
-    of: Option<Kind>,
-    hsm: HsmType,
-    mode: Option<ClusterMode>,
-) -> Result<Kind, Exception> {
-    let Some(of) = of else {
+/// Returns the kind of a cluster that is created from a backup. The mode can't change, and the HSM type can
+/// only be upgraded.
+fn kind_from_backup(source: &BackupInfo, hsm: HsmType, mode: Option<ClusterMode>) -> Result<Kind, Exception> {
+    let backup = &source.id;
+    let Some(original) = source.cloudhsm_options.map(Kind::from) else {
         return Err(errors::invalid(format!(
             "the cluster of {backup} doesn't have the profile cloudhsm: restore it with `strongroom backup restore`"
         )));
     };
-    if let Some(mode) = mode.filter(|mode| *mode != of.mode) {
+
+    if let Some(mode) = mode
+        && mode != original.mode
+    {
         return Err(errors::invalid(format!(
             "the cluster of {backup} has mode {}, which can't change to {mode}: leave Mode out",
-            of.mode
+            original.mode
         )));
     }
-    if of.hsm == HsmType::Hsm2mMedium && hsm == HsmType::Hsm1Medium {
+    if original.hsm == HsmType::Hsm2mMedium && hsm == HsmType::Hsm1Medium {
         return Err(errors::invalid(format!(
             "the cluster of {backup} has {}, which can't go back to {hsm}: use HsmType {}",
-            of.hsm, of.hsm
+            original.hsm, original.hsm
         )));
     }
-    Ok(Kind { hsm, mode: of.mode })
+
+    Ok(Kind { hsm, mode: original.mode })
 }

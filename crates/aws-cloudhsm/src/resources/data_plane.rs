@@ -1,57 +1,60 @@
-//! The interface between the AWS API and the clusters that it manages.
+//! The interface between the CloudHSM API and the real clusters that the API manages.
 //!
-//! [`ResourceManager`](super::ResourceManager) decides what happens and when; a data plane only carries it
-//! out. Each call does everything or nothing. After a crash the resource manager repeats what it had begun,
-//! and asks [`DataPlane::nodes`] first what is done already.
+//! [`ResourceManager`](super::ResourceManager) decides what happens and when, and a data plane only executes
+//! those decisions. Each call is atomic. After a crash, the resource manager retries unfinished work, and
+//! first calls [`DataPlane::nodes`] to learn which part is already done.
 
 use std::fmt;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
+use strongroom_aws::Exception;
 use strongroom_model::{BackupInfo, BackupOrigin, BackupReason, CloudHsmOptions, NodeId};
 
-use crate::shapes::Certificates;
+use crate::errors;
+use crate::shapes::{Certificates, Timestamp};
 
-/// The clusters behind the API, by the ids that the API gives them, and the images of their backups.
+/// The clusters behind the API, and the archives of their backups. Clusters are named by their API IDs.
 ///
-/// Calls that create, restore, close or back up a cluster, add or remove a node, or read or copy an image,
-/// can take long. All others must return at once, also for a cluster that another thread is creating or
-/// closing.
+/// A method may be slow if it creates, restores, closes or backs up a cluster, adds or removes a node, or
+/// reads or copies an archive. All other methods must return at once, even while another thread is creating
+/// or closing the same cluster.
 pub trait DataPlane: Send + Sync {
-    /// Returns the nodes of a cluster by their numbers, or `None` if the cluster doesn't exist, as while it
-    /// has no HSM. It takes a second until a machine knows of a cluster that another has created.
+    /// Returns the nodes of a cluster in the order of their IDs. Returns `None` if the data plane has no such
+    /// cluster, which is the case while the cluster has no HSM. A cluster that another machine has created
+    /// takes about a second to appear here.
     fn nodes(&self, cluster: &str) -> Option<Vec<PlacedNode>>;
 
-    /// Returns whether a cluster exists and can't be served, for example because its store is damaged.
-    /// [`Self::nodes`] then returns `None`, but no backup may take the cluster's place.
+    /// Returns whether a cluster exists but can't be served, for example because its store is corrupt.
+    /// [`Self::nodes`] returns `None` for such a cluster, but no backup may be restored in its place.
     fn is_unserved(&self, _cluster: &str) -> bool {
         false
     }
 
-    /// Returns whether an image is the newest with some part of the installation, and so must not expire.
-    fn is_needed(&self, _image: &str) -> bool {
+    /// Returns whether an archive is the newest backup of some part of the installation, and so must not
+    /// expire.
+    fn is_needed(&self, _archive: &str) -> bool {
         false
     }
 
-    /// Returns an address for a new node of a cluster: the requested one, or any that is free. `promised` are
-    /// the addresses of other nodes that are still to be made.
+    /// Chooses the address for a new node: the requested address, or else any free address. `reserved` lists
+    /// the addresses of other nodes that are yet to be created.
     ///
     /// # Errors
     ///
-    /// [`DataPlaneError`] if no node can listen there.
+    /// Fails if no node can listen at the address.
     fn find_address(
         &self,
         cluster: &str,
         requested: Option<Ipv4Addr>,
-        promised: &[Ipv4Addr],
+        reserved: &[Ipv4Addr],
     ) -> Result<Ipv4Addr, DataPlaneError>;
 
-    /// Creates a cluster with one node, the profile `cloudhsm`, no users, and a request for the customer to
-    /// sign.
+    /// Creates a cluster with one node, the `cloudhsm` profile, no users, and a CSR for the customer to sign.
     ///
     /// # Errors
     ///
-    /// [`DataPlaneError`]; then the cluster doesn't exist.
+    /// After an error, the cluster doesn't exist.
     fn create(
         &self,
         cluster: &str,
@@ -59,134 +62,135 @@ pub trait DataPlane: Send + Sync {
         address: Option<Ipv4Addr>,
     ) -> Result<PlacedNode, DataPlaneError>;
 
-    /// Creates a cluster with one node from an image, which may have other options.
+    /// Creates a cluster with one node from an archive. `options` can differ from the options in the archive.
     ///
     /// # Errors
     ///
-    /// [`DataPlaneError`]; then the cluster doesn't exist.
+    /// After an error, the cluster doesn't exist.
     fn restore(
         &self,
         cluster: &str,
         options: CloudHsmOptions,
-        image: &str,
+        archive: &str,
         address: Option<Ipv4Addr>,
     ) -> Result<PlacedNode, DataPlaneError>;
 
-    /// Adds a node to a cluster that has one.
+    /// Adds a node to a cluster that already has at least one node.
     ///
     /// # Errors
     ///
-    /// [`DataPlaneError`]; then nothing has changed.
+    /// After an error, the cluster is unchanged.
     fn add_node(&self, cluster: &str, address: Option<Ipv4Addr>) -> Result<PlacedNode, DataPlaneError>;
 
-    /// Removes a node that isn't the last.
+    /// Removes a node that isn't the cluster's last node.
     ///
     /// # Errors
     ///
-    /// [`DataPlaneError`]; then nothing has changed.
+    /// After an error, the cluster is unchanged.
     fn remove_node(&self, cluster: &str, node: NodeId) -> Result<(), DataPlaneError>;
 
-    /// Removes a cluster with all its nodes. With `keep`, makes a backup after the nodes have stopped taking
-    /// calls, so that it has every change that a client saw acknowledged.
+    /// Removes a cluster with all its nodes. If `back_up` is set, a final backup is created after the nodes
+    /// have stopped accepting calls, so that the backup contains every acknowledged change.
     ///
     /// # Errors
     ///
-    /// [`DataPlaneError`]; then the cluster serves as before.
-    fn close(&self, cluster: &str, keep: bool) -> Result<(), DataPlaneError>;
+    /// After an error, the cluster keeps serving clients.
+    fn close(&self, cluster: &str, back_up: bool) -> Result<(), DataPlaneError>;
 
-    /// Returns the certificates of a cluster that has nodes; the request only until the cluster is
+    /// Returns the certificates of a cluster that has nodes. The CSR is included only until the cluster is
     /// initialized.
     ///
     /// # Errors
     ///
-    /// [`DataPlaneError`] if the cluster has none.
+    /// Fails if the cluster has no certificates.
     fn certificates(&self, cluster: &str) -> Result<Certificates, DataPlaneError>;
 
-    /// Installs the cluster's certificate that the customer signed, and the customer's trust anchor. Both are
+    /// Installs the cluster certificate that the customer signed, and the customer's trust anchor, both in
     /// PEM.
     ///
     /// # Errors
     ///
-    /// [`DataPlaneError::Refused`] says what is wrong with them; then nothing has changed.
+    /// Returns [`DataPlaneError::Refused`] if the certificates are invalid. The cluster is then unchanged.
     fn initialize(&self, cluster: &str, signed: &str, anchor: &str) -> Result<(), DataPlaneError>;
 
     /// Returns whether a cluster has its first officer.
     fn is_activated(&self, cluster: &str) -> bool;
 
-    /// Changes the HSM type and mode of a cluster. It keeps its quirks.
+    /// Changes the HSM type and the mode of a cluster. The cluster keeps its quirks.
     ///
     /// # Errors
     ///
-    /// [`DataPlaneError`]; then nothing has changed.
+    /// After an error, the cluster is unchanged.
     fn change_kind(&self, cluster: &str, options: CloudHsmOptions) -> Result<(), DataPlaneError>;
 
-    /// Makes a backup of a cluster. A cluster has one backup for [`BackupReason::Activated`]: a second call
-    /// returns the first.
+    /// Creates a backup of a cluster. A cluster has only one backup with [`BackupReason::Activated`], so a
+    /// second call with that reason returns the existing backup.
     ///
     /// # Errors
     ///
-    /// [`DataPlaneError`]; then there is no image.
+    /// After an error, no new archive exists.
     fn back_up(&self, cluster: &str, reason: BackupReason) -> Result<BackupInfo, DataPlaneError>;
 
-    /// Returns all images, the oldest first; a copy has the position of its source, or a later one.
+    /// Returns all archives, oldest first. A copy is never listed before its source.
     fn images(&self) -> Vec<Arc<BackupInfo>>;
 
-    /// Returns the certificate of the cluster in an image as PEM, or `None` if the cluster had none.
+    /// Returns the cluster certificate in an archive as PEM, or `None` if the cluster had no certificate.
     ///
     /// # Errors
     ///
-    /// [`DataPlaneError`] if the image doesn't exist or can't be read.
-    fn certificate_in(&self, image: &str) -> Result<Option<String>, DataPlaneError>;
+    /// Fails if the archive doesn't exist or can't be read.
+    fn certificate_in(&self, archive: &str) -> Result<Option<String>, DataPlaneError>;
 
-    /// Copies an image.
+    /// Copies an archive, and records `origin` with the copy.
     ///
     /// # Errors
     ///
-    /// [`DataPlaneError`]; then there is no copy.
-    fn copy_image(&self, image: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError>;
+    /// After an error, no copy exists.
+    fn copy_image(&self, archive: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError>;
 
-    /// Schedules the deletion of an image, in seconds since 1970.
+    /// Schedules the deletion of an archive for the time `at`, in seconds since 1970.
     ///
     /// # Errors
     ///
-    /// [`DataPlaneError`]; then nothing has changed.
-    fn delete_image(&self, image: &str, at: u64) -> Result<BackupInfo, DataPlaneError>;
+    /// After an error, the archive is unchanged.
+    fn delete_image(&self, archive: &str, at: u64) -> Result<BackupInfo, DataPlaneError>;
 
-    /// Cancels the deletion of an image.
+    /// Cancels the scheduled deletion of an archive.
     ///
     /// # Errors
     ///
-    /// [`DataPlaneError`]; then nothing has changed.
-    fn undelete_image(&self, image: &str) -> Result<BackupInfo, DataPlaneError>;
+    /// After an error, the archive is unchanged.
+    fn undelete_image(&self, archive: &str) -> Result<BackupInfo, DataPlaneError>;
 
-    /// Sets whether the retention policy ignores an image.
+    /// Sets whether an archive is exempt from the retention policy.
     ///
     /// # Errors
     ///
-    /// [`DataPlaneError`]; then nothing has changed.
-    fn keep_image(&self, image: &str, forever: bool) -> Result<BackupInfo, DataPlaneError>;
+    /// After an error, the archive is unchanged.
+    fn keep_image(&self, archive: &str, forever: bool) -> Result<BackupInfo, DataPlaneError>;
 
-    /// Stops the data plane from expiring the backups of these clusters: the resource manager does it.
+    /// Stops the data plane from expiring the backups of these clusters, because the resource manager applies
+    /// their retention policies.
     fn govern(&self, clusters: &[String]);
 }
 
-/// A node and its address.
+/// A node of a cluster, with its location and health.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlacedNode {
-    /// Its number, which no other node of its cluster has or had.
+    /// The node's ID, which is never reused within its cluster.
     pub node: NodeId,
-    /// Its address, where clients reach it on port 2223.
+    /// The address at which clients reach the node, on port 2223.
     pub address: Ipv4Addr,
-    /// Whether it runs and is up to date.
+    /// Whether the node is running and up to date.
     pub is_well: bool,
-    /// Whether it's on this machine.
+    /// Whether the node runs on this machine.
     pub is_here: bool,
 }
 
-/// Why a data plane didn't carry out a call. The message says what happened and what to do.
+/// Why a data plane didn't execute a call. The message says what happened and what to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DataPlaneError {
-    /// The caller has to change something first.
+    /// The request is invalid, or the API's caller must change something first.
     Refused(String),
     /// Strongroom or its machine failed.
     Failed(String),
@@ -196,6 +200,28 @@ impl fmt::Display for DataPlaneError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Refused(message) | Self::Failed(message) => f.write_str(message),
+        }
+    }
+}
+
+/// Converts a timestamp of the API to whole seconds since 1970, which is how the data plane represents times.
+pub(super) fn to_unix_seconds(time: Timestamp) -> u64 {
+    u64::try_from(time.whole_seconds()).unwrap_or(0)
+}
+
+/// Converts a time of the data plane, in seconds since 1970, to a timestamp of the API.
+pub(super) fn from_unix_seconds(seconds: u64) -> Timestamp {
+    Timestamp::from_seconds(i64::try_from(seconds).unwrap_or(i64::MAX))
+}
+
+impl From<DataPlaneError> for Exception {
+    fn from(error: DataPlaneError) -> Self {
+        match error {
+            DataPlaneError::Refused(message) => errors::invalid(message),
+            DataPlaneError::Failed(message) => {
+                tracing::error!("a call of the AWS API failed: {message}");
+                errors::internal(message)
+            }
         }
     }
 }

@@ -1,4 +1,5 @@
-//! CreateHsm and DeleteHsm. They only write what is to happen: [`super::work`] makes and removes the nodes.
+//! The operations `CreateHsm` and `DeleteHsm`. Both only record the requested change. [`super::work`] then
+//! creates or removes the node in the background.
 
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
@@ -8,55 +9,45 @@ use strongroom_model::Quirk;
 
 use super::ResourceManager;
 use super::clusters::wrong_state;
-use super::config::MAX_HSMS_OF_CLUSTER;
-use super::random_ids::{hex_id, id};
-use super::records::{ClusterRecord, HsmRecord, Owner};
+use super::config::MAX_HSMS_PER_CLUSTER;
+use super::random_ids::{random_hex_id, random_id};
+use super::records::{ClusterRecord, HsmRecord};
 use super::stored::{Attempt, Resources, save_cluster};
 use super::views::hsm_view;
 use crate::errors;
 use crate::shapes::*;
 
-/// How long a call waits until another machine has recorded that a cluster was activated.
-const ACTIVATION: Duration = Duration::from_secs(10);
+/// How long `CreateHsm` waits for another machine to record that a cluster was activated.
+const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(10);
+/// The delay between two checks during that wait.
+const ACTIVATION_POLL_DELAY: Duration = Duration::from_millis(50);
 
 impl ResourceManager {
-    /// Begins to create an HSM.
+    /// Starts the creation of an HSM.
     pub(crate) fn create_hsm(&self, caller: &Caller, input: CreateHsmInput) -> Result<Hsm, Exception> {
-        self.wait_for_activation(caller, &input.cluster_id)?;
-        self.with(caller, |resources, now| self.add_hsm(resources, now, caller, &input))
+        self.record_activation(caller, &input.cluster_id)?;
+        self.with_records(caller, |resources, now| self.add_hsm(resources, now, caller, &input))
     }
 
-    /// Begins to delete an HSM.
+    /// Starts the deletion of an HSM.
     pub(crate) fn delete_hsm(&self, caller: &Caller, input: DeleteHsmInput) -> Result<HsmId, Exception> {
-        self.with(caller, |resources, now| {
+        self.with_records(caller, |resources, now| {
             let mut record = resources.cluster(caller, &input.cluster_id)?.clone();
             let working_on = self.progress.lock().working_on.clone();
-            let hsm = chosen(&record, &input)?.clone();
-            if !matches!(
-                record.state,
-                ClusterState::Active | ClusterState::Initialized | ClusterState::Uninitialized
-            ) {
-                return Err(wrong_state(&record, "lose an HSM", "ACTIVE, INITIALIZED or UNINITIALIZED"));
-            }
-            if hsm.state == HsmState::DeleteInProgress {
-                return Err(errors::invalid(format!("{} is already being deleted", hsm.id)));
-            }
-            // An HSM with a message couldn't be created. Deleting it ends the retries.
-            let is_retried = hsm.message.is_some() && working_on.as_deref() != Some(hsm.id.as_str());
-            if hsm.state == HsmState::CreateInProgress && hsm.node.is_none() && !is_retried {
-                return Err(errors::invalid(format!(
-                    "{} is CREATE_IN_PROGRESS: wait until it's ACTIVE, then delete it",
-                    hsm.id
-                )));
-            }
-            // A node that is being made now belongs to another HSM.
-            let is_idle = working_on.is_none();
-            let unclaimed = || self.unclaimed_node(&record).filter(|_| is_idle).map(|node| node.node);
-            let node = hsm.node.or_else(unclaimed);
+            let hsm = select_hsm(&record, &input)?.clone();
+            check_can_delete(&record, &hsm, working_on.as_deref())?;
+
+            // A crash can leave a node that the HSM's record doesn't name, and that node must be removed too.
+            // While background work is running, however, an unclaimed node may be meant for another HSM.
+            let node = match hsm.node {
+                None if working_on.is_none() => self.unclaimed_node(&record).map(|placed| placed.node),
+                node => node,
+            };
+
             if let Some(hsm) = record.hsm_mut(&hsm.id) {
                 hsm.node = node;
                 hsm.state = HsmState::DeleteInProgress;
-                hsm.until = Some(self.end_of(now));
+                hsm.until = Some(self.transition_end(now));
                 hsm.message = None;
             }
             save_cluster(resources, record)?;
@@ -64,23 +55,30 @@ impl ResourceManager {
         })
     }
 
-    /// Has the activation of a cluster recorded, if it has just happened. The caller needn't wait until the
-    /// background thread notices it.
-    fn wait_for_activation(&self, caller: &Caller, id: &ClusterId) -> Result<(), Exception> {
-        let was_just_activated =
-            || self.with(caller, |resources, _| Ok(self.was_just_activated(resources.cluster(caller, id)?)));
-        if was_just_activated()? {
-            self.reconcile();
-            let deadline = Instant::now() + ACTIVATION;
-            while self.records.shared().is_some() && was_just_activated()? && Instant::now() < deadline {
-                // Another machine makes the first backup.
-                std::thread::sleep(Duration::from_millis(50));
-            }
+    /// Updates the record of a cluster that has just been activated. A caller can then add an HSM right after
+    /// the activation, without waiting for the background thread to notice it.
+    fn record_activation(&self, caller: &Caller, id: &ClusterId) -> Result<(), Exception> {
+        if !self.has_unrecorded_activation(caller, id)? {
+            return Ok(());
+        }
+        self.reconcile();
+
+        // With several machines, only the leader creates the first backup and records the activation.
+        let deadline = Instant::now() + ACTIVATION_TIMEOUT;
+        while self.records.shared().is_some()
+            && self.has_unrecorded_activation(caller, id)?
+            && Instant::now() < deadline
+        {
+            std::thread::sleep(ACTIVATION_POLL_DELAY);
         }
         Ok(())
     }
 
-    /// Checks a request for an HSM, and adds the HSM to its cluster's record.
+    fn has_unrecorded_activation(&self, caller: &Caller, id: &ClusterId) -> Result<bool, Exception> {
+        self.with_records(caller, |resources, _| Ok(self.was_just_activated(resources.cluster(caller, id)?)))
+    }
+
+    /// Checks a `CreateHsm` request, and adds the HSM to its cluster's record.
     fn add_hsm(
         &self,
         resources: &mut Attempt<'_>,
@@ -89,77 +87,35 @@ impl ResourceManager {
         input: &CreateHsmInput,
     ) -> Result<Hsm, Exception> {
         let mut record = resources.cluster(caller, &input.cluster_id)?.clone();
-        match record.state {
-            ClusterState::Active => {}
-            ClusterState::Uninitialized | ClusterState::Initialized if record.hsms.is_empty() => {}
-            // This is AWS's message.
-            ClusterState::Uninitialized | ClusterState::InitializeInProgress | ClusterState::Initialized
-                if !record.hsms.is_empty() =>
-            {
-                return Err(errors::invalid(format!(
-                    "Cluster '{}' already contains an HSM but has not yet been fully activated",
-                    record.id
-                )));
-            }
-            _ => return Err(wrong_state(&record, "get an HSM", "ACTIVE, or UNINITIALIZED without HSMs")),
-        }
-        let zone = input.availability_zone.clone();
-        let Some(subnet) = record.subnets.get(&zone).cloned() else {
-            let known: Vec<_> = record.subnets.keys().map(AvailabilityZone::as_str).collect();
-            return Err(errors::invalid(format!(
-                "cluster {} has no subnet in {zone}: choose {}",
-                record.id,
-                known.join(", ")
-            )));
-        };
+        check_can_add(&record)?;
+        let subnet = subnet_in(&record, &input.availability_zone)?;
         let requested =
-            input.ip_address.as_ref().map(|address| free_address(resources, address)).transpose()?;
-        if record.hsms.len() >= MAX_HSMS_OF_CLUSTER {
-            return Err(errors::invalid(format!(
-                "cluster {} has {MAX_HSMS_OF_CLUSTER} HSMs, the maximum: delete one first",
-                record.id
-            )));
-        }
-        let owner = Owner::of(caller);
-        let own = resources.clusters.values().filter(|record| record.owner == owner);
-        if own.map(|record| record.hsms.len()).sum::<usize>() >= self.config.hsms_per_account as usize {
-            return Err(self.config.limit("HSMs", self.config.hsms_per_account));
-        }
+            input.ip_address.as_ref().map(|address| unused_address(resources, address)).transpose()?;
+        self.check_quotas(resources, &record)?;
 
-        // The caller can correct this, so they learn it now and not from the HSM's StateMessage.
+        // A cluster without nodes is restored from a backup. The caller can correct a missing backup, so
+        // report that problem here rather than later in the HSM's `StateMessage`.
         let has_nodes = self.plane.nodes(record.id.as_str()).is_some();
         if record.state != ClusterState::Uninitialized && !has_nodes {
-            self.newest_image(&record)?;
+            self.newest_archive(&record)?;
         }
-        let own = self.own_machine();
-        let machine = match requested {
-            // The address is one of this machine.
-            Some(_) => own.clone(),
-            None => self.machine_for(&record),
-        };
-        let address = if machine == own {
-            let unmade = record.hsms.iter().filter(|hsm| hsm.node.is_none() && hsm.machine == own);
-            let promised: Vec<_> = unmade.filter_map(|hsm| hsm.address).collect();
-            Some(self.plane.find_address(record.id.as_str(), requested, &promised)?)
-        } else {
-            // The other machine chooses it.
-            None
-        };
 
+        let (machine, address) = self.place_hsm(&record, requested)?;
         let hsm = HsmRecord {
-            id: id("hsm")?,
-            zone,
+            id: random_id("hsm")?,
+            zone: input.availability_zone.clone(),
             subnet,
-            eni: hex_id("eni")?,
+            eni: random_hex_id("eni")?,
             address,
             node: None,
             machine,
             state: HsmState::CreateInProgress,
-            until: Some(self.end_of(now)),
+            until: Some(self.transition_end(now)),
             message: None,
         };
+
         let mut view = hsm_view(&record, &hsm, None);
-        if record.has(Quirk::LateHsmAddress) && requested.is_none() {
+        if record.has_quirk(Quirk::LateHsmAddress) && requested.is_none() {
             view = Hsm { eni_id: None, eni_ip: None, ..view };
         }
 
@@ -167,38 +123,133 @@ impl ResourceManager {
         save_cluster(resources, record)?;
         Ok(view)
     }
+
+    /// Checks that both the cluster and its account have capacity for one more HSM.
+    fn check_quotas(&self, resources: &Resources, cluster: &ClusterRecord) -> Result<(), Exception> {
+        if cluster.hsms.len() >= MAX_HSMS_PER_CLUSTER {
+            return Err(errors::invalid(format!(
+                "cluster {} has {MAX_HSMS_PER_CLUSTER} HSMs, the maximum: delete one first",
+                cluster.id
+            )));
+        }
+
+        let owned = resources.clusters.values().filter(|record| record.owner == cluster.owner);
+        let hsm_count: usize = owned.map(|record| record.hsms.len()).sum();
+        if hsm_count >= self.config.hsms_per_account as usize {
+            return Err(self.config.quota_error("HSMs", self.config.hsms_per_account));
+        }
+        Ok(())
+    }
+
+    /// Chooses the machine and the address for a new HSM. The address is `None` if the HSM goes to another
+    /// machine, because that machine chooses the address itself.
+    fn place_hsm(
+        &self,
+        cluster: &ClusterRecord,
+        requested: Option<Ipv4Addr>,
+    ) -> Result<(Option<String>, Option<Ipv4Addr>), Exception> {
+        // A requested address is taken to be an address of this machine.
+        let this_machine = self.own_machine();
+        let machine = if requested.is_some() { this_machine.clone() } else { self.choose_machine(cluster) };
+        if machine != this_machine {
+            return Ok((machine, None));
+        }
+
+        let pending = cluster.hsms.iter().filter(|hsm| hsm.node.is_none() && hsm.machine == this_machine);
+        let reserved: Vec<_> = pending.filter_map(|hsm| hsm.address).collect();
+        let address = self.plane.find_address(cluster.id.as_str(), requested, &reserved)?;
+        Ok((machine, Some(address)))
+    }
 }
 
-/// Checks that no other HSM has the requested address.
-fn free_address(resources: &Resources, wanted: &IpAddress) -> Result<Ipv4Addr, Exception> {
-    let address: Ipv4Addr = wanted.as_str().parse().map_err(|_| {
+/// Checks that a cluster's state allows another HSM. Before its activation, a cluster can have only one HSM.
+fn check_can_add(cluster: &ClusterRecord) -> Result<(), Exception> {
+    use ClusterState::{Active, InitializeInProgress, Initialized, Uninitialized};
+
+    match cluster.state {
+        Active => Ok(()),
+        Uninitialized | Initialized if cluster.hsms.is_empty() => Ok(()),
+        Uninitialized | InitializeInProgress | Initialized if !cluster.hsms.is_empty() => {
+            // The wording of this message is AWS's.
+            Err(errors::invalid(format!(
+                "Cluster '{}' already contains an HSM but has not yet been fully activated",
+                cluster.id
+            )))
+        }
+        _ => Err(wrong_state(cluster, "get an HSM", "ACTIVE, or UNINITIALIZED without HSMs")),
+    }
+}
+
+/// Checks that the states of an HSM and its cluster allow deleting the HSM. `working_on` is the ID of the HSM
+/// or cluster on which background work is running.
+fn check_can_delete(
+    cluster: &ClusterRecord,
+    hsm: &HsmRecord,
+    working_on: Option<&str>,
+) -> Result<(), Exception> {
+    if !matches!(
+        cluster.state,
+        ClusterState::Active | ClusterState::Initialized | ClusterState::Uninitialized
+    ) {
+        return Err(wrong_state(cluster, "lose an HSM", "ACTIVE, INITIALIZED or UNINITIALIZED"));
+    }
+    if hsm.state == HsmState::DeleteInProgress {
+        return Err(errors::invalid(format!("{} is already being deleted", hsm.id)));
+    }
+
+    // A message means that creating the HSM's node has failed. Such an HSM can be deleted between two
+    // attempts, which ends the retries.
+    let awaits_retry = hsm.message.is_some() && working_on != Some(hsm.id.as_str());
+    if hsm.state == HsmState::CreateInProgress && hsm.node.is_none() && !awaits_retry {
+        return Err(errors::invalid(format!(
+            "{} is CREATE_IN_PROGRESS: wait until it's ACTIVE, then delete it",
+            hsm.id
+        )));
+    }
+    Ok(())
+}
+
+fn subnet_in(cluster: &ClusterRecord, zone: &AvailabilityZone) -> Result<SubnetId, Exception> {
+    cluster.subnets.get(zone).cloned().ok_or_else(|| {
+        let zones: Vec<_> = cluster.subnets.keys().map(AvailabilityZone::as_str).collect();
         errors::invalid(format!(
-            "{wanted} isn't an IPv4 address: use four numbers from 0 to 255 without leading zeros"
+            "cluster {} has no subnet in {zone}: choose {}",
+            cluster.id,
+            zones.join(", ")
+        ))
+    })
+}
+
+/// Parses a requested address, and checks that no HSM of any cluster has that address.
+fn unused_address(resources: &Resources, requested: &IpAddress) -> Result<Ipv4Addr, Exception> {
+    let address: Ipv4Addr = requested.as_str().parse().map_err(|_| {
+        errors::invalid(format!(
+            "{requested} isn't an IPv4 address: use four numbers from 0 to 255 without leading zeros"
         ))
     })?;
-    let all = resources.clusters.values().flat_map(|record| &record.hsms);
-    if let Some(other) = all.into_iter().find(|hsm| hsm.address == Some(address)) {
+
+    let mut hsms = resources.clusters.values().flat_map(|record| &record.hsms);
+    if let Some(holder) = hsms.find(|hsm| hsm.address == Some(address)) {
         return Err(errors::invalid(format!(
             "{} has the address {address}: choose another, or leave IpAddress out",
-            other.id
+            holder.id
         )));
     }
     Ok(address)
 }
 
-fn chosen<'a>(record: &'a ClusterRecord, input: &DeleteHsmInput) -> Result<&'a HsmRecord, Exception> {
-    let DeleteHsmInput { hsm_id, eni_id, eni_ip, .. } = input;
-    let (what, found) = match (hsm_id, eni_id, eni_ip) {
-        (Some(id), None, None) => (id.to_string(), record.hsms.iter().find(|hsm| hsm.id == *id)),
-        (None, Some(eni), None) => (eni.to_string(), record.hsms.iter().find(|hsm| hsm.eni == *eni)),
-        (None, None, Some(ip)) => {
-            let has =
-                |hsm: &&HsmRecord| hsm.address.is_some_and(|address| address.to_string() == ip.as_str());
-            (ip.to_string(), record.hsms.iter().find(has))
-        }
-        _ => {
-            return Err(errors::invalid("give exactly one of HsmId, EniId and EniIp to select the HSM"));
-        }
+/// Finds the HSM that a `DeleteHsm` request selects by its ID, its network interface or its address.
+fn select_hsm<'a>(cluster: &'a ClusterRecord, input: &DeleteHsmInput) -> Result<&'a HsmRecord, Exception> {
+    let mut hsms = cluster.hsms.iter();
+    let (selector, found) = match (&input.hsm_id, &input.eni_id, &input.eni_ip) {
+        (Some(id), None, None) => (id.as_str(), hsms.find(|hsm| hsm.id == *id)),
+        (None, Some(eni), None) => (eni.as_str(), hsms.find(|hsm| hsm.eni == *eni)),
+        (None, None, Some(ip)) => (
+            ip.as_str(),
+            hsms.find(|hsm| hsm.address.is_some_and(|address| address.to_string() == ip.as_str())),
+        ),
+        _ => return Err(errors::invalid("give exactly one of HsmId, EniId and EniIp to select the HSM")),
     };
-    found.ok_or_else(|| errors::not_found(format!("cluster {} has no HSM {what}", record.id)))
+
+    found.ok_or_else(|| errors::not_found(format!("cluster {} has no HSM {selector}", cluster.id)))
 }

@@ -1,4 +1,4 @@
-//! Several machines: which of them makes the node of an HSM.
+//! Decides which machine runs the node of an HSM, when several machines share the API's records.
 
 use std::collections::BTreeMap;
 
@@ -9,51 +9,67 @@ use super::records::{ClusterRecord, HsmRecord};
 use super::stored::{Entry, save};
 
 impl ResourceManager {
-    /// Returns the id of this machine, or `None` if there are no others.
+    /// Returns the ID of this machine, or `None` if the records aren't shared with other machines.
     pub(super) fn own_machine(&self) -> Option<String> {
         self.records.shared().map(|shared| shared.daemon().to_string())
     }
 
-    /// Returns whether this machine makes and removes the node of an HSM. If the HSM's own machine doesn't
-    /// answer, another does it.
+    /// Returns whether this machine must create and remove the node of an HSM. The leader takes over if the
+    /// HSM's own machine is unreachable.
     pub(super) fn is_responsible(&self, hsm: &HsmRecord) -> bool {
         let Some(shared) = self.records.shared() else { return true };
-        let machine = hsm.machine.as_deref();
-        let answers = |id: String| machine == Some(id.as_str());
-        answers(shared.daemon().to_string())
-            || (shared.leads()
-                && !shared.others().iter().any(|other| other.is_reachable && answers(other.id.to_string())))
+        if hsm.machine == Some(shared.daemon().to_string()) {
+            return true;
+        }
+
+        shared.leads()
+            && !shared
+                .others()
+                .iter()
+                .any(|peer| peer.is_reachable && hsm.machine == Some(peer.id.to_string()))
     }
 
-    /// Makes this machine responsible for the HSMs that it had before there were several.
+    /// Assigns to this machine the HSMs that it created before the records were shared.
     pub(super) fn adopt_hsms(&self) -> Result<(), RecordsError> {
-        let Some(own) = self.own_machine() else { return Ok(()) };
-        // The start doesn't wait for other machines.
+        let Some(this_machine) = self.own_machine() else { return Ok(()) };
+
+        // This change is part of the daemon's start, which must not wait until other machines have seen it.
         let saved = self.records.change_unsettled(|resources| {
-            let lacks = |record: &&ClusterRecord| record.hsms.iter().any(|hsm| hsm.machine.is_none());
-            let mut adopted: Vec<_> = resources.clusters.values().filter(lacks).cloned().collect();
-            let hsms = adopted.iter_mut().flat_map(|record| &mut record.hsms);
-            hsms.filter(|hsm| hsm.machine.is_none()).for_each(|hsm| hsm.machine = Some(own.clone()));
-            let adopted = adopted.into_iter().map(|record| Entry::Cluster(Box::new(record))).collect();
+            let mut adopted = Vec::new();
+            for record in resources.clusters.values() {
+                if record.hsms.iter().all(|hsm| hsm.machine.is_some()) {
+                    continue;
+                }
+
+                let mut record = record.clone();
+                for hsm in &mut record.hsms {
+                    hsm.machine.get_or_insert_with(|| this_machine.clone());
+                }
+                adopted.push(Entry::Cluster(Box::new(record)));
+            }
             save(resources, adopted)
         })?;
         saved.map_err(|error| StoreError::Etcd(error.message).into())
     }
 
-    /// Chooses the machine for a new HSM: the one with the fewest of the cluster, so that the others go on if
-    /// a machine fails.
-    pub(super) fn machine_for(&self, cluster: &ClusterRecord) -> Option<String> {
+    /// Chooses the reachable machine with the fewest of the cluster's HSMs, so that the cluster survives the
+    /// failure of a machine. This machine wins a tie. Returns `None` if the records aren't shared.
+    pub(super) fn choose_machine(&self, cluster: &ClusterRecord) -> Option<String> {
         let shared = self.records.shared()?;
-        let own = shared.daemon().to_string();
-        let others = shared.others().into_iter().filter(|other| other.is_reachable);
-        let mut counts: BTreeMap<_, _> = others.map(|other| (other.id.to_string(), 0)).collect();
-        counts.insert(own.clone(), 0);
+        let this_machine = shared.daemon().to_string();
+
+        let peers = shared.others().into_iter().filter(|peer| peer.is_reachable);
+        let mut hsm_counts: BTreeMap<_, _> = peers.map(|peer| (peer.id.to_string(), 0)).collect();
+        hsm_counts.insert(this_machine.clone(), 0);
         for machine in cluster.hsms.iter().filter_map(|hsm| hsm.machine.as_ref()) {
-            counts.entry(machine.clone()).and_modify(|count| *count += 1);
+            if let Some(count) = hsm_counts.get_mut(machine) {
+                *count += 1;
+            }
         }
-        counts
+
+        hsm_counts
             .into_iter()
-            .min_by_key(|(machine, count)| (*count, *machine != own))
+            .min_by_key(|(machine, count)| (*count, *machine != this_machine))
             .map(|(machine, _)| machine)
     }
 }

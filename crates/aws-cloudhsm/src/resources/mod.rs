@@ -1,8 +1,9 @@
-//! The clusters, HSMs and backups of all accounts and regions, as the AWS API shows them.
+//! The clusters, HSMs and backups of all accounts and regions, as the CloudHSM API presents them.
 //!
-//! [`ResourceManager`] answers the API's operations. Most change only records in a store, by one commit, and
-//! return. A background thread ([`HostedService::run`]) then has a [`DataPlane`] make and remove nodes. A
-//! state that ends by itself is stored with the time of its end, so it also ends after a restart.
+//! [`ResourceManager`] implements the API's operations. Most operations only change records in a store, with
+//! one commit, and return. A background thread ([`HostedService::run`]) then creates and removes nodes
+//! through a [`DataPlane`]. A transitional state such as `CREATE_IN_PROGRESS` is stored with its end time, so
+//! the state also ends after a restart.
 
 mod backups;
 mod clusters;
@@ -10,6 +11,7 @@ mod config;
 mod copies;
 mod creation;
 mod data_plane;
+mod expiry;
 mod hsms;
 mod machines;
 mod network;
@@ -38,7 +40,7 @@ use strongroom_aws::{CallCounts, Caller, Exception, HostedService, ServiceTroubl
 use strongroom_store::{Export, Records, RecordsError, Store};
 
 use crate::errors;
-use crate::shapes::{ClusterState, HsmState, Timestamp};
+use crate::shapes::{HsmState, Timestamp};
 use records::ClusterRecord;
 use stored::{Attempt, Resources};
 use work::{Retries, Work};
@@ -48,47 +50,48 @@ pub use data_plane::{DataPlane, DataPlaneError, PlacedNode};
 pub use stored::RECORD_KINDS;
 pub use strongroom_aws::{Clock, SystemClock};
 
-/// How often [`HostedService::run`] looks for changes in the clusters, such as an activation.
+/// How often [`HostedService::run`] checks the clusters for changes, such as an activation.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Clusters, HSMs and backups of all accounts and regions.
+/// The implementation of the CloudHSM API, for all accounts and regions.
 ///
-/// Each operation is a method in the file of its subject. Its input has been checked against the API's model,
-/// and its change is durable when it returns `Ok`.
+/// Each operation is a method in the file for its subject. An operation's input has already been validated
+/// against the API's model, and its change is durable once the method returns `Ok`.
 pub struct ResourceManager {
     config: ResourceConfig,
     plane: Arc<dyn DataPlane>,
     clock: Arc<dyn Clock>,
     records: Records<Resources>,
-    /// Taken after `records`, and never held during a commit.
+    /// This lock is taken after the lock in `records`, and is never held during a commit.
     progress: Mutex<Progress>,
-    /// Held while work is carried out, so that two threads don't make the same node. Taken before `records`.
+    /// Held during background work, so that two threads can't create the same node. This lock is taken before
+    /// the lock in `records`.
     reconciling: Mutex<()>,
     worker: Worker,
     pub(crate) calls: CallCounts,
 }
 
-/// What this machine is doing and has done, which isn't stored.
+/// The state of this machine's background work, which is kept only in memory.
 #[derive(Default)]
 struct Progress {
     retries: Retries,
-    /// The id of the HSM or cluster that is worked on.
+    /// The ID of the HSM or cluster on which work is currently running.
     working_on: Option<String>,
-    /// When expired backups were last looked for.
-    swept: Option<Timestamp>,
-    /// The ids of the clusters for which a backup is being copied.
+    /// The time of the last sweep for expired backups.
+    last_sweep: Option<Timestamp>,
+    /// The IDs of the new clusters for which a source backup is being copied.
     seeding: BTreeSet<String>,
-    /// The ids of the images that have the tags they are to have.
-    known_images: BTreeSet<String>,
+    /// The IDs of the archives that no longer need to inherit their cluster's tags.
+    known_archives: BTreeSet<String>,
 }
 
 impl ResourceManager {
-    /// Reads the records of a store, which may be empty. Work that was interrupted goes on with
+    /// Loads the records from a store, which may be empty. Interrupted work resumes in
     /// [`HostedService::run`].
     ///
     /// # Errors
     ///
-    /// [`RecordsError`].
+    /// Fails if the records can't be read, or if this machine's HSMs can't be recorded in a shared store.
     pub fn open(
         store: Arc<dyn Store>,
         plane: Arc<dyn DataPlane>,
@@ -96,54 +99,67 @@ impl ResourceManager {
         config: ResourceConfig,
     ) -> Result<Self, RecordsError> {
         let records = Records::open(store, Resources::new(&plane))?;
-        let known_images = plane.images().into_iter().map(|image| image.id.clone()).collect();
-        let progress = Mutex::new(Progress { known_images, ..Progress::default() });
-        let (reconciling, worker, calls) = Default::default();
-        let manager = Self { config, plane, clock, records, progress, reconciling, worker, calls };
+        let known_archives = plane.images().into_iter().map(|archive| archive.id.clone()).collect();
+
+        let manager = Self {
+            config,
+            plane,
+            clock,
+            records,
+            progress: Mutex::new(Progress { known_archives, ..Progress::default() }),
+            reconciling: Mutex::default(),
+            worker: Worker::default(),
+            calls: CallCounts::default(),
+        };
         manager.adopt_hsms()?;
         Ok(manager)
     }
 
-    /// Brings the records up to date, and carries out the work that they ask for. Other calls are answered
-    /// meanwhile.
+    /// Brings the records up to date, and executes all pending work. The records are unlocked while a piece
+    /// of work runs, so API calls aren't blocked.
     pub fn reconcile(&self) {
         let _reconciling = self.reconciling.lock();
-        while let Some(work) = self.begin_work() {
-            let result = self.carry_out(&work);
-            let recorded = self.change(|resources, now| {
+        while let Some(work) = self.start_work() {
+            let result = self.execute(&work);
+
+            let recorded = self.update_records(|resources, now| {
                 self.progress.lock().working_on = None;
-                self.finish(resources, &work, result.clone(), now);
+                self.record_result(resources, &work, result.clone(), now);
                 Ok(())
             });
             if recorded.is_err() {
                 let mut progress = self.progress.lock();
                 progress.working_on = None;
-                progress.retries.put_off(work.id(), self.clock.now());
+                progress.retries.postpone(work.id(), self.clock.now());
             }
         }
     }
 
-    fn begin_work(&self) -> Option<Work> {
-        let begun = self.change(|resources, now| {
+    /// Picks the next piece of work, and marks it as running.
+    fn start_work(&self) -> Option<Work> {
+        let started = self.update_records(|resources, now| {
             let mut progress = self.progress.lock();
-            let work = self.next_work(resources, &progress, now).filter(|_| !self.worker.is_stopped());
+            let work =
+                if self.worker.is_stopped() { None } else { self.next_work(resources, &progress, now) };
             progress.working_on = work.as_ref().map(|work| work.id().to_owned());
             Ok(work)
         });
-        // The next round tries again.
-        begun.ok().flatten()
+
+        // An error only ends this round of background work. The next round tries again.
+        started.ok().flatten()
     }
 
-    /// Carries out a step of a call as [`Self::change`] does, and wakes [`HostedService::run`] if there is
-    /// work.
-    fn with<T>(
+    /// Runs one step of an API call through [`Self::update_records`], after checking the caller's region.
+    /// Wakes the background thread if there is work afterward.
+    fn with_records<T>(
         &self,
         caller: &Caller,
-        mut act: impl FnMut(&mut Attempt<'_>, Timestamp) -> Result<T, Exception>,
+        mut step: impl FnMut(&mut Attempt<'_>, Timestamp) -> Result<T, Exception>,
     ) -> Result<T, Exception> {
         self.config.check_region(&caller.region)?;
-        self.change(|resources, now| {
-            let result = act(resources, now);
+
+        self.update_records(|resources, now| {
+            let result = step(resources, now);
             if self.next_work(resources, &self.progress.lock(), now).is_some() {
                 self.worker.wake();
             }
@@ -151,36 +167,48 @@ impl ResourceManager {
         })
     }
 
-    /// Makes the changes that are due, and calls `act`. If another machine was faster, [`Records::change`]
-    /// repeats both.
+    /// Locks the records, applies the scheduled state transitions, and calls `update` with the current time.
+    /// If another machine commits first, [`Records::change`] retries both the transitions and `update`.
     ///
-    /// Other calls wait meanwhile, so `act` must not make or remove a node, or copy a backup.
-    fn change<T>(
+    /// Other API calls wait in the meantime, so `update` must not create or remove a node, or copy a backup.
+    fn update_records<T>(
         &self,
-        mut act: impl FnMut(&mut Attempt<'_>, Timestamp) -> Result<T, Exception>,
+        mut update: impl FnMut(&mut Attempt<'_>, Timestamp) -> Result<T, Exception>,
     ) -> Result<T, Exception> {
         let changed = self.records.change(|resources| {
             self.records.check_current().map_err(|error| errors::internal(error.to_string()))?;
             let now = self.clock.now();
             self.advance(resources, now);
+
+            // `update` can change the data plane, so it must not act on stale records. No API caller sees
+            // this error, because the attempt is retried.
             if resources.has_lost() {
-                // `act` can change the data plane, so it must not decide by stale records. No caller sees
-                // this error.
                 return Err(errors::internal("another machine changed it first"));
             }
-            act(resources, now)
+            update(resources, now)
         });
         changed.map_err(|error| errors::internal(error.to_string()))?
     }
 
-    /// Returns whether a state with this end is over.
-    fn is_over(&self, end: Timestamp, now: Timestamp) -> bool {
+    /// Returns when a transitional state ends if it starts at `start`.
+    fn transition_end(&self, start: Timestamp) -> Timestamp {
+        start.plus_seconds(i64::from(self.config.transition_delay_seconds))
+    }
+
+    /// Returns whether a transitional state that is scheduled to end at `end` is over.
+    fn is_transition_over(&self, end: Timestamp, now: Timestamp) -> bool {
         !lasts(self.config.transition_delay_seconds.into(), end, now)
     }
 
-    /// Returns the end of a state that begins at `begin`.
-    fn end_of(&self, begin: Timestamp) -> Timestamp {
-        begin.plus_seconds(i64::from(self.config.transition_delay_seconds))
+    /// Returns whether a cluster has at least one node.
+    fn has_nodes(&self, cluster: &ClusterRecord) -> bool {
+        if cluster.hsms.iter().all(|hsm| hsm.state == HsmState::Active) {
+            return cluster.hsms.iter().any(|hsm| hsm.node.is_some());
+        }
+
+        // While an HSM is being created or deleted, the data plane can be ahead of the HSM's record.
+        let id = cluster.id.as_str();
+        self.plane.nodes(id).is_some() || self.plane.is_unserved(id)
     }
 }
 
@@ -213,64 +241,41 @@ impl HostedService for ResourceManager {
         let resources = self.records.read();
         let mut kinds = Vec::new();
         for cluster in resources.clusters.values() {
-            if !matches!(cluster.state, ClusterState::DeleteInProgress | ClusterState::Deleted) {
-                let hsms = cluster
-                    .hsms
-                    .iter()
-                    .filter(|hsm| !matches!(hsm.state, HsmState::DeleteInProgress | HsmState::Deleted));
-                kinds.extend(hsms.map(|_| "CloudHSM node").chain(["CloudHSM cluster"]));
+            if cluster.is_deleted_or_deleting() {
+                continue;
             }
+
+            for hsm in &cluster.hsms {
+                if !matches!(hsm.state, HsmState::DeleteInProgress | HsmState::Deleted) {
+                    kinds.push("CloudHSM node");
+                }
+            }
+            kinds.push("CloudHSM cluster");
         }
+
         kinds.into_iter().map(|kind| (kind, String::new())).collect()
     }
 
-    /// Returns the HSMs whose nodes can't be created or removed.
+    /// Returns a problem for each HSM whose node can't be created or removed.
     fn troubles(&self) -> Vec<ServiceTrouble> {
         let resources = self.records.read();
-        let hsms = resources
-            .clusters
-            .values()
-            .flat_map(|cluster| cluster.hsms.iter().map(move |hsm| (cluster, hsm)));
-        hsms.filter_map(|(cluster, hsm)| {
-            hsm.message.clone().map(|cause| ServiceTrouble {
-                cluster: cluster.id.to_string(),
-                text: format!("The HSM {} is stuck", hsm.id),
-                cause,
-                since: None,
-            })
-        })
-        .collect()
+        let mut problems = Vec::new();
+        for cluster in resources.clusters.values() {
+            for hsm in &cluster.hsms {
+                let Some(cause) = hsm.message.clone() else { continue };
+                let text = format!("The HSM {} is stuck", hsm.id);
+                problems.push(ServiceTrouble { cluster: cluster.id.to_string(), text, cause, since: None });
+            }
+        }
+        problems
     }
 
     fn managed_clusters(&self) -> Vec<(String, bool)> {
         let resources = self.records.read();
-        let has_node = |cluster: &ClusterRecord| cluster.hsms.iter().any(|hsm| hsm.node.is_some());
-        // An HSM that is being created or deleted can be ahead of its record.
-        let is_changing =
-            |cluster: &ClusterRecord| cluster.hsms.iter().any(|hsm| hsm.state != HsmState::Active);
-        let has_hsms = |id: &str, cluster| {
-            if is_changing(cluster) {
-                self.plane.nodes(id).is_some() || self.plane.is_unserved(id)
-            } else {
-                has_node(cluster)
-            }
-        };
-        resources.clusters.iter().map(|(id, cluster)| (id.clone(), has_hsms(id, cluster))).collect()
+        resources.clusters.iter().map(|(id, cluster)| (id.clone(), self.has_nodes(cluster))).collect()
     }
 
     fn follow_restore(&self, closed: &[String]) -> Result<(), Exception> {
-        self.match_nodes(closed)
-    }
-}
-
-impl From<DataPlaneError> for Exception {
-    fn from(error: DataPlaneError) -> Self {
-        match error {
-            DataPlaneError::Refused(message) => errors::invalid(message),
-            DataPlaneError::Failed(message) => {
-                tracing::error!("a call of the AWS API failed: {message}");
-                errors::internal(message)
-            }
-        }
+        self.sync_hsms_with_nodes(closed)
     }
 }

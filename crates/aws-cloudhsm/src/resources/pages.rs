@@ -1,25 +1,33 @@
-//! Sorts the items of a list by their positions, and returns a page of them.
+//! Filtering, sorting and pagination for the operations that return lists.
 
 use strongroom_aws::paging::take_page;
 
 use crate::shapes::{Page, Position};
 
-/// Returns a page of a list. `position` returns the position of an item.
+/// Sorts items by their positions, and returns up to `size` of the items that follow the position `after`.
 pub(super) fn page<T>(
-    items: Vec<T>,
-    ascending: bool,
+    mut items: Vec<(Position, T)>,
+    is_ascending: bool,
     after: Option<&Position>,
-    most: usize,
-    position: impl Fn(&T) -> Position,
+    size: usize,
 ) -> Page<T> {
-    let mut items: Vec<_> = items.into_iter().map(|item| (position(&item), item)).collect();
-    items.sort_by(|(a, _), (b, _)| if ascending { a.cmp(b) } else { b.cmp(a) });
-    items.retain(|(at, _)| after.is_none_or(|after| if ascending { at > after } else { at < after }));
-    let (items, next_token) = take_page(items, most);
+    items.sort_by(|(a, _), (b, _)| if is_ascending { a.cmp(b) } else { b.cmp(a) });
+    if let Some(after) = after {
+        items.retain(|(position, _)| if is_ascending { position > after } else { position < after });
+    }
+
+    let (items, next_token) = take_page(items, size);
     Page { items, next_token }
 }
 
-/// Returns the number of items in a page.
-pub(super) fn size(wanted: Option<u32>, most: u32) -> usize {
-    wanted.unwrap_or(most).clamp(1, most) as usize
+/// Returns the page size for a request's `MaxResults`. The default is the operation's maximum.
+pub(super) fn page_size(requested: Option<u32>, max: u32) -> usize {
+    requested.unwrap_or(max).clamp(1, max) as usize
+}
+
+/// Returns whether `value` is among the values of a filter. An absent filter lets every item pass, even an
+/// item that has no value.
+pub(super) fn passes_filter<T: PartialEq<V>, V: ?Sized>(filter: &Option<Vec<T>>, value: Option<&V>) -> bool {
+    let Some(allowed) = filter else { return true };
+    value.is_some_and(|value| allowed.iter().any(|candidate| candidate == value))
 }

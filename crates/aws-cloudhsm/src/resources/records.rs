@@ -1,7 +1,7 @@
-//! The records of clusters and HSMs, and the notes beside the catalogue of backups.
+//! The stored records of clusters and HSMs, and the metadata that the API adds to backups.
 //!
-//! The stored JSON is derived from these types, so a member's name must not change. A member that is added
-//! later is an `Option`, or has a `#[serde(default)]`.
+//! The stored JSON is derived from these types, so a field must never be renamed. A new field must be an
+//! `Option`, or have `#[serde(default)]`.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -18,21 +18,21 @@ use crate::shapes::{
 /// Tags, by key.
 pub(super) type Tags = BTreeMap<TagKey, TagValue>;
 
-/// Whose something is, and where.
+/// The account and the region to which a resource belongs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Owner {
     pub(super) account: AccountId,
     pub(super) region: Region,
 }
 
-/// The HSM type and mode of a cluster, in the words of the API.
+/// The HSM type and the mode of a cluster, as the API names them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Kind {
     pub(super) hsm: HsmType,
     pub(super) mode: ClusterMode,
 }
 
-/// A cluster. One that is deleted is kept while there are backups of it.
+/// The stored state of a cluster. A deleted cluster keeps its record for as long as it has backups.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct ClusterRecord {
     pub(super) owner: Owner,
@@ -46,63 +46,70 @@ pub(super) struct ClusterRecord {
     pub(super) security_group: String,
     pub(super) source_backup: Option<BackupId>,
     pub(super) state: ClusterState,
-    /// When the state ends, if it's one that passes by itself.
+    /// When the current state ends, if the state is transitional. For a deleted cluster, when it stops being
+    /// listed.
     pub(super) until: Option<Timestamp>,
     pub(super) hsms: Vec<HsmRecord>,
     pub(super) tags: Tags,
-    /// The customer's, as PEM; kept here since there are no nodes to ask while there are no HSMs.
+    /// The cluster certificate that the customer signed, as PEM. The record keeps a copy, because a cluster
+    /// without HSMs has no node that could return the certificate.
     pub(super) certificate: Option<String>,
-    /// The type it's on the way to.
+    /// The HSM type to which the cluster is changing.
     pub(super) target: Option<HsmType>,
-    /// The type it may go back to, and until when.
+    /// The HSM type to which the cluster can roll back, and the deadline for that rollback.
     pub(super) rollback: Option<(HsmType, Timestamp)>,
-    /// The names of the quirks that were on at its creation. Earlier records lack them.
+    /// The names of the quirks that were on when the cluster was created. Older records don't have this
+    /// field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) quirks: Option<Vec<String>>,
 }
 
-/// An HSM of a cluster.
+/// The stored state of an HSM.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct HsmRecord {
     pub(super) id: HsmId,
     pub(super) zone: AvailabilityZone,
     pub(super) subnet: SubnetId,
     pub(super) eni: EniId,
-    /// The address that it has, or that was wished for while there is no node.
+    /// The node's address. Until the node exists, this is the address that was reserved for it.
     pub(super) address: Option<Ipv4Addr>,
-    /// Which node it is. None in `CREATE_IN_PROGRESS`: it's still to be made; in `DELETE_IN_PROGRESS`: it's
-    /// gone.
+    /// The node that implements the HSM. `None` means that the node is yet to be created in
+    /// `CREATE_IN_PROGRESS`, and that the node has been removed in `DELETE_IN_PROGRESS`.
     pub(super) node: Option<NodeId>,
     pub(super) state: HsmState,
-    /// When the state ends, if it's one that passes by itself.
+    /// The earliest time at which the current state ends, if the state is transitional.
     pub(super) until: Option<Timestamp>,
+    /// Why the last attempt to create or remove the node failed.
     pub(super) message: Option<String>,
-    /// The machine that makes and removes the node, if there are several.
+    /// The machine that creates and removes the node, if several machines share the records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) machine: Option<String>,
 }
 
-/// What is kept of a backup beside its entry in the catalogue.
+/// What the API stores for a backup, in addition to the archive's entry in the data plane's catalog.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct BackupNotes {
+pub(super) struct BackupMetadata {
     pub(super) tags: Tags,
     pub(super) policy: Option<ResourcePolicy>,
 }
 
-impl Owner {
-    pub(super) fn of(caller: &Caller) -> Self {
+impl From<&Caller> for Owner {
+    fn from(caller: &Caller) -> Self {
         Self { account: caller.account.clone(), region: caller.region.clone() }
     }
+}
 
-    /// The ARN of a backup that is here.
-    pub(super) fn arn_of_backup(&self, id: &str) -> String {
+impl Owner {
+    /// Returns the ARN of one of this owner's backups.
+    pub(super) fn backup_arn(&self, id: &str) -> String {
+        // The API's model allows only these two partitions in an ARN, so `Region::partition` doesn't apply.
         let partition = if self.region.as_str().contains("-gov-") { "aws-us-gov" } else { "aws" };
         format!("arn:{partition}:cloudhsm:{}:{}:backup/{id}", self.region, self.account)
     }
 }
 
-impl Kind {
-    pub(super) fn of(options: CloudHsmOptions) -> Self {
+impl From<CloudHsmOptions> for Kind {
+    fn from(options: CloudHsmOptions) -> Self {
         Self {
             hsm: match options.hsm {
                 model::HsmType::Hsm1 => HsmType::Hsm1Medium,
@@ -114,8 +121,10 @@ impl Kind {
             },
         }
     }
+}
 
-    /// Returns the options of a cluster of this kind, with the usual quirks.
+impl Kind {
+    /// Returns the data plane's options for a cluster of this kind, with the default quirks.
     pub(super) fn options(self) -> CloudHsmOptions {
         let hsm = match self.hsm {
             HsmType::Hsm1Medium => model::HsmType::Hsm1,
@@ -130,30 +139,42 @@ impl Kind {
 }
 
 impl ClusterRecord {
-    /// Returns the options with which its first node begins, unless that comes from a backup.
-    pub(super) fn first_options(&self) -> CloudHsmOptions {
+    /// Returns the options for creating the cluster's first node, if that node isn't restored from a backup.
+    pub(super) fn initial_options(&self) -> CloudHsmOptions {
         let mut options = self.kind.options();
-        if let Some(words) = &self.quirks {
-            options.quirks = Quirks::from_words(words.iter().map(String::as_str));
+        if let Some(names) = &self.quirks {
+            options.quirks = Quirks::from_words(names.iter().map(String::as_str));
         }
         options
     }
 
-    pub(super) fn has(&self, quirk: Quirk) -> bool {
-        self.quirks.iter().flatten().any(|word| word == quirk.word())
+    pub(super) fn has_quirk(&self, quirk: Quirk) -> bool {
+        self.quirks.iter().flatten().any(|name| name == quirk.word())
     }
 
     pub(super) fn hsm_mut(&mut self, id: &HsmId) -> Option<&mut HsmRecord> {
         self.hsms.iter_mut().find(|hsm| hsm.id == *id)
     }
 
-    /// Whether it's on the way from one state to another.
-    pub(super) fn is_in_motion(&self) -> bool {
+    pub(super) fn has_active_hsm(&self) -> bool {
+        self.hsms.iter().any(|hsm| hsm.state == HsmState::Active)
+    }
+
+    /// Returns whether the cluster is in a state that ends by itself, such as `CREATE_IN_PROGRESS`.
+    pub(super) fn is_in_transition(&self) -> bool {
         self.until.is_some()
     }
 
-    /// What its state means, where that needs saying.
-    pub(super) fn message(&self) -> Option<&'static str> {
+    pub(super) fn is_deleted_or_deleting(&self) -> bool {
+        matches!(self.state, ClusterState::DeleteInProgress | ClusterState::Deleted)
+    }
+
+    pub(super) fn can_roll_back_to(&self, hsm_type: HsmType) -> bool {
+        self.rollback.is_some_and(|(previous, _)| previous == hsm_type)
+    }
+
+    /// Returns the `StateMessage` for the cluster's state, if that state has a message.
+    pub(super) fn state_message(&self) -> Option<&'static str> {
         Some(match self.state {
             ClusterState::InitializeInProgress => {
                 "Cluster is initializing. State will change to INITIALIZED upon completion."
@@ -169,7 +190,7 @@ impl ClusterRecord {
     }
 }
 
-/// Tags as callers see them.
+/// Converts stored tags to the list that responses contain.
 pub(super) fn tag_list(tags: &Tags) -> Vec<Tag> {
     tags.iter().map(|(key, value)| Tag { key: key.clone(), value: value.clone() }).collect()
 }

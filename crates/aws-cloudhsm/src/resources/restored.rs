@@ -1,59 +1,67 @@
-//! Brings the records of HSMs in line with the nodes, after a restore has left them at different times.
+//! Makes the HSM records match the existing nodes, after a restore has left the records and the clusters at
+//! different points in time.
 
 use strongroom_aws::Exception;
 
 use super::ResourceManager;
 use super::data_plane::PlacedNode;
-use super::random_ids::{hex_id, id};
+use super::random_ids::{random_hex_id, random_id};
 use super::records::{ClusterRecord, HsmRecord};
 use super::stored::{Entry, save};
-use crate::shapes::{AvailabilityZone, ClusterState, HsmState};
+use crate::shapes::{AvailabilityZone, HsmState, SubnetId};
 
 impl ResourceManager {
-    /// Forgets the HSMs whose nodes don't exist, and gives each other node an HSM. A cluster that is missing
-    /// keeps its HSMs, unless it's among `closed`.
-    pub(super) fn match_nodes(&self, closed: &[String]) -> Result<(), Exception> {
+    /// Removes the HSMs whose nodes don't exist, and adds an HSM for each node that has none.
+    ///
+    /// A cluster that is missing from the data plane keeps its HSMs, unless the cluster is listed in
+    /// `closed`.
+    pub(super) fn sync_hsms_with_nodes(&self, closed: &[String]) -> Result<(), Exception> {
         let _reconciling = self.reconciling.lock();
-        self.change(|resources, _| {
+
+        self.update_records(|resources, _| {
             let mut changed = Vec::new();
             for (name, record) in &resources.clusters {
-                let nodes = self.plane.nodes(name).or_else(|| closed.contains(name).then(Vec::new));
-                let is_deleted =
-                    matches!(record.state, ClusterState::DeleteInProgress | ClusterState::Deleted);
-                let Some(nodes) = nodes.filter(|_| !is_deleted) else { continue };
-                let matched = self.with_nodes(record.clone(), &nodes)?;
-                if matched != *record {
-                    tracing::info!("cluster {name} has {} HSMs after the restore", matched.hsms.len());
-                    changed.push(Entry::Cluster(Box::new(matched)));
+                if record.is_deleted_or_deleting() {
+                    continue;
+                }
+                let nodes = match self.plane.nodes(name) {
+                    Some(nodes) => nodes,
+                    None if closed.contains(name) => Vec::new(),
+                    None => continue,
+                };
+
+                let synced = self.synced_record(record.clone(), &nodes)?;
+                if synced != *record {
+                    tracing::info!("cluster {name} has {} HSMs after the restore", synced.hsms.len());
+                    changed.push(Entry::Cluster(Box::new(synced)));
                 }
             }
             save(resources, changed)
         })
     }
 
-    fn with_nodes(
+    /// Returns a cluster's record with one HSM for each of `nodes`. HSMs that don't have a node yet are kept.
+    fn synced_record(
         &self,
         mut record: ClusterRecord,
         nodes: &[PlacedNode],
     ) -> Result<ClusterRecord, Exception> {
-        record.hsms.retain(|hsm| hsm.node.is_none_or(|own| nodes.iter().any(|placed| placed.node == own)));
+        record.hsms.retain(|hsm| hsm.node.is_none_or(|node| nodes.iter().any(|placed| placed.node == node)));
+
         for placed in nodes {
-            let machine = self.own_machine().filter(|_| placed.is_here);
+            let machine = if placed.is_here { self.own_machine() } else { None };
             if let Some(hsm) = record.hsms.iter_mut().find(|hsm| hsm.node == Some(placed.node)) {
                 hsm.address = Some(placed.address);
                 hsm.machine = machine.or(hsm.machine.take());
                 continue;
             }
-            let hsms_in =
-                |zone: &AvailabilityZone| record.hsms.iter().filter(|hsm| hsm.zone == *zone).count();
-            let Some((zone, subnet)) = record.subnets.iter().min_by_key(|(zone, _)| hsms_in(zone)) else {
-                break;
-            };
+
+            let Some((zone, subnet)) = least_used_zone(&record) else { break };
             record.hsms.push(HsmRecord {
-                id: id("hsm")?,
+                id: random_id("hsm")?,
                 zone: zone.clone(),
                 subnet: subnet.clone(),
-                eni: hex_id("eni")?,
+                eni: random_hex_id("eni")?,
                 address: Some(placed.address),
                 node: Some(placed.node),
                 state: HsmState::Active,
@@ -64,4 +72,10 @@ impl ResourceManager {
         }
         Ok(record)
     }
+}
+
+/// Returns the availability zone in which a cluster has the fewest HSMs, and the cluster's subnet in that
+/// zone.
+fn least_used_zone(record: &ClusterRecord) -> Option<(&AvailabilityZone, &SubnetId)> {
+    record.subnets.iter().min_by_key(|(zone, _)| record.hsms.iter().filter(|hsm| hsm.zone == **zone).count())
 }

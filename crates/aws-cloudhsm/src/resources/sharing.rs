@@ -1,27 +1,28 @@
-//! Resource policies, which share backups with other accounts.
+//! The operations on resource policies, with which an account shares a backup with other accounts.
 
 use strongroom_aws::{Caller, Exception};
 use strongroom_model::BackupInfo;
 
 use super::ResourceManager;
 use super::policy::{Policy, SharedAction};
-use super::records::Owner;
+use super::records::{BackupMetadata, Owner};
 use super::stored::{Attempt, Entry, Resources, save};
 use crate::errors;
 use crate::shapes::*;
 
 impl ResourceManager {
-    /// Sets the policy that shares a backup.
+    /// Sets the policy that shares a backup, replacing any previous policy.
     pub(crate) fn put_resource_policy(
         &self,
         caller: &Caller,
         input: PutResourcePolicyInput,
     ) -> Result<PolicyOutput, Exception> {
-        self.with(caller, |resources, now| {
-            let id = backup_of(caller, &input.resource_arn)?;
-            let image = self.own_ready(resources, now, caller, &id, "be shared")?;
+        self.with_records(caller, |resources, now| {
+            let id = own_backup_id(caller, &input.resource_arn)?;
+            let archive = self.own_ready_backup(resources, now, caller, &id, "be shared")?;
             Policy::read(input.policy.as_str(), &caller.region)?.check_principals(&caller.region)?;
-            self.set_policy(resources, &image, Some(input.policy.clone()))?;
+
+            save_policy(resources, &archive, Some(input.policy.clone()))?;
             Ok(PolicyOutput { resource_arn: input.resource_arn.clone(), policy: Some(input.policy.clone()) })
         })
     }
@@ -32,71 +33,73 @@ impl ResourceManager {
         caller: &Caller,
         input: GetResourcePolicyInput,
     ) -> Result<Option<ResourcePolicy>, Exception> {
-        self.with(caller, |resources, now| {
-            let id = backup_of(caller, &input.resource_arn)?;
-            let image = self.own_backup(resources, now, caller, &id)?;
-            Ok(policy_of(resources, &image).cloned())
+        self.with_records(caller, |resources, now| {
+            let id = own_backup_id(caller, &input.resource_arn)?;
+            let archive = self.own_backup(resources, now, caller, &id)?;
+            Ok(policy_of(resources, &archive).cloned())
         })
     }
 
-    /// Removes the policy of a backup, and returns it.
+    /// Removes the policy of a backup, and returns the removed policy.
     pub(crate) fn delete_resource_policy(
         &self,
         caller: &Caller,
         input: DeleteResourcePolicyInput,
     ) -> Result<PolicyOutput, Exception> {
-        self.with(caller, |resources, now| {
-            let id = backup_of(caller, &input.resource_arn)?;
-            let image = self.own_backup(resources, now, caller, &id)?;
-            let policy = policy_of(resources, &image).cloned();
+        self.with_records(caller, |resources, now| {
+            let id = own_backup_id(caller, &input.resource_arn)?;
+            let archive = self.own_backup(resources, now, caller, &id)?;
+
+            let policy = policy_of(resources, &archive).cloned();
             if policy.is_some() {
-                self.set_policy(resources, &image, None)?;
+                save_policy(resources, &archive, None)?;
             }
             Ok(PolicyOutput { resource_arn: input.resource_arn.clone(), policy })
         })
     }
 
-    /// Returns whether another account's backup is shared with the caller for an action.
+    /// Returns whether another account's backup is shared with the caller for an action. A backup can be
+    /// shared only within its region, and only while it's `READY`.
     pub(super) fn is_shared(
         &self,
         resources: &Resources,
         caller: &Caller,
         owner: &Owner,
-        image: &BackupInfo,
+        archive: &BackupInfo,
         now: Timestamp,
         action: &SharedAction,
     ) -> bool {
-        let is_elsewhere = owner.account == caller.account || owner.region != caller.region;
-        if is_elsewhere || self.backup_state(image, now) != BackupState::Ready {
+        let can_be_shared = owner.account != caller.account && owner.region == caller.region;
+        if !can_be_shared || self.backup_state(archive, now) != BackupState::Ready {
             return false;
         }
-        let policy =
-            policy_of(resources, image).and_then(|text| Policy::read(text.as_str(), &caller.region).ok());
-        policy.is_some_and(|policy| policy.allows(caller, action, &owner.arn_of_backup(&image.id)))
-    }
 
-    fn set_policy(
-        &self,
-        resources: &mut Attempt<'_>,
-        image: &BackupInfo,
-        policy: Option<ResourcePolicy>,
-    ) -> Result<(), Exception> {
-        let mut notes = resources.backups.get(&image.id).cloned().unwrap_or_default();
-        notes.policy = policy;
-        save(resources, vec![Entry::Backup(image.id.clone(), notes)])
+        let Some(text) = policy_of(resources, archive) else { return false };
+        Policy::read(text.as_str(), &caller.region)
+            .is_ok_and(|policy| policy.allows(caller, action, &owner.backup_arn(&archive.id)))
     }
 }
 
-fn policy_of<'a>(resources: &'a Resources, image: &BackupInfo) -> Option<&'a ResourcePolicy> {
-    resources.backups.get(&image.id)?.policy.as_ref()
+fn save_policy(
+    resources: &mut Attempt<'_>,
+    archive: &BackupInfo,
+    policy: Option<ResourcePolicy>,
+) -> Result<(), Exception> {
+    let metadata = BackupMetadata { tags: resources.backup_tags(&archive.id), policy };
+    save(resources, vec![Entry::Backup(archive.id.clone(), metadata)])
 }
 
-/// Returns the id in the ARN of a backup that belongs to the caller.
-fn backup_of(caller: &Caller, arn: &ResourceArn) -> Result<BackupId, Exception> {
+fn policy_of<'a>(resources: &'a Resources, archive: &BackupInfo) -> Option<&'a ResourcePolicy> {
+    resources.backups.get(&archive.id)?.policy.as_ref()
+}
+
+/// Returns the backup ID in an ARN, after checking that the ARN is in the caller's account and region.
+fn own_backup_id(caller: &Caller, arn: &ResourceArn) -> Result<BackupId, Exception> {
     let (region, account, id) = arn.parts();
     let id: BackupId = id.parse().map_err(|_| {
         errors::invalid(format!("{arn} isn't the ARN of a backup: only backups have policies"))
     })?;
+
     if account != caller.account.as_str() {
         return Err(errors::denied(format!("{arn} belongs to another account: only its owner can share it")));
     }

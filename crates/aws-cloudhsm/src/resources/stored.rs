@@ -1,5 +1,7 @@
-//! All records in memory, and their stored form: a byte for the format, then the JSON that [`super::records`]
-//! derives.
+//! The in-memory set of all records, and its mapping to the store.
+//!
+//! A key in the store is one byte for the kind of record, followed by the resource's ID. The value is a
+//! format byte, followed by the JSON of a type in [`super::records`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,36 +11,39 @@ use strongroom_aws::stored::{RecordKinds, decode, encode};
 use strongroom_store::{Exportable, RecordSet, RecordsError, Write};
 
 use super::DataPlane;
-use super::records::{BackupNotes, ClusterRecord};
+use super::records::{BackupMetadata, ClusterRecord, Tags};
 use crate::errors;
 
 const CLUSTER_KEY: u8 = b'c';
 const BACKUP_KEY: u8 = b'b';
 
-/// All records, by the ids of their clusters and backups.
+/// All records, keyed by the ID of their cluster or backup.
 pub(super) struct Resources {
     pub(super) clusters: BTreeMap<String, ClusterRecord>,
-    pub(super) backups: BTreeMap<String, BackupNotes>,
-    /// It learns of the clusters that come from the store.
+    pub(super) backups: BTreeMap<String, BackupMetadata>,
+    /// The data plane is told which clusters have records, whenever records have been loaded from the store.
     plane: Arc<dyn DataPlane>,
 }
 
-/// One attempt at a change of the records.
+/// One attempt at changing the records. The attempt is retried if another machine commits first.
 pub(super) type Attempt<'a> = strongroom_store::Attempt<'a, Resources>;
 
 /// A change of one record.
 pub(super) enum Entry {
     Cluster(Box<ClusterRecord>),
-    /// Forgets a cluster.
-    NoCluster(String),
-    Backup(String, BackupNotes),
-    /// Forgets what was noted of a backup.
-    NoBackup(String),
+    RemoveCluster(String),
+    Backup(String, BackupMetadata),
+    RemoveBackup(String),
 }
 
 impl Resources {
     pub(super) fn new(plane: &Arc<dyn DataPlane>) -> Self {
         Self { clusters: BTreeMap::new(), backups: BTreeMap::new(), plane: Arc::clone(plane) }
+    }
+
+    /// Returns a copy of a backup's tags. A backup without metadata has no tags.
+    pub(super) fn backup_tags(&self, id: &str) -> Tags {
+        self.backups.get(id).map(|metadata| metadata.tags.clone()).unwrap_or_default()
     }
 }
 
@@ -53,9 +58,9 @@ impl RecordSet for Resources {
     fn encode(entry: &Entry) -> Write {
         let (kind, id, value) = match entry {
             Entry::Cluster(record) => (CLUSTER_KEY, record.id.as_str(), Some(encode(record))),
-            Entry::NoCluster(id) => (CLUSTER_KEY, id.as_str(), None),
-            Entry::Backup(id, notes) => (BACKUP_KEY, id.as_str(), Some(encode(notes))),
-            Entry::NoBackup(id) => (BACKUP_KEY, id.as_str(), None),
+            Entry::RemoveCluster(id) => (CLUSTER_KEY, id.as_str(), None),
+            Entry::Backup(id, metadata) => (BACKUP_KEY, id.as_str(), Some(encode(metadata))),
+            Entry::RemoveBackup(id) => (BACKUP_KEY, id.as_str(), None),
         };
         Write { key: [&[kind], id.as_bytes()].concat(), value }
     }
@@ -63,15 +68,15 @@ impl RecordSet for Resources {
     fn apply(&mut self, entry: Entry) -> Result<(), RecordsError> {
         match entry {
             Entry::Cluster(record) => drop(self.clusters.insert(record.id.as_str().to_owned(), *record)),
-            Entry::NoCluster(id) => drop(self.clusters.remove(&id)),
-            Entry::Backup(id, notes) => drop(self.backups.insert(id, notes)),
-            Entry::NoBackup(id) => drop(self.backups.remove(&id)),
+            Entry::RemoveCluster(id) => drop(self.clusters.remove(&id)),
+            Entry::Backup(id, metadata) => drop(self.backups.insert(id, metadata)),
+            Entry::RemoveBackup(id) => drop(self.backups.remove(&id)),
         }
         Ok(())
     }
 
     fn receive(&mut self, write: Write) -> Result<(), RecordsError> {
-        self.apply(read(&write).ok_or_else(|| RecordsError::unreadable(&write.key))?)
+        self.apply(decode_entry(&write).ok_or_else(|| RecordsError::unreadable(&write.key))?)
     }
 
     fn caught_up(&self) {
@@ -81,18 +86,18 @@ impl RecordSet for Resources {
 
 impl Exportable for Resources {
     fn entries(&self) -> impl Iterator<Item = Entry> + use<> {
-        // The pattern names every member, so that no new kind of record can be missing from backups.
+        // Destructuring names every field, so a new kind of record can't be left out of backups by accident.
         let Self { clusters, backups, plane: _ } = self;
         let clusters = clusters.clone().into_values().map(|record| Entry::Cluster(Box::new(record)));
-        clusters.chain(backups.clone().into_iter().map(|(id, notes)| Entry::Backup(id, notes)))
+        clusters.chain(backups.clone().into_iter().map(|(id, metadata)| Entry::Backup(id, metadata)))
     }
 }
 
-/// The things of value among the records. A deleted cluster counts while it has a record, because that says
-/// who owns its backups.
+/// The kinds of records whose loss would matter to users. A deleted cluster counts for as long as it has a
+/// record, because the record says who owns the cluster's backups.
 pub const RECORD_KINDS: RecordKinds = &[("clusters", CLUSTER_KEY)];
 
-/// Makes changes by one commit, and logs a failure.
+/// Saves changes in one commit. Logs a failure, unless it only means that another machine committed first.
 pub(super) fn save(resources: &mut Attempt<'_>, entries: Vec<Entry>) -> Result<(), Exception> {
     resources.commit(entries).map_err(|error| {
         let message = format!("the records of clusters and backups can't be written: {error}");
@@ -107,15 +112,17 @@ pub(super) fn save_cluster(resources: &mut Attempt<'_>, record: ClusterRecord) -
     save(resources, vec![Entry::Cluster(Box::new(record))])
 }
 
-/// Returns the change that a write of the store makes; `None` if this version doesn't know it.
-fn read(write: &Write) -> Option<Entry> {
+/// Decodes a write to the store. Returns `None` if this version of Strongroom doesn't know the kind or the
+/// format.
+fn decode_entry(write: &Write) -> Option<Entry> {
     let (kind, id) = write.key.split_first()?;
     let id = String::from_utf8_lossy(id).into_owned();
+
     Some(match (*kind, &write.value) {
         (CLUSTER_KEY, Some(value)) => Entry::Cluster(decode(value)?),
-        (CLUSTER_KEY, None) => Entry::NoCluster(id),
+        (CLUSTER_KEY, None) => Entry::RemoveCluster(id),
         (BACKUP_KEY, Some(value)) => Entry::Backup(id, decode(value)?),
-        (BACKUP_KEY, None) => Entry::NoBackup(id),
+        (BACKUP_KEY, None) => Entry::RemoveBackup(id),
         _ => return None,
     })
 }
@@ -146,8 +153,8 @@ mod tests {
         let cluster: ClusterRecord = decode(&value(1, CLUSTER)).unwrap();
         let written = encode(&cluster);
         assert_eq!(String::from_utf8(written).unwrap(), format!("\u{1}{CLUSTER}"));
-        let notes: BackupNotes = decode(&value(1, NOTES)).unwrap();
-        assert_eq!(encode(&notes), value(1, NOTES));
+        let metadata: BackupMetadata = decode(&value(1, NOTES)).unwrap();
+        assert_eq!(encode(&metadata), value(1, NOTES));
 
         // With several machines, an HSM has one more member.
         let placed = value(1, &CLUSTER.replace(r#""why""#, r#""why","machine":"0102""#));

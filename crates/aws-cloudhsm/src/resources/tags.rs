@@ -1,23 +1,25 @@
-//! The tags of clusters and backups.
+//! The operations `ListTags`, `TagResource` and `UntagResource`, and the tags that backups inherit.
 
 use strongroom_aws::tags::{MAX_TAGS, TagError, merge};
 use strongroom_aws::{Caller, Exception};
-use strongroom_model::BackupInfo;
 
-use super::records::{BackupNotes, Tags, tag_list};
+use super::ResourceManager;
+use super::pages::{page, page_size};
+use super::records::{BackupMetadata, Tags, tag_list};
 use super::stored::{Attempt, Entry, Resources, save};
-use super::{ResourceManager, pages};
 use crate::errors;
 use crate::shapes::*;
 
-/// The greatest number of tags in a page, as in the API's model.
-const PAGE: u32 = 100;
+/// The maximum number of tags in a page, as in the API's model.
+const MAX_PAGE_SIZE: u32 = 100;
 
-/// Checks the tags of a new resource.
-pub(super) fn checked(list: &[Tag]) -> Result<Tags, Exception> {
+/// Checks the tags in a request that creates a resource, and returns them in their stored form.
+pub(super) fn initial_tags(list: &[Tag]) -> Result<Tags, Exception> {
     add_tags(&Tags::new(), list, "the resource")
 }
 
+/// Returns `existing` with the tags in `list` added. `resource` is the name by which an error refers to the
+/// resource.
 fn add_tags(existing: &Tags, list: &[Tag], resource: &str) -> Result<Tags, Exception> {
     merge(existing, list.iter().map(|tag| (tag.key.clone(), tag.value.clone()))).map_err(|error| match error {
         TagError::Reserved(key) => {
@@ -31,54 +33,63 @@ fn add_tags(existing: &Tags, list: &[Tag], resource: &str) -> Result<Tags, Excep
 }
 
 impl ResourceManager {
-    /// Gives each new backup the tags that its cluster has now. Others keep theirs, and so do copies.
+    /// Copies a cluster's current tags to each of its new backups. Older backups and copies keep their own
+    /// tags.
     pub(super) fn tag_new_backups(&self, resources: &mut Attempt<'_>) {
-        let images = self.plane.images();
-        let is_new = |image: &&BackupInfo| !self.progress.lock().known_images.contains(&image.id);
-        let tags_for = |image: &BackupInfo| {
-            let record = resources.clusters.get(&image.cluster)?;
-            // On another machine, somebody may have changed them already.
-            let has_own = resources.backups.contains_key(&image.id);
-            let is_due = image.origin.is_none() && !record.tags.is_empty() && !has_own;
-            let notes = BackupNotes { tags: record.tags.clone(), policy: None };
-            is_due.then(|| Entry::Backup(image.id.clone(), notes))
-        };
-        let tagged = images.iter().map(AsRef::as_ref).filter(is_new).filter_map(tags_for).collect();
-        // `save` has logged an error. The next call tries again.
-        if save(resources, tagged).is_ok() {
-            self.progress.lock().known_images = images.iter().map(|image| image.id.clone()).collect();
+        let archives = self.plane.images();
+        let mut entries = Vec::new();
+        for archive in &archives {
+            let is_known = self.progress.lock().known_archives.contains(&archive.id);
+            // A backup that is new to this machine can already have been tagged through another machine.
+            let has_metadata = resources.backups.contains_key(&archive.id);
+            if is_known || has_metadata || archive.origin.is_some() {
+                continue;
+            }
+
+            if let Some(cluster) = resources.clusters.get(&archive.cluster)
+                && !cluster.tags.is_empty()
+            {
+                let metadata = BackupMetadata { tags: cluster.tags.clone(), policy: None };
+                entries.push(Entry::Backup(archive.id.clone(), metadata));
+            }
+        }
+
+        // If saving fails, `save` logs the error, and the next API call tries again.
+        if save(resources, entries).is_ok() {
+            self.progress.lock().known_archives = archives.iter().map(|archive| archive.id.clone()).collect();
         }
     }
 
-    /// Lists the tags of a cluster or a backup by key.
+    /// Lists the tags of a cluster or a backup, sorted by key.
     pub(crate) fn list_tags(&self, caller: &Caller, input: ListTagsInput) -> Result<Page<Tag>, Exception> {
-        self.with(caller, |resources, now| {
+        self.with_records(caller, |resources, now| {
             let tags = self.tags_of(resources, now, caller, &input.resource_id)?;
-            let size = pages::size(input.max_results, PAGE);
-            let position =
-                |tag: &Tag| Position { created: Timestamp::from_millis(0), id: tag.key.as_str().to_owned() };
-            Ok(pages::page(tag_list(&tags), true, input.next_token.as_ref(), size, position))
+            let positioned = tag_list(&tags).into_iter().map(|tag| (list_position(&tag), tag)).collect();
+
+            let size = page_size(input.max_results, MAX_PAGE_SIZE);
+            Ok(page(positioned, true, input.next_token.as_ref(), size))
         })
     }
 
-    /// Adds tags, and replaces those with the same keys.
+    /// Adds tags to a cluster or a backup. A new tag replaces a tag with the same key.
     pub(crate) fn tag_resource(&self, caller: &Caller, input: TagResourceInput) -> Result<(), Exception> {
-        self.with(caller, |resources, now| {
+        self.with_records(caller, |resources, now| {
             let tags = self.tags_of(resources, now, caller, &input.resource_id)?;
             let tags = add_tags(&tags, &input.tag_list, input.resource_id.as_str())?;
-            self.set_tags(resources, &input.resource_id, tags)
+            save_tags(resources, &input.resource_id, tags)
         })
     }
 
-    /// Removes tags. A missing key isn't an error.
+    /// Removes tags from a cluster or a backup. A missing key isn't an error.
     pub(crate) fn untag_resource(&self, caller: &Caller, input: UntagResourceInput) -> Result<(), Exception> {
-        self.with(caller, |resources, now| {
+        self.with_records(caller, |resources, now| {
             let mut tags = self.tags_of(resources, now, caller, &input.resource_id)?;
             tags.retain(|key, _| !input.tag_key_list.contains(key));
-            self.set_tags(resources, &input.resource_id, tags)
+            save_tags(resources, &input.resource_id, tags)
         })
     }
 
+    /// Returns the tags of one of the caller's clusters or backups.
     fn tags_of(
         &self,
         resources: &Resources,
@@ -86,29 +97,34 @@ impl ResourceManager {
         caller: &Caller,
         id: &ResourceId,
     ) -> Result<Tags, Exception> {
-        match id.as_str().parse::<ClusterId>() {
-            Ok(cluster) => Ok(resources.cluster(caller, &cluster)?.tags.clone()),
-            Err(_) => {
-                let backup = id.as_str().parse().map_err(errors::invalid)?;
-                let image = self.own_backup(resources, now, caller, &backup)?;
-                Ok(resources.backups.get(&image.id).map(|notes| notes.tags.clone()).unwrap_or_default())
-            }
+        if let Ok(cluster_id) = id.as_str().parse::<ClusterId>() {
+            return Ok(resources.cluster(caller, &cluster_id)?.tags.clone());
         }
-    }
 
-    fn set_tags(&self, resources: &mut Attempt<'_>, id: &ResourceId, tags: Tags) -> Result<(), Exception> {
-        let entry = match resources.clusters.get(id.as_str()) {
-            Some(record) => {
-                let mut record = record.clone();
-                record.tags = tags;
-                Entry::Cluster(Box::new(record))
-            }
-            None => {
-                let mut notes = resources.backups.get(id.as_str()).cloned().unwrap_or_default();
-                notes.tags = tags;
-                Entry::Backup(id.as_str().to_owned(), notes)
-            }
-        };
-        save(resources, vec![entry])
+        let backup_id: BackupId = id.as_str().parse().map_err(errors::invalid)?;
+        let archive = self.own_backup(resources, now, caller, &backup_id)?;
+        Ok(resources.backup_tags(&archive.id))
     }
+}
+
+/// Returns a tag's position in the list. Tags have no creation time, so the key alone determines the order.
+fn list_position(tag: &Tag) -> Position {
+    Position { created: Timestamp::from_millis(0), id: tag.key.to_string() }
+}
+
+/// Replaces all tags of a cluster or a backup.
+fn save_tags(resources: &mut Attempt<'_>, id: &ResourceId, tags: Tags) -> Result<(), Exception> {
+    let entry = match resources.clusters.get(id.as_str()) {
+        Some(record) => {
+            let mut record = record.clone();
+            record.tags = tags;
+            Entry::Cluster(Box::new(record))
+        }
+        None => {
+            let mut metadata = resources.backups.get(id.as_str()).cloned().unwrap_or_default();
+            metadata.tags = tags;
+            Entry::Backup(id.as_str().to_owned(), metadata)
+        }
+    };
+    save(resources, vec![entry])
 }

@@ -1,4 +1,4 @@
-//! Test doubles: clusters in memory, and a clock that a test sets.
+//! Test doubles for the resource manager: a data plane in memory, and a clock that tests control.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -8,20 +8,21 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use parking_lot::{Mutex, MutexGuard};
 use strongroom_model::{BackupInfo, BackupOrigin, BackupReason, BackupState, CloudHsmOptions, NodeId};
 
+use super::data_plane::to_unix_seconds;
 use super::records::Kind;
-use super::work::seconds;
 use super::{Clock, DataPlane, DataPlaneError, PlacedNode};
 use crate::shapes::{Certificates, Timestamp};
 
 /// A clock that stands still until a test moves it.
 #[derive(Debug)]
-pub(super) struct HandClock {
+pub(super) struct ManualClock {
     millis: AtomicI64,
+    /// How many seconds the clock is ahead of its confirmed time.
     jump: AtomicI64,
 }
 
-impl HandClock {
-    /// Creates a clock that shows a time, in seconds since 1970.
+impl ManualClock {
+    /// Creates a clock that shows the given time, in seconds since 1970.
     pub(super) fn at(seconds: i64) -> Self {
         Self { millis: AtomicI64::new(seconds * 1000), jump: AtomicI64::new(0) }
     }
@@ -37,7 +38,7 @@ impl HandClock {
     }
 }
 
-impl Clock for HandClock {
+impl Clock for ManualClock {
     fn now(&self) -> Timestamp {
         self.confirmed().plus_seconds(self.jump.load(Ordering::Relaxed))
     }
@@ -47,26 +48,28 @@ impl Clock for HandClock {
     }
 }
 
-/// Clusters in memory. A cluster's content is a set of words; any text serves as a certificate.
+/// A data plane that keeps its clusters in memory. A set of strings stands in for a cluster's keys, and any
+/// string is accepted as a certificate.
 #[derive(Debug)]
 pub(super) struct MemoryPlane {
-    clock: Arc<HandClock>,
+    clock: Arc<ManualClock>,
     world: Mutex<World>,
-    /// Held while a node is made or removed.
+    /// Held while a node is created or removed.
     nodes: Mutex<()>,
-    /// Held while an image is copied.
+    /// Held while an archive is copied.
     copies: Mutex<()>,
-    /// Taken after a certificate is installed.
+    /// Taken briefly after a certificate is installed.
     certificates: Mutex<()>,
 }
 
 #[derive(Debug, Default)]
 struct World {
     clusters: BTreeMap<String, Cluster>,
-    images: Vec<(BackupInfo, Content)>,
-    made: u64,
+    archives: Vec<(BackupInfo, Content)>,
+    /// The number of addresses and archives created so far, from which unique values are derived.
+    counter: u64,
     failing: bool,
-    unserved: bool,
+    unavailable: bool,
     degraded: BTreeSet<(String, NodeId)>,
 }
 
@@ -74,7 +77,7 @@ struct World {
 struct Cluster {
     options: CloudHsmOptions,
     nodes: Vec<PlacedNode>,
-    next: u16,
+    next_node: u16,
     content: Content,
 }
 
@@ -87,8 +90,8 @@ struct Content {
 }
 
 impl MemoryPlane {
-    /// Creates a data plane without clusters. Its backups are made at the time of `clock`.
-    pub(super) fn new(clock: &Arc<HandClock>) -> Self {
+    /// Creates a data plane without clusters. Backups get their creation times from `clock`.
+    pub(super) fn new(clock: &Arc<ManualClock>) -> Self {
         Self {
             clock: Arc::clone(clock),
             world: Mutex::default(),
@@ -98,17 +101,17 @@ impl MemoryPlane {
         }
     }
 
-    /// Makes every call that makes or removes a node wait until the guard is dropped.
+    /// Blocks every call that creates or removes a node until the guard is dropped.
     pub(super) fn hold_nodes(&self) -> MutexGuard<'_, ()> {
         self.nodes.lock()
     }
 
-    /// Makes every call that copies an image wait until the guard is dropped.
+    /// Blocks every call that copies an archive until the guard is dropped.
     pub(super) fn hold_copies(&self) -> MutexGuard<'_, ()> {
         self.copies.lock()
     }
 
-    /// Makes every call that has installed a certificate wait until the guard is dropped.
+    /// Blocks every call that has just installed a certificate until the guard is dropped.
     pub(super) fn hold_certificates(&self) -> MutexGuard<'_, ()> {
         self.certificates.lock()
     }
@@ -118,14 +121,14 @@ impl MemoryPlane {
         self.change(cluster, |content| content.is_activated = true);
     }
 
-    /// Puts a word into a cluster.
+    /// Stores a string in a cluster, by which a test can follow the cluster's content through backups.
     pub(super) fn put(&self, cluster: &str, word: &str) {
         self.change(cluster, |content| {
             content.words.insert(word.to_owned());
         });
     }
 
-    /// Returns the words in a cluster, or `None` if it has no nodes.
+    /// Returns the strings in a cluster, or `None` if the cluster has no nodes.
     pub(super) fn words(&self, cluster: &str) -> Option<Vec<String>> {
         let world = self.world.lock();
         Some(world.clusters.get(cluster)?.content.words.iter().cloned().collect())
@@ -133,12 +136,12 @@ impl MemoryPlane {
 
     /// Returns the kind of a cluster that has nodes.
     pub(super) fn kind(&self, cluster: &str) -> Option<Kind> {
-        self.world.lock().clusters.get(cluster).map(|cluster| Kind::of(cluster.options))
+        self.world.lock().clusters.get(cluster).map(|cluster| Kind::from(cluster.options))
     }
 
-    /// Stops serving all clusters, or serves them again.
-    pub(super) fn set_unserved(&self, unserved: bool) {
-        self.world.lock().unserved = unserved;
+    /// Makes all clusters unavailable, or available again.
+    pub(super) fn set_unavailable(&self, unavailable: bool) {
+        self.world.lock().unavailable = unavailable;
     }
 
     /// Makes all changes fail from now on, or succeed again.
@@ -163,7 +166,7 @@ impl MemoryPlane {
         }
     }
 
-    fn make(
+    fn create_with_content(
         &self,
         name: &str,
         options: CloudHsmOptions,
@@ -173,22 +176,25 @@ impl MemoryPlane {
         let _nodes = self.nodes.lock();
         let mut world = self.world.lock();
         world.check()?;
-        let content = content(&world)?;
-        let csr = world.made + 1;
+
+        let content = Content { csr: world.counter + 1, ..content(&world)? };
         let node = world.place(0, address);
-        let content = Content { csr, ..content };
-        let cluster = Cluster { options, nodes: vec![node], next: 1, content };
-        world.clusters.insert(name.to_owned(), cluster);
+        world.clusters.insert(name.to_owned(), Cluster { options, nodes: vec![node], next_node: 1, content });
         Ok(node)
     }
 
-    fn image(&self, id: &str, change: impl FnOnce(&mut BackupInfo)) -> Result<BackupInfo, DataPlaneError> {
+    fn change_archive(
+        &self,
+        id: &str,
+        change: impl FnOnce(&mut BackupInfo),
+    ) -> Result<BackupInfo, DataPlaneError> {
         let mut world = self.world.lock();
         world.check()?;
-        let found = world.images.iter_mut().find(|(image, _)| image.id == id);
-        let (image, _) = found.ok_or_else(|| DataPlaneError::Refused(format!("there is no image {id}")))?;
-        change(image);
-        Ok(image.clone())
+
+        let found = world.archives.iter_mut().find(|(archive, _)| archive.id == id);
+        let (archive, _) = found.ok_or_else(|| no_archive(id))?;
+        change(archive);
+        Ok(archive.clone())
     }
 }
 
@@ -201,44 +207,66 @@ impl World {
         }
     }
 
+    fn cluster(&mut self, name: &str) -> Result<&mut Cluster, DataPlaneError> {
+        self.clusters
+            .get_mut(name)
+            .ok_or_else(|| DataPlaneError::Refused(format!("there is no cluster {name}")))
+    }
+
+    fn archive(&self, id: &str) -> Result<(BackupInfo, Content), DataPlaneError> {
+        self.archives.iter().find(|(archive, _)| archive.id == id).cloned().ok_or_else(|| no_archive(id))
+    }
+
     fn place(&mut self, node: u16, address: Option<Ipv4Addr>) -> PlacedNode {
-        self.made += 1;
-        let [.., high, low] = self.made.to_be_bytes();
+        self.counter += 1;
+        let [.., high, low] = self.counter.to_be_bytes();
         let address = address.unwrap_or(Ipv4Addr::new(127, 7, high, low));
         PlacedNode { node: NodeId(node), address, is_well: true, is_here: true }
     }
 
-    fn add_image(&mut self, image: BackupInfo, content: Content) -> BackupInfo {
-        self.made += 1;
-        // As with real images, the order of the ids isn't the order of creation.
-        let digits = format!("{:08o}", self.made)
+    fn add_archive(&mut self, archive: BackupInfo, content: Content) -> BackupInfo {
+        self.counter += 1;
+
+        // The digits are reversed so that, as with real archives, IDs don't sort in the order of creation.
+        let digits: String = format!("{:08o}", self.counter)
             .bytes()
             .rev()
             .map(|digit| char::from(digit - b'0' + b'a'))
-            .collect::<String>();
-        let image = BackupInfo { id: format!("backup-mem{digits}"), number: self.made, ..image };
-        self.images.push((image.clone(), content));
-        image
+            .collect();
+        let archive = BackupInfo { id: format!("backup-mem{digits}"), number: self.counter, ..archive };
+
+        self.archives.push((archive.clone(), content));
+        archive
     }
+}
+
+fn no_archive(id: &str) -> DataPlaneError {
+    DataPlaneError::Refused(format!("there is no image {id}"))
 }
 
 impl DataPlane for MemoryPlane {
     fn nodes(&self, cluster: &str) -> Option<Vec<PlacedNode>> {
         let world = self.world.lock();
-        let nodes = &world.clusters.get(cluster).filter(|_| !world.unserved)?.nodes;
-        let is_well = |node: &PlacedNode| !world.degraded.contains(&(cluster.to_owned(), node.node));
-        Some(nodes.iter().map(|node| PlacedNode { is_well: is_well(node), ..*node }).collect())
+        if world.unavailable {
+            return None;
+        }
+
+        let mut nodes = world.clusters.get(cluster)?.nodes.clone();
+        for placed in &mut nodes {
+            placed.is_well = !world.degraded.contains(&(cluster.to_owned(), placed.node));
+        }
+        Some(nodes)
     }
 
     fn is_unserved(&self, _cluster: &str) -> bool {
-        self.world.lock().unserved
+        self.world.lock().unavailable
     }
 
     fn find_address(
         &self,
         _cluster: &str,
         requested: Option<Ipv4Addr>,
-        _promised: &[Ipv4Addr],
+        _reserved: &[Ipv4Addr],
     ) -> Result<Ipv4Addr, DataPlaneError> {
         Ok(self.world.lock().place(0, requested).address)
     }
@@ -249,36 +277,35 @@ impl DataPlane for MemoryPlane {
         options: CloudHsmOptions,
         address: Option<Ipv4Addr>,
     ) -> Result<PlacedNode, DataPlaneError> {
-        self.make(cluster, options, |_| Ok(Content::default()), address)
+        self.create_with_content(cluster, options, |_| Ok(Content::default()), address)
     }
 
     fn restore(
         &self,
         cluster: &str,
         options: CloudHsmOptions,
-        image: &str,
+        archive: &str,
         address: Option<Ipv4Addr>,
     ) -> Result<PlacedNode, DataPlaneError> {
-        let content = |world: &World| {
-            let found = world.images.iter().find(|(other, _)| other.id == image);
-            found
-                .map(|(_, content)| content.clone())
-                .ok_or_else(|| DataPlaneError::Refused(format!("there is no image {image}")))
-        };
-        self.make(cluster, options, content, address)
+        self.create_with_content(
+            cluster,
+            options,
+            |world| world.archive(archive).map(|(_, content)| content),
+            address,
+        )
     }
 
     fn add_node(&self, cluster: &str, address: Option<Ipv4Addr>) -> Result<PlacedNode, DataPlaneError> {
         let _nodes = self.nodes.lock();
         let mut world = self.world.lock();
         world.check()?;
-        let next = world.clusters.get(cluster).map(|cluster| cluster.next);
-        let next = next.ok_or_else(|| DataPlaneError::Refused(format!("there is no cluster {cluster}")))?;
-        let node = world.place(next, address);
-        if let Some(cluster) = world.clusters.get_mut(cluster) {
-            cluster.next += 1;
-            cluster.nodes.push(node);
-        }
+
+        let node_id = world.cluster(cluster)?.next_node;
+        let node = world.place(node_id, address);
+
+        let cluster = world.cluster(cluster)?;
+        cluster.next_node += 1;
+        cluster.nodes.push(node);
         Ok(node)
     }
 
@@ -286,17 +313,17 @@ impl DataPlane for MemoryPlane {
         let _nodes = self.nodes.lock();
         let mut world = self.world.lock();
         world.check()?;
-        let found = world.clusters.get_mut(cluster);
-        let found = found.ok_or_else(|| DataPlaneError::Refused(format!("there is no cluster {cluster}")))?;
-        found.nodes.retain(|other| other.node != node);
+
+        world.cluster(cluster)?.nodes.retain(|placed| placed.node != node);
         Ok(())
     }
 
-    fn close(&self, cluster: &str, keep: bool) -> Result<(), DataPlaneError> {
+    fn close(&self, cluster: &str, back_up: bool) -> Result<(), DataPlaneError> {
         let _nodes = self.nodes.lock();
-        if keep {
+        if back_up {
             self.back_up(cluster, BackupReason::NodeRemoved)?;
         }
+
         let mut world = self.world.lock();
         world.check()?;
         world.clusters.remove(cluster);
@@ -304,12 +331,15 @@ impl DataPlane for MemoryPlane {
     }
 
     fn certificates(&self, cluster: &str) -> Result<Certificates, DataPlaneError> {
-        let world = self.world.lock();
-        let found = world.clusters.get(cluster);
-        let content =
-            &found.ok_or_else(|| DataPlaneError::Refused(format!("there is no cluster {cluster}")))?.content;
+        let mut world = self.world.lock();
+        let content = &world.cluster(cluster)?.content;
+
         Ok(Certificates {
-            cluster_csr: content.certificate.is_none().then(|| format!("CSR {}", content.csr)),
+            cluster_csr: if content.certificate.is_none() {
+                Some(format!("CSR {}", content.csr))
+            } else {
+                None
+            },
             hsm_certificate: Some("HSM".to_owned()),
             aws_hardware_certificate: Some("SERVICE".to_owned()),
             manufacturer_hardware_certificate: Some("MAKER".to_owned()),
@@ -322,6 +352,7 @@ impl DataPlane for MemoryPlane {
         if signed == anchor {
             return Err(DataPlaneError::Refused("SignedCert and TrustAnchor are the same".to_owned()));
         }
+
         self.change(cluster, |content| content.certificate = Some(signed.to_owned()));
         drop(self.certificates.lock());
         Ok(())
@@ -343,15 +374,15 @@ impl DataPlane for MemoryPlane {
     fn back_up(&self, cluster: &str, reason: BackupReason) -> Result<BackupInfo, DataPlaneError> {
         let mut world = self.world.lock();
         world.check()?;
-        let found = world.clusters.get(cluster);
-        let found = found.ok_or_else(|| DataPlaneError::Refused(format!("there is no cluster {cluster}")))?;
-        let (options, content) = (found.options, found.content.clone());
-        let image = BackupInfo {
+        let source = world.cluster(cluster)?;
+        let content = source.content.clone();
+
+        let archive = BackupInfo {
             id: String::new(),
             state: BackupState::Ready,
             cluster: cluster.to_owned(),
             serial: String::new(),
-            created: seconds(self.clock.now()),
+            created: to_unix_seconds(self.clock.now()),
             millis: 0,
             reason,
             never_expires: false,
@@ -361,47 +392,47 @@ impl DataPlane for MemoryPlane {
             users: content.is_activated.into(),
             objects: 0,
             number: 0,
-            cloudhsm_options: Some(options),
+            cloudhsm_options: Some(source.options),
             origin: None,
             parts: Default::default(),
         };
-        Ok(world.add_image(image, content))
+        Ok(world.add_archive(archive, content))
     }
 
     fn images(&self) -> Vec<Arc<BackupInfo>> {
-        self.world.lock().images.iter().map(|(image, _)| Arc::new(image.clone())).collect()
+        self.world.lock().archives.iter().map(|(archive, _)| Arc::new(archive.clone())).collect()
     }
 
-    fn certificate_in(&self, image: &str) -> Result<Option<String>, DataPlaneError> {
-        let world = self.world.lock();
-        let found = world.images.iter().find(|(other, _)| other.id == image);
-        found
-            .map(|(_, content)| content.certificate.clone())
-            .ok_or_else(|| DataPlaneError::Refused(format!("there is no image {image}")))
+    fn certificate_in(&self, archive: &str) -> Result<Option<String>, DataPlaneError> {
+        let (_, content) = self.world.lock().archive(archive)?;
+        Ok(content.certificate)
     }
 
-    fn copy_image(&self, image: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError> {
+    fn copy_image(&self, archive: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError> {
         let _copies = self.copies.lock();
         let mut world = self.world.lock();
         world.check()?;
-        let found = world.images.iter().find(|(other, _)| other.id == image).cloned();
-        let (of, content) =
-            found.ok_or_else(|| DataPlaneError::Refused(format!("there is no image {image}")))?;
-        let copy =
-            BackupInfo { source: Some(of.id.clone()), origin: Some(origin), never_expires: false, ..of };
-        Ok(world.add_image(copy, content))
+
+        let (source, content) = world.archive(archive)?;
+        let copy = BackupInfo {
+            source: Some(source.id.clone()),
+            origin: Some(origin),
+            never_expires: false,
+            ..source
+        };
+        Ok(world.add_archive(copy, content))
     }
 
-    fn delete_image(&self, image: &str, at: u64) -> Result<BackupInfo, DataPlaneError> {
-        self.image(image, |image| image.delete_at = Some(at))
+    fn delete_image(&self, archive: &str, at: u64) -> Result<BackupInfo, DataPlaneError> {
+        self.change_archive(archive, |archive| archive.delete_at = Some(at))
     }
 
-    fn undelete_image(&self, image: &str) -> Result<BackupInfo, DataPlaneError> {
-        self.image(image, |image| image.delete_at = None)
+    fn undelete_image(&self, archive: &str) -> Result<BackupInfo, DataPlaneError> {
+        self.change_archive(archive, |archive| archive.delete_at = None)
     }
 
-    fn keep_image(&self, image: &str, forever: bool) -> Result<BackupInfo, DataPlaneError> {
-        self.image(image, |image| image.never_expires = forever)
+    fn keep_image(&self, archive: &str, forever: bool) -> Result<BackupInfo, DataPlaneError> {
+        self.change_archive(archive, |archive| archive.never_expires = forever)
     }
 
     fn govern(&self, _clusters: &[String]) {}

@@ -1,4 +1,4 @@
-//! Clusters and HSMs as the API shows them.
+//! Builds the `Cluster` and `Hsm` structures of responses, from the records and the live state of the nodes.
 
 use super::ResourceManager;
 use super::data_plane::PlacedNode;
@@ -9,17 +9,20 @@ use crate::shapes::{
 };
 
 impl ResourceManager {
-    /// Returns a cluster with the present state of its nodes.
+    /// Returns the API's view of a cluster. An active cluster is reported as `DEGRADED` if one of its HSMs
+    /// is.
     pub(super) fn cluster_view(&self, record: &ClusterRecord) -> Cluster {
         let nodes = self.plane.nodes(record.id.as_str());
         let hsms: Vec<_> = record.hsms.iter().map(|hsm| hsm_view(record, hsm, nodes.as_deref())).collect();
+
         let is_degraded = hsms.iter().any(|hsm| hsm.state == HsmState::Degraded);
         let (state, message) = match record.state {
             ClusterState::Active if is_degraded => {
                 (ClusterState::Degraded, Some("An HSM of the cluster is degraded."))
             }
-            state => (state, record.message()),
+            state => (state, record.state_message()),
         };
+
         Cluster {
             backup_policy: BackupPolicy::Default,
             backup_retention_policy: Some(BackupRetentionPolicy {
@@ -49,13 +52,11 @@ impl ResourceManager {
         }
     }
 
-    /// Returns the request and the hardware's certificates until the cluster is initialized, and after that
-    /// the signed certificate.
+    /// Returns the certificates to report: the CSR and the hardware certificates until the cluster is
+    /// initialized, and the signed cluster certificate afterward.
     fn certificates_of(&self, record: &ClusterRecord) -> Certificates {
         match record.state {
-            ClusterState::Uninitialized | ClusterState::InitializeInProgress
-                if record.hsms.iter().any(|hsm| hsm.state == HsmState::Active) =>
-            {
+            ClusterState::Uninitialized | ClusterState::InitializeInProgress if record.has_active_hsm() => {
                 let certificates = self.plane.certificates(record.id.as_str()).unwrap_or_default();
                 Certificates { cluster_certificate: None, ..certificates }
             }
@@ -65,11 +66,13 @@ impl ResourceManager {
     }
 }
 
-/// Returns an HSM with the present state of its node. `nodes` are those of the cluster, if it's open here.
+/// Returns the API's view of an HSM. `nodes` are the cluster's nodes, or `None` if the cluster isn't open on
+/// this machine.
 pub(super) fn hsm_view(cluster: &ClusterRecord, hsm: &HsmRecord, nodes: Option<&[PlacedNode]>) -> Hsm {
     let node = nodes.into_iter().flatten().find(|node| Some(node.node) == hsm.node);
     let (state, message) = match hsm.state {
-        // Another machine has made the first node just now. The cluster's certificates aren't known here yet.
+        // Another machine has just created the first node, and this machine hasn't opened the cluster yet.
+        // The HSM isn't reported as active until this machine can return the cluster's certificates.
         HsmState::Active if nodes.is_none() && hsm.machine.is_some() => (HsmState::CreateInProgress, None),
         HsmState::Active if !node.is_some_and(|node| node.is_well) => (
             HsmState::Degraded,
@@ -77,6 +80,7 @@ pub(super) fn hsm_view(cluster: &ClusterRecord, hsm: &HsmRecord, nodes: Option<&
         ),
         state => (state, hsm.message.clone()),
     };
+
     Hsm {
         availability_zone: Some(hsm.zone.clone()),
         cluster_id: Some(cluster.id.clone()),

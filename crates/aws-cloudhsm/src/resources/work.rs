@@ -1,9 +1,10 @@
-//! Work that takes long: making and removing the nodes of HSMs, and the backup at a cluster's activation.
+//! The slow background work: creating and removing the nodes of HSMs, and backing up a newly activated
+//! cluster.
 //!
-//! [`ResourceManager::reconcile`](super::ResourceManager::reconcile) carries it out, one piece after the
-//! other and without the lock on the records, so that other calls are answered meanwhile. A crash can come
-//! between any two steps. The records then still ask for the work, so it's repeated, and what is done already
-//! is left as it is.
+//! [`ResourceManager::reconcile`](super::ResourceManager::reconcile) executes one piece of work at a time,
+//! without the lock on the records, so that API calls aren't blocked. A crash can happen between any two
+//! steps. The records then still call for the work, so it's retried, and the retry skips the steps that are
+//! already done.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,53 +18,58 @@ use super::stored::{Attempt, Resources, save_cluster};
 use super::{Progress, ResourceManager};
 use crate::shapes::{ClusterState, HsmState, Timestamp};
 
-/// The delay before failed work is repeated, in seconds.
-const RETRY: i64 = 10;
-/// The longest `StateMessage` of the API's model, in characters
+/// The delay before failed work is retried, in seconds.
+const RETRY_DELAY: i64 = 10;
+/// The maximum length of a `StateMessage` in the API's model, in characters
 /// (<https://github.com/boto/botocore>, botocore/data/cloudhsmv2/2017-04-28/service-2.json).
 const MAX_MESSAGE: usize = 300;
 
-/// When failed work may be repeated, by the id of its HSM or cluster.
+/// The earliest time for the retry of each failed piece of work, by the ID of its HSM or cluster.
 #[derive(Default)]
 pub(super) struct Retries(BTreeMap<String, Timestamp>);
 
 impl Retries {
     fn may_try(&self, id: &str, now: Timestamp) -> bool {
-        self.0.get(id).is_none_or(|next| !lasts(RETRY, *next, now))
+        self.0.get(id).is_none_or(|retry_at| !lasts(RETRY_DELAY, *retry_at, now))
     }
 
-    pub(super) fn put_off(&mut self, id: &str, now: Timestamp) {
-        self.0.insert(id.to_owned(), now.plus_seconds(RETRY));
+    pub(super) fn postpone(&mut self, id: &str, now: Timestamp) {
+        self.0.insert(id.to_owned(), now.plus_seconds(RETRY_DELAY));
+    }
+
+    fn clear(&mut self, id: &str) {
+        self.0.remove(id);
     }
 }
 
-/// A piece of work, with its cluster as the records had it at the beginning.
+/// A piece of work, with a snapshot of its cluster's record from the time when the work was picked.
 pub(super) struct Work {
     cluster: ClusterRecord,
     task: Task,
 }
 
 enum Task {
-    /// Make the node of an HSM.
-    MakeNode(HsmRecord),
-    /// Remove the node of an HSM.
+    CreateNode(HsmRecord),
     RemoveNode(HsmRecord),
-    /// Back up the cluster, which has its first officer now.
+    /// Create the first backup of a cluster that has just received its first officer.
     BackUpActivated,
 }
 
+/// The result of a piece of work: the node that the work created, if any.
+type WorkResult = Result<Option<PlacedNode>, DataPlaneError>;
+
 impl Work {
-    /// The id of what is worked on.
+    /// Returns the ID of the HSM or the cluster that the work is for.
     pub(super) fn id(&self) -> &str {
         match &self.task {
-            Task::MakeNode(hsm) | Task::RemoveNode(hsm) => hsm.id.as_str(),
+            Task::CreateNode(hsm) | Task::RemoveNode(hsm) => hsm.id.as_str(),
             Task::BackUpActivated => self.cluster.id.as_str(),
         }
     }
 }
 
 impl ResourceManager {
-    /// Returns the next piece of work that the records ask for.
+    /// Returns the next piece of work that the records call for, and that this machine may do at this time.
     pub(super) fn next_work(
         &self,
         resources: &Resources,
@@ -71,50 +77,61 @@ impl ResourceManager {
         now: Timestamp,
     ) -> Option<Work> {
         resources.clusters.values().find_map(|cluster| {
-            let task = self.task_of(cluster, |id| progress.retries.may_try(id, now))?;
+            let task = self.next_task(cluster, &progress.retries, now)?;
             Some(Work { cluster: cluster.clone(), task })
         })
     }
 
-    fn task_of(&self, cluster: &ClusterRecord, may_try: impl Fn(&str) -> bool) -> Option<Task> {
+    fn next_task(&self, cluster: &ClusterRecord, retries: &Retries, now: Timestamp) -> Option<Task> {
         for hsm in &cluster.hsms {
-            if !may_try(hsm.id.as_str()) || !self.is_responsible(hsm) {
+            if !retries.may_try(hsm.id.as_str(), now) || !self.is_responsible(hsm) {
                 continue;
             }
-            match (hsm.state, hsm.node) {
-                (HsmState::CreateInProgress, None) if self.is_unknown_here(cluster) => {}
-                (HsmState::CreateInProgress, None) => return Some(Task::MakeNode(hsm.clone())),
-                (HsmState::DeleteInProgress, Some(_)) => return Some(Task::RemoveNode(hsm.clone())),
-                _ => {}
+
+            if hsm.state == HsmState::CreateInProgress
+                && hsm.node.is_none()
+                && !self.is_about_to_open(cluster)
+            {
+                return Some(Task::CreateNode(hsm.clone()));
+            }
+            if hsm.state == HsmState::DeleteInProgress && hsm.node.is_some() {
+                return Some(Task::RemoveNode(hsm.clone()));
             }
         }
-        let id = cluster.id.as_str();
-        (self.records.leads() && may_try(id) && self.was_just_activated(cluster))
-            .then_some(Task::BackUpActivated)
+
+        if self.records.leads()
+            && retries.may_try(cluster.id.as_str(), now)
+            && self.was_just_activated(cluster)
+        {
+            return Some(Task::BackUpActivated);
+        }
+        None
     }
 
-    /// Returns whether another machine has created the cluster, and this one is about to open it.
-    pub(super) fn is_unknown_here(&self, cluster: &ClusterRecord) -> bool {
-        let is_made = |hsm: &HsmRecord| {
+    /// Returns whether another machine has created a cluster that this machine hasn't opened yet.
+    fn is_about_to_open(&self, cluster: &ClusterRecord) -> bool {
+        let has_recorded_node = cluster.hsms.iter().any(|hsm| {
             hsm.machine.is_some() && hsm.node.is_some() && hsm.state != HsmState::DeleteInProgress
-        };
-        cluster.hsms.iter().any(is_made) && self.plane.nodes(cluster.id.as_str()).is_none()
+        });
+        has_recorded_node && self.plane.nodes(cluster.id.as_str()).is_none()
     }
 
-    /// Returns whether a cluster has its first officer, and the records don't say so yet.
+    /// Returns whether a cluster has its first officer, although its record is still `INITIALIZED`.
     pub(super) fn was_just_activated(&self, cluster: &ClusterRecord) -> bool {
         cluster.state == ClusterState::Initialized && self.plane.is_activated(cluster.id.as_str())
     }
 
-    /// Carries out a piece of work; returns the node that was made, if any.
-    pub(super) fn carry_out(&self, work: &Work) -> Result<Option<PlacedNode>, DataPlaneError> {
+    /// Executes a piece of work in the data plane, without changing the records.
+    pub(super) fn execute(&self, work: &Work) -> WorkResult {
         let Work { cluster, task } = work;
-        self.check_not_unserved(cluster)?;
+        self.check_available(cluster)?;
+
         match task {
-            Task::MakeNode(hsm) => self.make_node(cluster, hsm).map(Some),
+            Task::CreateNode(hsm) => self.create_node(cluster, hsm).map(Some),
             Task::RemoveNode(hsm) => self.remove_node(cluster, hsm).map(|()| None),
             Task::BackUpActivated => {
-                // The cluster can be used without this backup, and the next change makes another.
+                // A failure is only logged. The cluster works without this backup, and gets another backup at
+                // its next change.
                 if let Err(error) = self.plane.back_up(cluster.id.as_str(), BackupReason::Activated) {
                     tracing::warn!("cluster {} was activated, but can't be backed up: {error}", cluster.id);
                 }
@@ -123,8 +140,9 @@ impl ResourceManager {
         }
     }
 
-    /// Refuses work on a cluster that exists but isn't served. It would pass for one without nodes.
-    pub(super) fn check_not_unserved(&self, cluster: &ClusterRecord) -> Result<(), DataPlaneError> {
+    /// Rejects work on a cluster that exists but can't be served. Such a cluster would otherwise be mistaken
+    /// for a cluster without nodes.
+    pub(super) fn check_available(&self, cluster: &ClusterRecord) -> Result<(), DataPlaneError> {
         let id = cluster.id.as_str();
         if self.plane.is_unserved(id) {
             let message = format!("the daemon can't serve cluster {id}: `strongroom status` says why");
@@ -133,135 +151,143 @@ impl ResourceManager {
         Ok(())
     }
 
-    /// Records the result of a piece of work.
-    pub(super) fn finish(
+    /// Saves the result of a piece of work in the records, and schedules a retry if anything failed.
+    pub(super) fn record_result(
         &self,
         resources: &mut Attempt<'_>,
         work: &Work,
-        result: Result<Option<PlacedNode>, DataPlaneError>,
+        result: WorkResult,
         now: Timestamp,
     ) {
         let Some(before) = resources.clusters.get(work.cluster.id.as_str()) else { return };
         let mut record = before.clone();
-        let own_machine = self.own_machine();
         let mut has_failed = result.is_err();
+
         match &work.task {
-            Task::MakeNode(hsm) | Task::RemoveNode(hsm) => {
+            Task::CreateNode(hsm) | Task::RemoveNode(hsm) => {
                 let Some(hsm) = record.hsm_mut(&hsm.id) else { return };
-                match result {
-                    Ok(placed) => {
-                        hsm.node = placed.map(|placed| placed.node);
-                        if placed.is_some() {
-                            // The machine that was to make it may have failed.
-                            hsm.machine = own_machine;
-                        }
-                        hsm.address = placed.map_or(hsm.address, |placed| Some(placed.address));
-                        hsm.message = None;
-                    }
-                    Err(error) => hsm.message = Some(message(hsm, &error)),
-                }
+                self.update_hsm(hsm, result);
             }
             Task::BackUpActivated if record.state == ClusterState::Initialized => {
                 record.state = ClusterState::Active;
             }
             Task::BackUpActivated => {}
         }
+
         if record != *before {
-            // If this can't be written, the work is repeated, and finds that it's done.
+            // If saving fails, the work is retried, finds nothing left to do, and saves the record then.
             has_failed |= save_cluster(resources, record).is_err();
         }
+
         let retries = &mut self.progress.lock().retries;
         if has_failed {
-            retries.put_off(work.id(), now);
+            retries.postpone(work.id(), now);
         } else {
-            retries.0.remove(work.id());
+            retries.clear(work.id());
         }
     }
 
-    fn make_node(&self, cluster: &ClusterRecord, hsm: &HsmRecord) -> Result<PlacedNode, DataPlaneError> {
+    /// Updates an HSM's record with the result of creating or removing its node.
+    fn update_hsm(&self, hsm: &mut HsmRecord, result: WorkResult) {
+        match result {
+            Ok(Some(placed)) => {
+                hsm.node = Some(placed.node);
+                hsm.address = Some(placed.address);
+                // This machine may have taken over from the failed machine to which the HSM was assigned.
+                hsm.machine = self.own_machine();
+                hsm.message = None;
+            }
+            Ok(None) => {
+                hsm.node = None;
+                hsm.message = None;
+            }
+            Err(error) => {
+                let verb = if hsm.state == HsmState::DeleteInProgress { "deleted" } else { "created" };
+                tracing::warn!("{} can't be {verb}, retrying in {RETRY_DELAY} s: {error}", hsm.id);
+
+                let message = format!(
+                    "The HSM can't be {verb}; Strongroom retries every {RETRY_DELAY} seconds: {error}"
+                );
+                hsm.message = Some(message.chars().take(MAX_MESSAGE).collect());
+            }
+        }
+    }
+
+    /// Creates the node of an HSM. The first node also creates the cluster in the data plane, either empty or
+    /// from the cluster's newest backup.
+    fn create_node(&self, cluster: &ClusterRecord, hsm: &HsmRecord) -> Result<PlacedNode, DataPlaneError> {
         let id = cluster.id.as_str();
         if self.plane.nodes(id).is_none() {
             if cluster.state == ClusterState::Uninitialized {
-                return self.plane.create(id, cluster.first_options(), hsm.address);
+                return self.plane.create(id, cluster.initial_options(), hsm.address);
             }
-            let image = self.newest_image(cluster)?;
-            return self.plane.restore(id, cluster.kind.options(), &image.id, hsm.address);
+            let archive = self.newest_archive(cluster)?;
+            return self.plane.restore(id, cluster.kind.options(), &archive.id, hsm.address);
         }
+
         if let Some(node) = self.unclaimed_node(cluster) {
             return Ok(node);
         }
+
         if cluster.state == ClusterState::Active {
             self.plane.back_up(id, BackupReason::NodeAdded)?;
         }
         self.plane.add_node(id, hsm.address)
     }
 
-    /// Returns a node here that belongs to no HSM. It was made for one before a crash, and the records don't
-    /// say so yet.
+    /// Returns a node on this machine that no HSM's record names. A crash between creating a node and saving
+    /// the record leaves such a node.
     pub(super) fn unclaimed_node(&self, cluster: &ClusterRecord) -> Option<PlacedNode> {
-        let is_claimed = |node: &PlacedNode| cluster.hsms.iter().any(|hsm| hsm.node == Some(node.node));
-        self.plane.nodes(cluster.id.as_str())?.into_iter().find(|node| node.is_here && !is_claimed(node))
+        let nodes = self.plane.nodes(cluster.id.as_str())?;
+        nodes
+            .into_iter()
+            .find(|placed| placed.is_here && cluster.hsms.iter().all(|hsm| hsm.node != Some(placed.node)))
     }
 
-    /// Removes the node of an HSM, if it's still there. Removing the last one closes the cluster, whose
-    /// content stays in a backup.
+    /// Removes the node of an HSM, if the node still exists. Removing the last node closes the cluster, whose
+    /// content then survives in a backup.
     fn remove_node(&self, cluster: &ClusterRecord, hsm: &HsmRecord) -> Result<(), DataPlaneError> {
         let id = cluster.id.as_str();
-        let (Some(nodes), Some(node)) = (self.plane.nodes(id), hsm.node) else { return Ok(()) };
-        if !nodes.iter().any(|other| other.node == node) {
-            return Ok(());
-        }
-        // After a restore, the record can be older than the cluster.
+        let nodes = self.plane.nodes(id).unwrap_or_default();
+        let Some(placed) = nodes.iter().find(|placed| Some(placed.node) == hsm.node) else { return Ok(()) };
+
+        // After a restore, the record can be older than the cluster, so the data plane is consulted too.
         let is_active = cluster.state == ClusterState::Active || self.plane.is_activated(id);
         if nodes.len() == 1 {
-            // An initialized cluster has a certificate from the customer, which would be lost with its key.
+            // An initialized cluster needs a backup too, or the key for the customer's certificate would be
+            // lost.
             return self.plane.close(id, is_active || cluster.state == ClusterState::Initialized);
         }
+
         if is_active {
             self.plane.back_up(id, BackupReason::NodeRemoved)?;
         }
-        self.plane.remove_node(id, node)
+        self.plane.remove_node(id, placed.node)
     }
 
-    /// Returns the image from which a cluster without HSMs is restored.
-    pub(super) fn newest_image(&self, cluster: &ClusterRecord) -> Result<BackupInfo, DataPlaneError> {
+    /// Returns the archive from which a cluster without HSMs is restored: its newest backup, or else its
+    /// seed.
+    pub(super) fn newest_archive(&self, cluster: &ClusterRecord) -> Result<BackupInfo, DataPlaneError> {
         let id = cluster.id.as_str();
-        let seed_of = |image: &BackupInfo| image.origin.as_ref()?.seed_of.clone();
-        let is_own = |image: &BackupInfo| image.origin.is_none() && image.cluster == id;
-        // The data plane lists the oldest first. A seed was copied when the cluster was created.
-        let (deleted, good): (Vec<_>, Vec<_>) = self
-            .plane
-            .images()
-            .into_iter()
-            .filter(|image| is_own(image) || seed_of(image).as_deref() == Some(id))
-            .partition(|image| image.delete_at.is_some());
-        good.into_iter().next_back().map(Arc::unwrap_or_clone).ok_or_else(|| {
-            DataPlaneError::Refused(if deleted.is_empty() {
-                format!("cluster {id} has no HSMs and no backup to restore it from: create another cluster")
-            } else {
-                format!(
-                    "cluster {id} has no HSMs, and all its backups are being deleted: call RestoreBackup for the newest, then \
-                     CreateHsm"
-                )
-            })
+        let mut archives = self.plane.images();
+        archives.retain(|archive| match &archive.origin {
+            None => archive.cluster == id,
+            Some(origin) => origin.seed_of.as_deref() == Some(id),
+        });
+        if archives.is_empty() {
+            return Err(DataPlaneError::Refused(format!(
+                "cluster {id} has no HSMs and no backup to restore it from: create another cluster"
+            )));
+        }
+
+        // Archives are listed oldest first. The seed was copied at the cluster's creation, so it precedes all
+        // backups.
+        let newest = archives.into_iter().rfind(|archive| archive.delete_at.is_none());
+        newest.map(Arc::unwrap_or_clone).ok_or_else(|| {
+            DataPlaneError::Refused(format!(
+                "cluster {id} has no HSMs, and all its backups are being deleted: call RestoreBackup for the newest, then \
+                 CreateHsm"
+            ))
         })
     }
-}
-
-/// Returns the `StateMessage` of an HSM whose node can't be made or removed.
-fn message(hsm: &HsmRecord, error: &DataPlaneError) -> String {
-    let what = if hsm.state == HsmState::DeleteInProgress { "deleted" } else { "created" };
-    tracing::warn!("{} can't be {what}, retrying in {RETRY} s: {error}", hsm.id);
-    let message = format!("The HSM can't be {what}; Strongroom retries every {RETRY} seconds: {error}");
-    message.chars().take(MAX_MESSAGE).collect()
-}
-
-/// Converts an instant of the API into seconds since 1970, as the data plane counts.
-pub(super) fn seconds(at: Timestamp) -> u64 {
-    u64::try_from(at.millis() / 1000).unwrap_or(0)
-}
-
-/// Converts seconds since 1970 into an instant of the API.
-pub(super) fn instant(seconds: u64) -> Timestamp {
-    Timestamp::from_millis(i64::try_from(seconds).unwrap_or(i64::MAX).saturating_mul(1000))
 }

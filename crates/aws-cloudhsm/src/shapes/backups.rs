@@ -1,4 +1,4 @@
-//! The operations on backups.
+//! The inputs and outputs of the operations on backups.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,32 +9,33 @@ use strongroom_aws::wire;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DescribeBackupsInput {
-    /// The position of the previous page's end.
+    /// The position at which the previous page ended.
     pub next_token: Option<Position>,
-    /// The greatest number of backups in the page, from 1 to 50.
+    /// The maximum number of backups in the page, from 1 to 50.
     pub max_results: Option<u32>,
-    /// Filters for the list.
+    /// The filters that a backup must pass to be listed.
     #[serde(default)]
     pub filters: BackupFilters,
     /// Whether to list backups that other accounts share with the caller, instead of the caller's own.
     pub shared: Option<bool>,
-    /// Whether to list the oldest first.
+    /// Whether to list the oldest backup first. By default, the newest backup comes first.
     pub sort_ascending: Option<bool>,
 }
 
-/// Filters. For each given filter, one of its values must match. No list is empty.
+/// The filters of DescribeBackups. A backup must match one value of each filter that is present. No list is
+/// empty.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BackupFilters {
-    /// The ids. Unknown ones aren't an error.
+    /// The IDs of the backups to list. An unknown ID isn't an error.
     pub backup_ids: Option<Vec<String>>,
-    /// The sources of copies.
+    /// The IDs of the backups whose copies to list.
     pub source_backup_ids: Option<Vec<String>>,
-    /// The clusters, which may be deleted.
+    /// The IDs of the clusters whose backups to list. A cluster may have been deleted.
     pub cluster_ids: Option<Vec<String>>,
-    /// The states.
+    /// The states of the backups to list.
     pub states: Option<Vec<BackupState>>,
-    /// Whether they never expire.
+    /// The values of `NeverExpires` of the backups to list.
     pub never_expires: Option<Vec<bool>>,
 }
 
@@ -42,9 +43,9 @@ pub struct BackupFilters {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ModifyBackupAttributesInput {
-    /// The id of the backup.
+    /// The backup to modify.
     pub backup_id: BackupId,
-    /// Whether it never expires.
+    /// Whether the backup is to be exempt from its cluster's retention policy.
     pub never_expires: bool,
 }
 
@@ -52,25 +53,25 @@ pub struct ModifyBackupAttributesInput {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct CopyBackupToRegionInput {
-    /// The region of the copy.
+    /// The region in which to create the copy.
     pub destination_region: Region,
-    /// The id of the backup.
+    /// The backup to copy.
     pub backup_id: BackupId,
-    /// The tags of the copy. By default it has its source's.
+    /// The tags of the copy. By default, the copy gets the tags of its source.
     pub tag_list: Option<Vec<Tag>>,
 }
 
-/// A copy in another region. To get its id, call DescribeBackups in that region with the filter
-/// `sourceBackupIds`.
+/// The output of CopyBackupToRegion. As on AWS, the output doesn't contain the copy's ID. To find the copy,
+/// call DescribeBackups in the destination region with the filter `sourceBackupIds`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DestinationBackup {
-    /// When the source was created.
+    /// When the source backup was created.
     #[serde(serialize_with = "wire::serialize", skip_serializing_if = "Option::is_none")]
     pub create_timestamp: Option<Timestamp>,
-    /// The source's region.
+    /// The region of the source backup.
     pub source_region: Region,
-    /// The source.
+    /// The ID of the source backup.
     pub source_backup: BackupId,
     /// The cluster that was backed up.
     pub source_cluster: ClusterId,
@@ -80,7 +81,7 @@ pub struct DestinationBackup {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DeleteBackupInput {
-    /// The id of the backup.
+    /// The backup to schedule for deletion.
     pub backup_id: BackupId,
 }
 
@@ -88,51 +89,51 @@ pub struct DeleteBackupInput {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct RestoreBackupInput {
-    /// The id of the backup.
+    /// The backup whose deletion to cancel.
     pub backup_id: BackupId,
 }
 
-/// A backup.
+/// A backup, as responses describe it.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Backup {
-    /// Its id.
+    /// The backup's ID.
     pub backup_id: BackupId,
-    /// Its ARN.
+    /// The backup's ARN, by which a resource policy and other accounts refer to the backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup_arn: Option<String>,
-    /// Its state.
+    /// The backup's current state.
     pub backup_state: BackupState,
     /// The cluster that was backed up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<ClusterId>,
-    /// When it was created.
+    /// When the backup was created. A copy has the creation time of its source.
     #[serde(serialize_with = "wire::serialize", skip_serializing_if = "Option::is_none")]
     pub create_timestamp: Option<Timestamp>,
-    /// When it was copied.
+    /// For a copy, when the copy was created.
     #[serde(serialize_with = "wire::serialize", skip_serializing_if = "Option::is_none")]
     pub copy_timestamp: Option<Timestamp>,
-    /// Whether it never expires.
+    /// Whether the backup is exempt from its cluster's retention policy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub never_expires: Option<bool>,
-    /// The region that it was copied from.
+    /// For a copy, the region of the source backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_region: Option<Region>,
-    /// The backup that it's a copy of.
+    /// For a copy, the ID of the source backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_backup: Option<BackupId>,
-    /// The cluster of that backup.
+    /// For a copy, the cluster of the source backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_cluster: Option<ClusterId>,
-    /// When it will be deleted.
+    /// For a backup in `PENDING_DELETION`, when the deletion becomes permanent.
     #[serde(serialize_with = "wire::serialize", skip_serializing_if = "Option::is_none")]
     pub delete_timestamp: Option<Timestamp>,
-    /// Its tags.
+    /// The backup's tags, sorted by key.
     pub tag_list: Vec<Tag>,
-    /// The type of its cluster's HSMs.
+    /// The HSM type that the cluster had when it was backed up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hsm_type: Option<HsmType>,
-    /// The mode of its cluster.
+    /// The mode of the cluster that was backed up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<ClusterMode>,
 }

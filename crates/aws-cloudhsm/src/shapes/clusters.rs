@@ -1,4 +1,4 @@
-//! The operations on clusters.
+//! The inputs and outputs of the operations on clusters.
 
 use std::collections::BTreeMap;
 
@@ -14,19 +14,19 @@ use strongroom_aws::wire;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct CreateClusterInput {
-    /// The retention period of its backups, by default 90 days.
+    /// How long the cluster's backups are kept. The default is 90 days.
     pub backup_retention_policy: Option<BackupRetentionPolicy>,
-    /// The type of its HSMs.
+    /// The type of the cluster's HSMs.
     pub hsm_type: HsmType,
-    /// The backup to create it from.
+    /// The backup from which to create the cluster. Without a source, the cluster is empty.
     pub source_backup_id: Option<BackupRef>,
-    /// Its subnets, from 1 to 10.
+    /// The cluster's 1 to 10 subnets, each in a different availability zone.
     pub subnet_ids: Vec<SubnetId>,
-    /// The kind of addresses of its HSMs.
+    /// The IP versions of the HSMs' addresses. The default is IPv4.
     pub network_type: Option<NetworkType>,
-    /// Its tags, from 1 to 50.
+    /// The cluster's 1 to 50 initial tags.
     pub tag_list: Option<Vec<Tag>>,
-    /// Its mode.
+    /// The cluster's mode, which is required for an empty cluster of the type `hsm2m.medium`.
     pub mode: Option<ClusterMode>,
 }
 
@@ -34,29 +34,30 @@ pub struct CreateClusterInput {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DescribeClustersInput {
-    /// Filters for the list.
+    /// The filters that a cluster must pass to be listed.
     #[serde(default)]
     pub filters: ClusterFilters,
-    /// The position of the previous page's end.
+    /// The position at which the previous page ended.
     pub next_token: Option<Position>,
-    /// The greatest number of clusters in the page, from 1 to 25.
+    /// The maximum number of clusters in the page, from 1 to 25.
     pub max_results: Option<u32>,
 }
 
-/// Filters. For each given filter, one of its values must match. No list is empty.
+/// The filters of DescribeClusters. A cluster must match one value of each filter that is present. No list is
+/// empty.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterFilters {
-    /// The ids. Unknown ones aren't an error.
+    /// The IDs of the clusters to list. An unknown ID isn't an error.
     pub cluster_ids: Option<Vec<String>>,
-    /// The VPCs.
+    /// The IDs of the VPCs whose clusters to list.
     pub vpc_ids: Option<Vec<String>>,
-    /// The states.
+    /// The states of the clusters to list.
     pub states: Option<Vec<ClusterState>>,
 }
 
 impl DescribeClustersInput {
-    /// Returns the input for one cluster.
+    /// Returns the input that describes only the cluster with this ID.
     pub fn one(id: ClusterId) -> Self {
         let filters = ClusterFilters { cluster_ids: Some(vec![id.to_string()]), ..ClusterFilters::default() };
         Self { filters, ..Self::default() }
@@ -67,18 +68,18 @@ impl DescribeClustersInput {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct InitializeClusterInput {
-    /// The id of the cluster.
+    /// The cluster to initialize.
     pub cluster_id: ClusterId,
-    /// The cluster's certificate, which the customer signed.
+    /// The certificate that the customer issued for the cluster's CSR.
     pub signed_cert: Cert,
-    /// The customer's own certificate, which signed it.
+    /// The certificate of the customer's CA, which issued `signed_cert`.
     pub trust_anchor: Cert,
 }
 
 /// The output of InitializeCluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InitializeClusterOutput {
-    /// Its state.
+    /// The cluster's state after the call.
     pub state: ClusterState,
     /// An explanation of the state.
     pub state_message: Option<String>,
@@ -88,11 +89,11 @@ pub struct InitializeClusterOutput {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ModifyClusterInput {
-    /// The new type of its HSMs.
+    /// The new type of the cluster's HSMs.
     pub hsm_type: Option<HsmType>,
-    /// The new retention period of its backups.
+    /// The new retention period of the cluster's backups.
     pub backup_retention_policy: Option<BackupRetentionPolicy>,
-    /// The id of the cluster.
+    /// The cluster to modify.
     pub cluster_id: ClusterId,
 }
 
@@ -100,59 +101,59 @@ pub struct ModifyClusterInput {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DeleteClusterInput {
-    /// The id of the cluster.
+    /// The cluster to delete.
     pub cluster_id: ClusterId,
 }
 
-/// A cluster.
+/// A cluster, as responses describe it.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Cluster {
-    /// The backup policy.
+    /// The cluster's backup policy, for which the API defines only one value.
     pub backup_policy: BackupPolicy,
-    /// The retention period of its backups.
+    /// How long the cluster's backups are kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup_retention_policy: Option<BackupRetentionPolicy>,
-    /// Its id.
+    /// The cluster's ID.
     pub cluster_id: ClusterId,
-    /// When it was created.
+    /// When the cluster was created.
     #[serde(serialize_with = "wire::serialize", skip_serializing_if = "Option::is_none")]
     pub create_timestamp: Option<Timestamp>,
-    /// Its HSMs.
+    /// The cluster's HSMs, including those that are being created or deleted.
     pub hsms: Vec<Hsm>,
-    /// The type of its HSMs.
+    /// The type of the cluster's HSMs.
     pub hsm_type: HsmType,
-    /// Until when the type of its HSMs can be changed back.
+    /// The deadline for rolling back the last change of the HSM type.
     #[serde(serialize_with = "wire::serialize", skip_serializing_if = "Option::is_none")]
     pub hsm_type_rollback_expiration: Option<Timestamp>,
-    /// The first password of the officer. Strongroom never sets it.
+    /// The initial password of the cluster's first officer. Strongroom never sets this member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pre_co_password: Option<String>,
-    /// Its security group, `sg-...`.
+    /// The ID of the cluster's security group, `sg-...`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub security_group: Option<String>,
-    /// The backup that it was created from.
+    /// The backup from which the cluster was created.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_backup_id: Option<BackupId>,
-    /// Its state.
+    /// The cluster's current state.
     pub state: ClusterState,
     /// An explanation of the state.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state_message: Option<String>,
-    /// The subnet in each availability zone.
+    /// The cluster's subnet in each availability zone.
     pub subnet_mapping: BTreeMap<String, SubnetId>,
-    /// The VPC of its subnets.
+    /// The VPC that contains the cluster's subnets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vpc_id: Option<String>,
-    /// The kind of addresses of its HSMs.
+    /// The IP versions of the HSMs' addresses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub network_type: Option<NetworkType>,
-    /// Its certificates.
+    /// The cluster's CSR and certificates. Which of them are present depends on the state.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificates: Option<Certificates>,
-    /// Its tags.
+    /// The cluster's tags, sorted by key.
     pub tag_list: Vec<Tag>,
-    /// Its mode.
+    /// Whether the cluster is in FIPS mode.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<ClusterMode>,
 }
@@ -162,19 +163,19 @@ pub struct Cluster {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Certificates {
-    /// The request for the cluster's certificate, which the customer signs.
+    /// The CSR for the cluster's certificate, which the customer signs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_csr: Option<String>,
-    /// The certificate of the cluster's key by the first HSM's hardware.
+    /// The certificate for the cluster's key, issued by the hardware of the first HSM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hsm_certificate: Option<String>,
-    /// The certificate of the hardware's key by AWS, or here by an emulated root.
+    /// The certificate for the hardware's key. On AWS the issuer is AWS, and here it's an emulated root.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub aws_hardware_certificate: Option<String>,
-    /// The certificate of the hardware's key by the manufacturer, or here by an emulated root.
+    /// The certificate for the hardware's key from its manufacturer, which here is an emulated root.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub manufacturer_hardware_certificate: Option<String>,
-    /// The certificate that the customer signed.
+    /// The cluster's certificate, which the customer has signed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_certificate: Option<String>,
 }
@@ -183,19 +184,19 @@ pub struct Certificates {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct BackupRetentionPolicy {
-    /// The unit.
+    /// The unit of `value`, which is always days.
     pub r#type: BackupRetentionType,
     /// The number of days.
     pub value: RetentionDays,
 }
 
-/// A retention period from 7 to 379 days. The API encodes it as text.
+/// A retention period from 7 to 379 days. The API encodes the number as a string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct RetentionDays(u16);
 
 impl RetentionDays {
-    /// The default.
+    /// The retention period of a cluster that is created without a retention policy.
     pub const DEFAULT: Self = Self(90);
 
     /// Returns the number of days.

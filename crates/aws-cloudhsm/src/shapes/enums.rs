@@ -1,86 +1,87 @@
-//! The enumerations of the API's model.
+//! The enumerations of the API's model, with their strings on the wire.
 
 strongroom_aws::choices! {
     /// The state of a cluster.
     ClusterState {
-        /// It's being created.
+        /// The cluster is being created.
         CreateInProgress = "CREATE_IN_PROGRESS",
-        /// It needs its first HSM, then the customer's certificates.
+        /// The cluster needs its first HSM, and then the customer's certificates.
         Uninitialized = "UNINITIALIZED",
-        /// It installs the certificates.
+        /// The cluster is installing the customer's certificates.
         InitializeInProgress = "INITIALIZE_IN_PROGRESS",
-        /// It needs the first officer's password.
+        /// The cluster has its certificates, and needs a password for its first officer.
         Initialized = "INITIALIZED",
-        /// It can be used.
+        /// The cluster is ready for use.
         Active = "ACTIVE",
-        /// Its HSMs change.
+        /// The cluster's HSMs are being updated.
         UpdateInProgress = "UPDATE_IN_PROGRESS",
-        /// It changes its HSM type.
+        /// The cluster is changing its HSM type.
         ModifyInProgress = "MODIFY_IN_PROGRESS",
-        /// It changes its HSM type back.
+        /// The cluster is returning to its previous HSM type.
         RollbackInProgress = "ROLLBACK_IN_PROGRESS",
-        /// It's being deleted.
+        /// The cluster is being deleted.
         DeleteInProgress = "DELETE_IN_PROGRESS",
-        /// It's deleted.
+        /// The cluster has been deleted.
         Deleted = "DELETED",
-        /// One of its HSMs is degraded.
+        /// At least one of the cluster's HSMs is degraded.
         Degraded = "DEGRADED",
-        /// AWS doesn't say when a cluster has this state, so none here gets it. Filters can name it.
+        /// AWS doesn't document when a cluster has this state, so Strongroom never assigns it. Filters can
+        /// still name it.
         PendingRollback = "PENDING_ROLLBACK",
     }
     /// The state of an HSM.
     HsmState {
-        /// It's being created.
+        /// The HSM is being created.
         CreateInProgress = "CREATE_IN_PROGRESS",
-        /// It can be used.
+        /// The HSM is ready for use.
         Active = "ACTIVE",
-        /// Its node is stopped, disconnected, or not up to date.
+        /// The HSM's node is stopped, disconnected, or not up to date.
         Degraded = "DEGRADED",
-        /// It's being deleted.
+        /// The HSM is being deleted.
         DeleteInProgress = "DELETE_IN_PROGRESS",
-        /// It's deleted.
+        /// The HSM has been deleted.
         Deleted = "DELETED",
     }
     /// The state of a backup.
     BackupState {
-        /// It's being created.
+        /// The backup is being created.
         CreateInProgress = "CREATE_IN_PROGRESS",
-        /// It can be used.
+        /// The backup can be restored, copied and shared.
         Ready = "READY",
-        /// It's deleted.
+        /// The backup has been deleted permanently.
         Deleted = "DELETED",
-        /// It will be deleted within seven days, unless it's restored.
+        /// The backup will be deleted within seven days, unless RestoreBackup cancels the deletion.
         PendingDeletion = "PENDING_DELETION",
     }
     /// The mode of a cluster, which determines the allowed algorithms.
     ClusterMode {
-        /// The algorithms that FIPS 140 allows.
+        /// Only the algorithms that FIPS 140 approves are available.
         Fips = "FIPS",
-        /// All algorithms of CloudHSM.
+        /// All of CloudHSM's algorithms are available.
         NonFips = "NON_FIPS",
     }
-    /// The type of an HSM. The API's model allows any text, but CloudHSM has only these.
+    /// The type of an HSM. The API's model allows any string, but CloudHSM has only these two types.
     HsmType {
         /// The older type, with FIPS mode only.
         Hsm1Medium = "hsm1.medium",
         /// The newer type, with both modes.
         Hsm2mMedium = "hsm2m.medium",
     }
-    /// The kind of addresses of HSMs.
+    /// The IP versions of the addresses of a cluster's HSMs.
     NetworkType {
-        /// IPv4.
+        /// IPv4 only.
         Ipv4 = "IPV4",
         /// IPv4 and IPv6.
         Dualstack = "DUALSTACK",
     }
-    /// The backup policy.
+    /// The backup policy of a cluster.
     BackupPolicy {
-        /// The only one.
+        /// The only policy that the API defines.
         Default = "DEFAULT",
     }
     /// The unit of a retention period.
     BackupRetentionType {
-        /// Days.
+        /// Days, the only unit that the API defines.
         Days = "DAYS",
     }
 }

@@ -1,4 +1,4 @@
-//! The operations on HSMs.
+//! The inputs and outputs of the operations on HSMs.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,56 +8,56 @@ use super::{AvailabilityZone, ClusterId, EniId, HsmId, HsmState, HsmType, IpAddr
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct CreateHsmInput {
-    /// The id of its cluster.
+    /// The cluster that gets the HSM.
     pub cluster_id: ClusterId,
-    /// Its availability zone.
+    /// The HSM's availability zone, in which the cluster must have a subnet.
     pub availability_zone: AvailabilityZone,
-    /// The requested address.
+    /// The HSM's address. By default, a free address is chosen.
     pub ip_address: Option<IpAddress>,
 }
 
-/// The input of DeleteHsm. It must have exactly one of the three last members.
+/// The input of DeleteHsm. Exactly one of `hsm_id`, `eni_id` and `eni_ip` must select the HSM.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DeleteHsmInput {
-    /// The id of its cluster.
+    /// The cluster that contains the HSM.
     pub cluster_id: ClusterId,
-    /// The id of the HSM.
+    /// Selects the HSM by its ID.
     pub hsm_id: Option<HsmId>,
-    /// The id of its network interface.
+    /// Selects the HSM by the ID of its network interface.
     pub eni_id: Option<EniId>,
-    /// Its address.
+    /// Selects the HSM by its address.
     pub eni_ip: Option<IpAddress>,
 }
 
-/// An HSM.
+/// An HSM, as responses describe it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Hsm {
-    /// Its availability zone.
+    /// The availability zone that contains the HSM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub availability_zone: Option<AvailabilityZone>,
-    /// The id of its cluster.
+    /// The cluster that contains the HSM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<ClusterId>,
-    /// The id of its subnet.
+    /// The subnet that contains the HSM's network interface.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subnet_id: Option<SubnetId>,
-    /// The id of its network interface.
+    /// The ID of the HSM's elastic network interface (ENI).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eni_id: Option<EniId>,
-    /// Its address for clients.
+    /// The IPv4 address at which clients reach the HSM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eni_ip: Option<String>,
-    /// Its IPv6 address.
+    /// The HSM's IPv6 address. Strongroom never sets this member.
     #[serde(rename = "EniIpV6", skip_serializing_if = "Option::is_none")]
     pub eni_ip_v6: Option<String>,
-    /// Its id.
+    /// The HSM's ID.
     pub hsm_id: HsmId,
-    /// Its type.
+    /// The HSM's type, which is the same throughout a cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hsm_type: Option<HsmType>,
-    /// Its state.
+    /// The HSM's current state.
     pub state: HsmState,
     /// An explanation of the state.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,4 +1,4 @@
-//! Identifiers and other texts that must match a pattern of the API's model.
+//! Newtypes for IDs, ARNs and other strings that must satisfy a constraint of the API's model.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,7 +8,7 @@ use strongroom_aws::Text;
 
 use crate::constraints;
 
-/// Defines types for texts that match a pattern.
+/// Defines string newtypes that can only be created from a string that satisfies the named constraint.
 macro_rules! ids {
     ($($(#[$meta:meta])* $name:ident = $constraint:ident,)+) => {$(
         $(#[$meta])*
@@ -17,10 +17,10 @@ macro_rules! ids {
         pub struct $name(String);
 
         impl $name {
-            /// The constraint on the text.
+            /// The constraint that every value satisfies.
             pub(crate) const TEXT: &'static Text = &constraints::$constraint;
 
-            /// Returns the text.
+            /// Returns the value as it appears in requests and responses.
             pub fn as_str(&self) -> &str {
                 &self.0
             }
@@ -60,45 +60,45 @@ macro_rules! ids {
 }
 
 ids! {
-    /// The id of a cluster: `cluster-` and 11 to 16 characters.
+    /// The ID of a cluster: `cluster-` and 11 to 16 characters.
     ClusterId = CLUSTER_ID,
-    /// The id of an HSM: `hsm-` and 11 to 16 characters.
+    /// The ID of an HSM: `hsm-` and 11 to 16 characters.
     HsmId = HSM_ID,
-    /// The id of a backup: `backup-` and 11 to 16 characters.
+    /// The ID of a backup: `backup-` and 11 to 16 characters.
     BackupId = BACKUP_ID,
-    /// The ARN or the id of a backup.
+    /// The ARN or the ID of a backup.
     BackupRef = BACKUP_ARN,
     /// The ARN of a backup, a cluster or an HSM.
     ResourceArn = CLOUDHSM_ARN,
-    /// The id of a cluster or a backup.
+    /// The ID of a cluster or a backup.
     ResourceId = RESOURCE_ID,
-    /// The id of an HSM's network interface.
+    /// The ID of an HSM's elastic network interface (ENI).
     EniId = ENI_ID,
-    /// The id of a subnet.
+    /// The ID of a VPC subnet.
     SubnetId = SUBNET_ID,
     /// An availability zone, such as `us-east-1a`.
     AvailabilityZone = EXTERNAL_AZ,
-    /// Four numbers that look like an IPv4 address. The numbers can be too large.
+    /// Four numbers in the form of an IPv4 address. The pattern doesn't limit the numbers to 255.
     IpAddress = IP_ADDRESS,
-    /// A certificate as PEM. Only its characters and its length are checked.
+    /// A certificate in PEM. Only the characters and the length are checked.
     Cert = CERT,
     /// The key of a tag.
     TagKey = TAG_KEY,
     /// The value of a tag.
     TagValue = TAG_VALUE,
-    /// The text of a policy. Only its length is checked.
+    /// The JSON text of a resource policy. Only the length is checked.
     ResourcePolicy = RESOURCE_POLICY,
 }
 
 impl AvailabilityZone {
-    /// Returns its region.
+    /// Returns the zone's region, which is the zone's name without its last letter.
     pub fn region(&self) -> &str {
         &self.0[..self.0.len() - 1]
     }
 }
 
 impl BackupRef {
-    /// Returns the region and the account if it's an ARN, and the id of the backup.
+    /// Returns the region and the account if the reference is an ARN, and in any case the backup's ID.
     pub fn parts(&self) -> (Option<(&str, &str)>, &str) {
         match self.0.split(':').collect::<Vec<_>>()[..] {
             [_, _, _, region, account, resource] => {
@@ -110,11 +110,13 @@ impl BackupRef {
 }
 
 impl ResourceArn {
-    /// Returns the region, the account, and the id of the resource.
+    /// Returns the region, the account, and the ID of the resource.
     pub fn parts(&self) -> (&str, &str, &str) {
         let mut fields = self.0.split(':').skip(3);
-        let (region, account) = (fields.next().unwrap_or_default(), fields.next().unwrap_or_default());
+        let region = fields.next().unwrap_or_default();
+        let account = fields.next().unwrap_or_default();
         let resource = fields.next().unwrap_or_default();
+
         (region, account, resource.split_once('/').map_or(resource, |(_, id)| id))
     }
 }

@@ -1,7 +1,7 @@
 //! The inputs and outputs of the operations, with the names of the API's published model.
 //!
-//! These types define the wire format, where members without a value are absent. Stored records contain the
-//! ids and the enumerations, too.
+//! These types define the wire format, in which members without a value are omitted. The IDs and the
+//! enumerations are also part of the stored records.
 
 mod backups;
 mod clusters;

@@ -1,4 +1,4 @@
-//! Pages of lists, and positions in them.
+//! Pages of lists, and the positions at which pages end.
 
 use std::str::FromStr;
 
@@ -6,23 +6,24 @@ use serde::{Deserialize, Serialize};
 
 use super::Timestamp;
 
-/// A part of a list.
+/// One page of a list.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Page<T> {
-    /// The items.
+    /// The page's items, in the order of the list.
     pub items: Vec<T>,
-    /// The position of the page's end, if there are more pages.
+    /// The position of the page's last item, if more pages follow.
     pub next_token: Option<Position>,
 }
 
-/// The position of a page's last item in the order of the list. The next page begins after it, even if items
-/// were added or deleted. Callers see it as `NextToken`.
+/// The sort key of an item in a list. The next page starts after the position of the previous page's last
+/// item, even if items were added or deleted in the meantime. Callers receive the position inside
+/// `NextToken`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Position {
-    /// The creation time of the last item, or 0 in lists without times.
+    /// The item's creation time, or 0 in a list whose items have no creation time.
     pub created: Timestamp,
-    /// The id or key of the last item, which is unique in the list.
+    /// The item's ID or key, which is unique within the list.
     pub id: String,
 }
 
@@ -30,11 +31,12 @@ impl FromStr for Position {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        text.split_once(' ')
-            .and_then(|(millis, id)| {
-                Some(Self { created: Timestamp::from_millis(millis.parse().ok()?), id: id.to_owned() })
-            })
-            .ok_or_else(|| "isn't a position in a list".to_owned())
+        if let Some((millis, id)) = text.split_once(' ')
+            && let Ok(millis) = millis.parse()
+        {
+            return Ok(Self { created: Timestamp::from_millis(millis), id: id.to_owned() });
+        }
+        Err("isn't a position in a list".to_owned())
     }
 }
 

@@ -1,4 +1,4 @@
-//! The operations on resource policies.
+//! The inputs and outputs of the operations on resource policies.
 
 use serde::Deserialize;
 
@@ -6,12 +6,12 @@ use super::{ResourceArn, ResourcePolicy};
 
 /// The input of PutResourcePolicy.
 ///
-/// The API's model requires neither member. Strongroom requires both, because a call without them has no
-/// effect.
+/// The published model requires neither member. Strongroom requires both, because a call without either
+/// member would have no effect.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct PutResourcePolicyInput {
-    /// The ARN of the backup.
+    /// The ARN of the backup to share.
     pub resource_arn: ResourceArn,
     /// The policy, in JSON.
     pub policy: ResourcePolicy,
@@ -21,7 +21,7 @@ pub struct PutResourcePolicyInput {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct GetResourcePolicyInput {
-    /// The ARN of the backup.
+    /// The ARN of the backup whose policy to return.
     pub resource_arn: ResourceArn,
 }
 
@@ -29,15 +29,15 @@ pub struct GetResourcePolicyInput {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DeleteResourcePolicyInput {
-    /// The ARN of the backup.
+    /// The ARN of the backup whose policy to remove.
     pub resource_arn: ResourceArn,
 }
 
 /// The output of PutResourcePolicy and DeleteResourcePolicy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PolicyOutput {
-    /// The ARN of the backup.
+    /// The ARN of the backup whose policy was changed.
     pub resource_arn: ResourceArn,
-    /// The new policy, or the removed one if there was one.
+    /// The new policy, or the removed policy if the backup had one.
     pub policy: Option<ResourcePolicy>,
 }

@@ -1,16 +1,16 @@
-//! The operations on tags.
+//! The inputs and outputs of the operations on tags.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Position, ResourceId, TagKey, TagValue};
 
-/// A tag.
+/// A tag of a cluster or a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Tag {
-    /// The key.
+    /// The tag's key, which is unique within its resource.
     pub key: TagKey,
-    /// Its value.
+    /// The tag's value, which can be empty.
     pub value: TagValue,
 }
 
@@ -18,11 +18,11 @@ pub struct Tag {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ListTagsInput {
-    /// The id of the cluster or backup.
+    /// The cluster or backup whose tags to list.
     pub resource_id: ResourceId,
-    /// The position of the previous page's end.
+    /// The position at which the previous page ended.
     pub next_token: Option<Position>,
-    /// The greatest number of tags in the page, from 1 to 100.
+    /// The maximum number of tags in the page, from 1 to 100.
     pub max_results: Option<u32>,
 }
 
@@ -30,9 +30,9 @@ pub struct ListTagsInput {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct TagResourceInput {
-    /// The id of the cluster or backup.
+    /// The cluster or backup to tag.
     pub resource_id: ResourceId,
-    /// The tags, from 1 to 50.
+    /// The 1 to 50 tags to add or replace.
     pub tag_list: Vec<Tag>,
 }
 
@@ -40,8 +40,8 @@ pub struct TagResourceInput {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct UntagResourceInput {
-    /// The id of the cluster or backup.
+    /// The cluster or backup from which to remove tags.
     pub resource_id: ResourceId,
-    /// The keys of the tags, from 1 to 50.
+    /// The keys of the 1 to 50 tags to remove.
     pub tag_key_list: Vec<TagKey>,
 }

@@ -145,6 +145,7 @@ fn signed_calls_are_verified() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a flat table of cases")]
 fn invalid_signatures_are_refused() {
     let server = verifying();
     let flipped = |mut header: String| {

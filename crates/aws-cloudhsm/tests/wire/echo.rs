@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 use strongroom_aws::{Api, Caller, Exception, Operation, Protocol, Service};
 use strongroom_aws_cloudhsm::shapes::*;
-use strongroom_aws_cloudhsm::{API, OPERATIONS, answer, errors};
+use strongroom_aws_cloudhsm::{API, OPERATIONS, errors, respond};
 
 /// The recorded calls, and the next answer.
 #[derive(Default)]
@@ -185,7 +185,7 @@ impl Service for Echo {
         /// Records an input of a type, and answers with the output that a function makes of it.
         macro_rules! echo {
             ($input:ty, $output:expr) => {
-                answer(caller, operation.name, input, protocol, |input: $input| {
+                respond(caller, operation.name, input, protocol, |input: $input| {
                     self.ask(caller, &input).map(|()| input).map($output)
                 })
             };

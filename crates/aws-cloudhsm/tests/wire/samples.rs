@@ -18,6 +18,7 @@ pub(crate) const BACKUP: &str = "backup-abcdefg2345";
 pub(crate) const ARN: &str = "arn:aws:cloudhsm:us-east-1:123456789012:backup/backup-abcdefg2345";
 
 /// The samples of all 18 operations.
+#[expect(clippy::too_many_lines, reason = "a flat table with a row for each operation")]
 pub(crate) fn samples() -> Vec<Sample> {
     let tags = json!([{"Key": "a", "Value": "b"}]);
     let retention = json!({"Type": "DAYS", "Value": "90"});
@@ -97,6 +98,7 @@ fn repeated(item: Value, times: usize) -> Value {
 
 /// Returns invalid values of a member, each with a part of the expected message. Wrong types are tested
 /// separately.
+#[expect(clippy::too_many_lines, reason = "a flat table with an arm for each member")]
 pub(crate) fn bad_values(operation: &str, member: &str) -> Vec<(Value, &'static str)> {
     let near_miss = |right: &str, expect: &'static str| {
         let mut bad: Vec<(Value, &str)> =

@@ -19,18 +19,18 @@ struct Machine {
 struct Machines {
     etcd: Arc<MemoryEtcd>,
     plane: Arc<MemoryPlane>,
-    clock: Arc<HandClock>,
+    clock: Arc<ManualClock>,
 }
 
 impl Machines {
     fn new() -> Self {
-        let clock = Arc::new(HandClock::at(START));
+        let clock = Arc::new(ManualClock::at(START));
         Self { etcd: Arc::default(), plane: Arc::new(MemoryPlane::new(&clock)), clock }
     }
 
     fn start(&self, number: u8) -> Machine {
         let store = self.etcd.store(number);
-        let (plane, clock) = (Arc::<MemoryPlane>::clone(&self.plane), Arc::<HandClock>::clone(&self.clock));
+        let (plane, clock) = (Arc::<MemoryPlane>::clone(&self.plane), Arc::<ManualClock>::clone(&self.clock));
         let config = ResourceConfig {
             clusters_per_account: 1000,
             hsms_per_account: 1000,

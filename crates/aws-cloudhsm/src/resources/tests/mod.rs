@@ -16,7 +16,7 @@ use std::sync::Arc;
 use strongroom_aws::{Caller, Exception};
 use strongroom_store::MemoryStore;
 
-use super::testing::{HandClock, MemoryPlane};
+use super::testing::{ManualClock, MemoryPlane};
 use super::{ResourceConfig, ResourceManager};
 use crate::shapes::*;
 
@@ -37,7 +37,7 @@ const START: i64 = 1_767_225_600;
 struct World {
     store: Arc<MemoryStore>,
     plane: Arc<MemoryPlane>,
-    clock: Arc<HandClock>,
+    clock: Arc<ManualClock>,
     config: ResourceConfig,
     manager: ResourceManager,
 }
@@ -59,7 +59,7 @@ impl World {
         // These tests follow an HSM by the address that it's promised.
         config.quirks.push("late-hsm-address=off".parse().unwrap());
         let store = Arc::new(MemoryStore::new());
-        let clock = Arc::new(HandClock::at(START));
+        let clock = Arc::new(ManualClock::at(START));
         let plane = Arc::new(MemoryPlane::new(&clock));
         let manager = open(&store, &plane, &clock, &config);
         Self { store, plane, clock, config, manager }
@@ -171,11 +171,11 @@ impl World {
 fn open(
     store: &Arc<MemoryStore>,
     plane: &Arc<MemoryPlane>,
-    clock: &Arc<HandClock>,
+    clock: &Arc<ManualClock>,
     config: &ResourceConfig,
 ) -> ResourceManager {
     let store = Arc::<MemoryStore>::clone(store);
-    let (plane, clock) = (Arc::<MemoryPlane>::clone(plane), Arc::<HandClock>::clone(clock));
+    let (plane, clock) = (Arc::<MemoryPlane>::clone(plane), Arc::<ManualClock>::clone(clock));
     ResourceManager::open(store, plane, clock, config.clone()).unwrap()
 }
 

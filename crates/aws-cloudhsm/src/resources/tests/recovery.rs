@@ -35,13 +35,13 @@ fn unserved_cluster_is_neither_restored_nor_forgotten() {
     let id = world.active(&ann());
     world.plane.put(id.as_str(), "after the backup");
     let first = world.cluster(&ann(), &id).hsms[0].hsm_id.clone();
-    world.plane.set_unserved(true);
+    world.plane.set_unavailable(true);
     world.add_hsm(&ann(), &id).unwrap();
     world.drop_hsm(&ann(), &id, &first).unwrap();
     world.wait();
     let troubles = world.manager.troubles();
     assert_eq!(troubles.iter().filter(|trouble| trouble.cause.contains("can't serve")).count(), 2);
-    world.plane.set_unserved(false);
+    world.plane.set_unavailable(false);
     world.wait();
     assert_eq!(world.cluster(&ann(), &id).hsms.len(), 1);
     assert_eq!(world.plane.words(id.as_str()).unwrap(), ["after the backup"]);

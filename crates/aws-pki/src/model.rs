@@ -1,6 +1,5 @@
 //! The shapes of the request structures that this crate reads, with the limits of Private CA's published
-//! model
-//! (<https://github.com/boto/botocore>, botocore/data/acm-pca/2017-08-22/service-2.json).
+//! model (<https://github.com/boto/botocore>, botocore/data/acm-pca/2017-08-22/service-2.json).
 
 use strongroom_aws::{Shape, Text, optional, required};
 

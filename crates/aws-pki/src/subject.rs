@@ -111,8 +111,7 @@ impl Subject {
     }
 
     /// Returns the attributes that have their own member, in the order in which AWS puts them into
-    /// certificates
-    /// (<https://docs.aws.amazon.com/privateca/latest/userguide/PCACertInstall.html>).
+    /// certificates (<https://docs.aws.amazon.com/privateca/latest/userguide/PCACertInstall.html>).
     fn standard_attributes(&self) -> [(Oid, &Option<String>); 14] {
         [
             (oid::COUNTRY, &self.country),

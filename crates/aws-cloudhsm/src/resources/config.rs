@@ -9,8 +9,7 @@ use crate::errors;
 use crate::shapes::Region;
 
 /// The maximum number of HSMs in a cluster. As on AWS, this quota can't be raised (AWS CloudHSM User Guide,
-/// "AWS
-/// CloudHSM Quotas": <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
+/// "AWS CloudHSM Quotas": <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
 pub(super) const MAX_HSMS_PER_CLUSTER: usize = limits::MAX_NODES;
 
 /// The quotas, regions and timing of the CloudHSM API.

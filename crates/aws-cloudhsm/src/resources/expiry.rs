@@ -44,8 +44,8 @@ impl ResourceManager {
     /// Returns the expired archives, each with the time at which to delete it.
     ///
     /// A cluster's last usable backup never expires, and neither does a copy (AWS CloudHSM User Guide,
-    /// "Configuring
-    /// AWS CloudHSM backup retention policy": <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
+    /// "Configuring AWS CloudHSM backup retention policy":
+    /// <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
     fn expired_archives<'a>(
         &self,
         resources: &Resources,

@@ -1,6 +1,6 @@
 //! Parses and evaluates resource policies in IAM's policy language (AWS IAM User Guide, "Grammar of the IAM
-//! JSON
-//! policy language": <https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_grammar.html>).
+//! JSON policy language":
+//! <https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_grammar.html>).
 
 mod condition;
 mod error;

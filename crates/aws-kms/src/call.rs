@@ -12,7 +12,7 @@ pub(crate) struct ApiCall<'a> {
     pub(crate) caller: &'a Caller,
     /// The name of the operation.
     pub(crate) operation: &'static str,
-    /// The checked input, whose members [`crate::conditions`] reads. Some are secret.
+    /// The checked input, whose members [`crate::access::conditions`] reads. Some are secret.
     pub(crate) input: &'a Value,
     pub(crate) now: Timestamp,
     /// Notes for the record of the call.

@@ -3,7 +3,7 @@
 use strongroom_aws::{KeyMaterial, KeyStoreLogin, MaterialVersion, ServiceTrouble};
 use strongroom_model::KMS_CLUSTER;
 
-use crate::import::names;
+use crate::keys::import::names;
 use crate::records::{Backing, ConnectionState, Core, KeyStore, RotationType};
 use crate::state::State;
 use crate::{KMS_USER, Kms};

@@ -8,39 +8,18 @@
 #![forbid(unsafe_code)]
 
 mod access;
-mod agreement;
-mod aliases;
-mod aws_managed;
 mod call;
-mod ciphertext;
 mod clusters;
-mod conditions;
-mod connections;
-mod data_keys;
+mod crypto;
 mod declared;
-mod encryption;
 mod errors;
-mod external;
-mod grants;
 mod health;
-mod identifiers;
-mod import;
-mod key_state;
 mod keys;
-mod metadata;
 mod model;
-mod policies;
-mod proxy;
-mod recipient;
 mod records;
-mod regions;
-mod rotation;
 mod service;
-mod signing;
-mod specs;
 mod state;
 mod stores;
-mod tags;
 #[cfg(test)]
 mod testing;
 mod trail;
@@ -59,18 +38,18 @@ use strongroom_aws::{CallCounts, Clock, Exception, Region, Timestamp, Worker};
 use strongroom_crypto::seal::SealingKey;
 use strongroom_store::{Records, RecordsError, Store};
 
-use connections::{Connection, own_password};
-use proxy::Proxies;
 use records::KeyPlace;
 use state::State;
+use stores::connections::{Connection, own_password};
 use worker::NextCheck;
+use xks::client::Proxies;
 
 pub use clusters::{Clusters, CustomerCluster, KMS_USER};
 pub use declared::{Seed, SeedError};
-pub use proxy::ProxyAddress;
 pub use service::{API, OPERATIONS, unserved};
 pub use state::RECORD_KINDS;
-pub use xks::XksServer;
+pub use xks::client::ProxyAddress;
+pub use xks::server::XksServer;
 
 /// The configuration of KMS.
 #[derive(Clone, Debug)]

@@ -3,7 +3,7 @@
 
 use strongroom_aws::{Member, Shape, Text, optional, required, texts};
 
-use crate::specs::{KeyOrigin, KeySpec, KeyUsage};
+use crate::keys::specs::{KeyOrigin, KeySpec, KeyUsage};
 
 texts! {
     KEY_ID = Text::new(1, 2048, None, "");
@@ -84,7 +84,7 @@ const PAIR_SPEC: Shape = Shape::Choice(&[
     "ML_KEM_1024",
 ]);
 const DATA_KEY_SPEC: Shape = Shape::Choice(&["AES_256", "AES_128"]);
-const GRANT_OPERATION: Shape = Shape::Choice(crate::grants::OPERATIONS);
+const GRANT_OPERATION: Shape = Shape::Choice(crate::access::grants::OPERATIONS);
 
 const KEY: Member = required("KeyId", Shape::Text(&KEY_ID));
 const DRY_RUN: Member = optional("DryRun", Shape::Boolean);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Deserializer, Serialize};
 use strongroom_aws::{AccountId, Caller, Region, Timestamp, choices};
 
-use crate::specs::{KeyOrigin, KeySpec, KeyUsage};
+use crate::keys::specs::{KeyOrigin, KeySpec, KeyUsage};
 
 /// The start of the ID of a multi-region key.
 pub(crate) const MULTI_REGION_PREFIX: &str = "mrk-";

@@ -13,13 +13,14 @@ use strongroom_aws::{
 use strongroom_model::KMS_CLUSTER;
 use strongroom_store::{Export, RecordsError, Store};
 
-use crate::aws_managed::{AWS_PREFIX, is_aws_managed};
+use crate::access::identifiers;
 use crate::call::ApiCall;
 use crate::declared::without_material;
+use crate::keys::aws_managed::{AWS_PREFIX, is_aws_managed};
 use crate::trail::Finished;
 use crate::values::wipe;
 use crate::worker::{NextCheck, POLL_INTERVAL};
-use crate::{Kms, LastUse, errors, identifiers, model};
+use crate::{Kms, LastUse, errors, model};
 
 /// The names of the API.
 pub static API: Api = Api {

@@ -9,8 +9,8 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_model::Blob;
 use strongroom_store::MemoryStore;
 
+use crate::keys::specs::{KeySpec, KeyUsage};
 use crate::records::{Core, KeyPlace};
-use crate::specs::{KeySpec, KeyUsage};
 use crate::{Clusters, CustomerCluster, Kms, KmsConfig};
 
 /// The account that owns the keys.

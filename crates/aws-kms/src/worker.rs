@@ -6,10 +6,10 @@ use strongroom_aws::{DAY, Exception, Timestamp, lasts};
 use strongroom_store::Revision;
 
 use crate::Kms;
+use crate::access::identifiers::aliases_of;
 use crate::access::{Found, lookup};
-use crate::identifiers::aliases_of;
-use crate::key_state::KeyState;
-use crate::keys::{core_of, is_primary, replicas};
+use crate::keys::key_state::KeyState;
+use crate::keys::lifecycle::{core_of, is_primary, replicas};
 use crate::records::{Deletion, KeyPlace, Rotation, RotationType};
 use crate::state::Entry;
 

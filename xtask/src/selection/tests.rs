@@ -60,7 +60,7 @@ fn subject_selects_its_crate_and_its_end_to_end_tests() {
 
 #[test]
 fn changed_crate_selects_dependents_and_its_subject() {
-    let selection = affected("crates/aws-kms/src/aliases.rs");
+    let selection = affected("crates/aws-kms/src/keys/aliases.rs");
     for test in [
         "strongroom-aws-kms program any",
         "strongroom-daemon life any",

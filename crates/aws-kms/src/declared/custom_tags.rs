@@ -8,9 +8,9 @@ use zeroize::Zeroizing;
 
 use super::CHOSEN_ID;
 use super::material::PlainMaterial;
+use crate::keys::specs::KeySpec;
+use crate::keys::tags::TagInput;
 use crate::records::MULTI_REGION_PREFIX;
-use crate::specs::KeySpec;
-use crate::tags::TagInput;
 use crate::{Kms, errors};
 
 const ID_TAG: &str = "_custom_id_";

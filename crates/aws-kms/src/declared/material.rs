@@ -6,9 +6,9 @@ use strongroom_crypto::{Encoded, parse_pkcs8};
 use strongroom_model::{AttributeType as A, Attributes, Blob, ObjectInfo, Result as HsmResult};
 use strongroom_wire::Request;
 
-use crate::import::{fingerprint, store, template};
+use crate::keys::import::{fingerprint, store, template};
+use crate::keys::specs::KeySpec;
 use crate::records::Core;
-use crate::specs::KeySpec;
 
 /// A secret or private key. Errors follow the name of its member, and repeat nothing of it.
 #[derive(PartialEq)]

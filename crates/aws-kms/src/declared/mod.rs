@@ -11,13 +11,13 @@ use strongroom_aws::{Caller, Exception, Text, Timestamp, texts};
 use crate::Kms;
 use crate::access::lookup;
 use crate::call::ApiCall;
-use crate::keys::{check_new, default_policy};
+use crate::keys::lifecycle::{check_new, default_policy};
+use crate::keys::rotation::ROTATION_DAYS;
+use crate::keys::specs::KeyOrigin;
 use crate::records::{
     Alias, AliasPlace, Core, Import, KeyPlace, KeyRecord, MULTI_REGION_PREFIX, Material, Rotation,
     RotationType,
 };
-use crate::rotation::ROTATION_DAYS;
-use crate::specs::KeyOrigin;
 use crate::state::Entry;
 pub(crate) use custom_tags::without_material;
 pub(crate) use material::PlainMaterial;

@@ -9,9 +9,9 @@ use strongroom_model::parse_hex;
 use super::material::PlainMaterial;
 use super::yaml::{self, Members, Node, Warnings};
 use super::{CHOSEN_ID, SeedError};
-use crate::aliases::MAX_ALIASES;
+use crate::keys::aliases::MAX_ALIASES;
+use crate::keys::specs::{Family, KeyOrigin, KeySpec, KeyUsage};
 use crate::model::{ALIAS, DESCRIPTION};
-use crate::specs::{Family, KeyOrigin, KeySpec, KeyUsage};
 
 /// The longest file, in bytes.
 const MAX_FILE: usize = 512 * 1024;

@@ -7,9 +7,9 @@ use strongroom_store::etcd::MemoryEtcd;
 use strongroom_store::{MemoryStore, Records, StoreFollower};
 
 use super::*;
-use crate::keys::default_policy;
+use crate::keys::lifecycle::default_policy;
+use crate::keys::specs::{KeySpec, KeyUsage};
 use crate::records::{Backing, ConnectionState, Material};
-use crate::specs::{KeySpec, KeyUsage};
 
 /// Returns records of all kinds with their deletions, in an order in which they can be written.
 fn entries() -> Vec<(Entry, Entry)> {

@@ -4,10 +4,10 @@ use strongroom_aws::{Exception, Secret};
 
 use crate::call::ApiCall;
 use crate::clusters::CustomerCluster;
-use crate::proxy::NOT_CONNECTED;
+use crate::keys::specs::{KeyOrigin, KeySpec};
 use crate::records::{Backing, ConnectionState, Core, KeyStore, ProxyRecord};
-use crate::specs::{KeyOrigin, KeySpec};
 use crate::state::State;
+use crate::xks::error::NOT_CONNECTED;
 use crate::{Kms, errors};
 
 /// The number of availability zones in which a cluster needs active HSMs.

@@ -1,6 +1,7 @@
-//! The operations on custom key stores. [`crate::connections`] connects them.
+//! The operations on custom key stores. [`crate::stores::connections`] connects them.
 
 mod checks;
+pub(crate) mod connections;
 mod proxy_input;
 
 use serde::Deserialize;

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::encryption::SYMMETRIC;
+use crate::crypto::encryption::SYMMETRIC;
 
 /// Adds what KMS assumes for absent members of a request, as far as AWS's records have it.
 pub(super) fn with_defaults(operation: &str, request: Value) -> Value {

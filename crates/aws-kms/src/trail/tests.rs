@@ -6,7 +6,7 @@ use strongroom_aws::trail::parameters;
 use strongroom_aws::{Caller, Exception, Member, Operation, Timestamp};
 
 use super::Finished;
-use super::form::{in_other_region, of_call, of_kms};
+use super::format::{in_other_region, of_call, of_kms};
 use crate::call::Notes;
 use crate::model;
 use crate::records::KeyPlace;

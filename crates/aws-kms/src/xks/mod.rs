@@ -1,0 +1,9 @@
+//! Both sides of the External Key Store (XKS) Proxy API (<https://github.com/aws/aws-kms-xksproxy-api-spec>).
+//!
+//! [`client`] and [`external_keys`] let this KMS use keys behind a customer's proxy. [`server`] is the other
+//! side: a proxy that offers the keys of a Strongroom cluster to the real AWS KMS.
+
+pub(crate) mod client;
+pub(crate) mod error;
+mod external_keys;
+pub(crate) mod server;

@@ -21,7 +21,7 @@ mod publishing;
 mod records;
 mod replicas;
 mod reports;
-mod restored;
+mod restoration;
 mod revocation;
 mod serials;
 mod service;
@@ -46,7 +46,7 @@ use reports::LastReport;
 use state::State;
 
 pub use keys::CA_USER;
-pub use restored::Restoration;
+pub use restoration::Restoration;
 pub use revocation::RevocationUrl;
 pub use service::{API, OPERATIONS, unserved};
 pub use state::RECORD_KINDS;

@@ -1,4 +1,4 @@
-//! One call of the API.
+//! The context of one API call, which the method of each operation receives.
 
 use std::cell::RefCell;
 
@@ -7,46 +7,48 @@ use strongroom_aws::{Caller, Timestamp};
 
 use crate::records::KeyPlace;
 
-/// A call that is being carried out.
+/// An API call in progress.
 pub(crate) struct ApiCall<'a> {
     pub(crate) caller: &'a Caller,
-    /// The name of the operation.
+    /// The name of the operation, such as `Encrypt`.
     pub(crate) operation: &'static str,
-    /// The checked input, whose members [`crate::access::conditions`] reads. Some are secret.
+    /// The request, already validated against the model. Policy conditions read its members, some of which
+    /// are secret.
     pub(crate) input: &'a Value,
     pub(crate) now: Timestamp,
-    /// Notes for the record of the call.
-    notes: RefCell<Notes>,
+    details: RefCell<EventDetails>,
 }
 
-/// What a call's record says beside its request.
+/// The details that an operation collects for its CloudTrail event while it runs.
 #[derive(Debug, Default)]
-pub(crate) struct Notes {
-    /// The keys that the call used.
+pub(crate) struct EventDetails {
+    /// The keys that the call accessed, in the order in which it found them.
     pub(crate) keys: Vec<KeyPlace>,
-    /// `additionalEventData`.
-    pub(crate) additional: Map<String, Value>,
+    /// The members of the event's `additionalEventData`.
+    pub(crate) additional_data: Map<String, Value>,
 }
 
 impl<'a> ApiCall<'a> {
     pub(crate) fn new(caller: &'a Caller, operation: &'static str, input: &'a Value, now: Timestamp) -> Self {
-        Self { caller, operation, input, now, notes: RefCell::default() }
+        Self { caller, operation, input, now, details: RefCell::default() }
     }
 
-    /// Returns the key that the call found first.
+    /// Returns the first key that the call accessed. For `ReEncrypt`, that is the source key.
     pub(crate) fn first_key(&self) -> Option<KeyPlace> {
-        self.notes.borrow().keys.first().cloned()
+        self.details.borrow().keys.first().cloned()
     }
 
-    pub(crate) fn note_key(&self, place: &KeyPlace) {
-        self.notes.borrow_mut().keys.push(place.clone());
+    /// Records that the call accessed a key, which makes the key a resource of the call's CloudTrail event.
+    pub(crate) fn record_key(&self, place: &KeyPlace) {
+        self.details.borrow_mut().keys.push(place.clone());
     }
 
-    pub(crate) fn note(&self, name: &str, value: impl Into<Value>) {
-        self.notes.borrow_mut().additional.insert(name.to_owned(), value.into());
+    /// Adds a member to the `additionalEventData` of the call's CloudTrail event.
+    pub(crate) fn add_event_data(&self, name: &str, value: impl Into<Value>) {
+        self.details.borrow_mut().additional_data.insert(name.to_owned(), value.into());
     }
 
-    pub(crate) fn into_notes(self) -> Notes {
-        self.notes.into_inner()
+    pub(crate) fn into_details(self) -> EventDetails {
+        self.details.into_inner()
     }
 }

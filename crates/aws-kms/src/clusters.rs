@@ -1,46 +1,112 @@
-//! The clusters that KMS uses. The daemon has them.
+//! Access to the clusters that hold key material: KMS's own cluster, and the customers' clusters behind
+//! CloudHSM key stores.
 
-use strongroom_aws::hsm::LazyHsm;
-use strongroom_aws::{AccountId, Region};
+use std::sync::Arc;
+
+use strongroom_aws::hsm::{Hsm, LazyHsm, is_unreachable};
+use strongroom_aws::{AccountId, Exception, Region};
 use strongroom_client::ClusterConfig;
+use strongroom_crypto::seal::SealingKey;
 use strongroom_crypto::x509::Certificate;
-use strongroom_model::Blob;
+use strongroom_model::{Blob, Error, hex};
 
-/// The crypto user of KMS, in its own cluster and in those of custom key stores.
+use crate::access::ResolvedKey;
+use crate::records::KeyCore;
+use crate::{Kms, errors};
+
+/// The crypto user as which KMS logs in, both to its own cluster and to the clusters of custom key stores.
 pub const KMS_USER: &str = "kmsuser";
 
-/// The clusters of a daemon.
+/// The number of hexadecimal digits in the passwords that KMS chooses for [`KMS_USER`].
+pub(crate) const PASSWORD_LEN: usize = 32;
+
+/// The interface through which KMS reaches the daemon's clusters.
 pub trait Clusters: Send + Sync {
-    /// Returns KMS's own cluster. Its first use creates it if it doesn't exist, with this password for
-    /// [`KMS_USER`].
+    /// Returns a lazy connection to KMS's own cluster. If the cluster doesn't exist, the first use creates
+    /// it, with `password` as the password of [`KMS_USER`].
     fn own(&self, password: Blob) -> LazyHsm;
 
     /// Returns a customer's cluster, or `None` if the account has no such cluster in the region.
     fn find(&self, account: &AccountId, region: &Region, id: &str) -> Option<CustomerCluster>;
 }
 
-/// A customer's cluster.
+/// A snapshot of a customer's CloudHSM cluster, with everything that a custom key store needs to know.
 #[derive(Clone, Debug)]
 pub struct CustomerCluster {
-    /// Whether it's in the state `ACTIVE`.
+    /// Whether the cluster is in the state `ACTIVE`.
     pub is_active: bool,
-    /// The availability zones of its active HSMs.
+    /// The availability zones of the cluster's active HSMs.
     pub zones: Vec<String>,
-    /// The customer's certificate, as PEM.
+    /// The trust anchor with which the customer initialized the cluster, as PEM.
     pub anchor: Option<String>,
     /// The cluster's certificate, as PEM.
     pub certificate: Option<String>,
-    /// How to reach its nodes.
+    /// The client configuration for connecting to the cluster's nodes.
     pub config: ClusterConfig,
-    /// Whether it has the crypto user [`KMS_USER`].
+    /// Whether the cluster has the crypto user [`KMS_USER`].
     pub has_user: bool,
-    /// Whether somebody is logged in as that user.
+    /// Whether any client is logged in as [`KMS_USER`].
     pub is_user_logged_in: bool,
 }
 
 impl CustomerCluster {
-    /// Returns the key in its certificate. Clones share it, also after a renewal.
+    /// Returns the public key in the cluster's certificate. Clones of a cluster share this key, even after
+    /// their certificates are renewed, so it identifies a common backup history.
     pub(crate) fn public_key(&self) -> Option<Vec<u8>> {
-        Certificate::from_pem(self.certificate.as_ref()?).ok()?.public_key_info().ok()
+        let certificate = Certificate::from_pem(self.certificate.as_ref()?).ok()?;
+        certificate.public_key_info().ok()
+    }
+}
+
+impl Kms {
+    /// Returns the connection to KMS's own cluster. Creates the cluster when the first key needs it.
+    pub(crate) fn own_hsm(&self) -> Result<Arc<Hsm>, Exception> {
+        self.own_cluster
+            .get()
+            .map_err(|problem| errors::internal(format!("KMS's own cluster can't be used: {problem}.")))
+    }
+
+    /// Returns the connection to the cluster that holds a key's material.
+    pub(crate) fn hsm_for(&self, core: &KeyCore) -> Result<Arc<Hsm>, Exception> {
+        match core.cloudhsm_store() {
+            Some(store_id) => self.store_hsm(store_id),
+            None => self.own_hsm(),
+        }
+    }
+}
+
+/// Returns the password of [`KMS_USER`] in KMS's own cluster. The password is derived from the sealing key,
+/// so it's the same on all machines and after a restore.
+pub(crate) fn own_cluster_password(sealer: &SealingKey) -> Blob {
+    Blob::from(hex(&sealer.derive("kmsuser").to_bytes()[..PASSWORD_LEN / 2]).into_bytes())
+}
+
+/// Logs an error from the cluster that holds the material of `key`, and converts it to an API exception.
+pub(crate) fn hsm_exception(key: &ResolvedKey, error: Error) -> Exception {
+    let Some(store) = key.core.cloudhsm_store() else {
+        return own_cluster_exception(error);
+    };
+
+    tracing::warn!("a call of KMS to the cluster of key store {store} failed: {error}");
+    if error.is_missing_object() {
+        return errors::invalid_state(format!(
+            "The key material of {} isn't in the cluster any more: restore a backup of the cluster that has \
+             it.",
+            key.arn()
+        ));
+    }
+    errors::invalid_state(
+        "KMS cannot communicate with your CloudHSM cluster. Look at its HSMs, and connect the key store \
+         again if they are healthy.",
+    )
+}
+
+/// Logs an error from KMS's own cluster, and converts it to an API exception.
+pub(crate) fn own_cluster_exception(error: Error) -> Exception {
+    tracing::warn!("a call of KMS to its own cluster failed: {error}");
+    if is_unreachable(&error) {
+        errors::dependency_timeout("KMS's own HSMs don't respond. Retry the request.")
+    } else {
+        errors::internal(format!("KMS's own cluster refused: {error}."))
     }
 }

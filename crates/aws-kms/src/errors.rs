@@ -1,4 +1,4 @@
-//! The exceptions of the API.
+//! Constructors for the exceptions of the KMS API. Each function in the table takes the message.
 
 use strongroom_aws::{Exception, exceptions};
 
@@ -44,21 +44,31 @@ exceptions! {
     xks_uri_in_use = "XksProxyUriInUseException";
 }
 
-/// The error for a failure of Strongroom. Clients repeat the call.
+/// Returns the exception for a failure inside Strongroom. Its status 500 makes clients retry the request.
 pub(crate) fn internal(message: impl Into<String>) -> Exception {
     Exception::new(500, "KMSInternalException", message)
 }
 
-/// The error for KMS's own HSMs when they don't answer. Clients repeat the call.
+/// Returns the exception for an unresponsive dependency, such as KMS's own cluster or etcd. Its status 500
+/// makes clients retry the request.
 pub(crate) fn dependency_timeout(message: impl Into<String>) -> Exception {
     Exception::new(500, "DependencyTimeoutException", message)
 }
 
-/// The answer to a call with `DryRun` that would have succeeded.
+/// Returns the exception that reports the success of a request with `DryRun`.
 pub(crate) fn dry_run() -> Exception {
     Exception::new(
         400,
         "DryRunOperationException",
         "The request would have succeeded, but the DryRun option is set.",
     )
+}
+
+pub(crate) fn key_not_found(id_or_arn: &str) -> Exception {
+    not_found(format!("Key '{id_or_arn}' does not exist"))
+}
+
+/// Returns the exception for a key whose material hasn't been imported, or has been deleted again.
+pub(crate) fn pending_import(arn: &str) -> Exception {
+    invalid_state(format!("{arn} is pending import."))
 }

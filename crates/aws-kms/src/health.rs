@@ -1,83 +1,95 @@
-//! What the records say about the health of KMS.
+//! Reports from the records for the daemon's status and consistency checks: failed key stores, the logins of
+//! key stores, and the key material that the clusters must hold.
 
 use strongroom_aws::{KeyMaterial, KeyStoreLogin, MaterialVersion, ServiceTrouble};
 use strongroom_model::KMS_CLUSTER;
 
-use crate::keys::import::names;
-use crate::records::{Backing, ConnectionState, Core, KeyStore, RotationType};
+use crate::keys::material::material_name;
+use crate::records::{Backing, ConnectionState, KeyCore, KeyStore, RotationType};
 use crate::state::State;
 use crate::{KMS_USER, Kms};
 
 impl Kms {
-    /// Returns the logins of the connected key stores that have a cluster.
-    pub(crate) fn logins(&self) -> Vec<KeyStoreLogin> {
-        let login = |store: &KeyStore| match &store.backing {
-            Backing::Cluster { id, password, next_password: None, .. }
-                if store.state == ConnectionState::Connected =>
-            {
-                // A password that can't be decrypted is as useless as a wrong one.
-                let password = self.open_secret(password).unwrap_or_default();
-                Some(KeyStoreLogin { store: store.id.clone(), cluster: id.clone(), user: KMS_USER, password })
-            }
-            _ => None,
-        };
-        self.records.read().stores.values().filter_map(|store| login(store)).collect()
+    /// Returns the credentials with which KMS logs in to the clusters of connected CloudHSM key stores.
+    pub(crate) fn store_logins(&self) -> Vec<KeyStoreLogin> {
+        self.records.read().stores.values().filter_map(|store| self.store_login(store)).collect()
+    }
+
+    /// Returns `None` for an external key store, and for a key store that isn't connected or whose password
+    /// is being changed.
+    fn store_login(&self, store: &KeyStore) -> Option<KeyStoreLogin> {
+        let Backing::Cluster { id, password, next_password: None, .. } = &store.backing else { return None };
+        if !store.is_connected() {
+            return None;
+        }
+
+        // A password that can't be decrypted becomes an empty one, so it's reported like any wrong password.
+        let password = self.open_secret(password).unwrap_or_default();
+        Some(KeyStoreLogin { store: store.id.clone(), cluster: id.clone(), user: KMS_USER, password })
     }
 }
 
 impl State {
-    /// Returns a trouble for each key store whose last connection failed.
+    /// Returns a problem report for each key store whose last connection attempt failed.
     pub(crate) fn failed_stores(&self) -> Vec<ServiceTrouble> {
-        let failed = self.stores.values().filter(|store| store.state == ConnectionState::Failed);
-        let troubles = failed.map(|store| ServiceTrouble {
-            cluster: store.cluster().unwrap_or(KMS_CLUSTER).to_owned(),
-            text: format!("KMS can't connect the key store {}", store.id),
-            cause: format!(
-                "Correct the cause, {}. Then call DisconnectCustomKeyStore and ConnectCustomKeyStore",
-                store.error.map_or("which the daemon's log has", |error| error.as_str())
-            ),
-            since: None,
-        });
-        troubles.collect()
+        self.stores
+            .values()
+            .filter(|store| store.state == ConnectionState::Failed)
+            .map(|store| ServiceTrouble {
+                cluster: store.cluster_id().unwrap_or(KMS_CLUSTER).to_owned(),
+                text: format!("KMS can't connect the key store {}", store.id),
+                cause: format!(
+                    "Correct the cause, {}. Then call DisconnectCustomKeyStore and ConnectCustomKeyStore",
+                    store.error.map_or("which the daemon's log has", |error| error.as_str())
+                ),
+                since: None,
+            })
+            .collect()
     }
 
-    /// Returns the key material of all keys that aren't pending deletion.
+    /// Returns the key material that the clusters must hold, for all keys that aren't pending deletion.
     pub(crate) fn key_material(&self) -> Vec<KeyMaterial> {
-        let mut all = Vec::new();
-        for (place, _) in self.keys.iter().filter(|(_, key)| key.record.deletion.is_none()) {
+        let mut expected = Vec::new();
+        for (place, key) in &self.keys {
+            if key.record.deletion.is_some() {
+                continue;
+            }
             let Some(core) = self.cores.get(&place.id) else { continue };
             let Some(cluster) = self.cluster_of(core) else { continue };
-            for (index, (name, material)) in names(place, core).zip(&core.materials).enumerate() {
-                if material.import.as_ref().is_none_or(|import| import.is_there) {
-                    let arn = place.arn();
-                    let cluster = cluster.to_owned();
-                    all.push(KeyMaterial {
-                        arn,
-                        cluster,
-                        label: name.label,
-                        id: name.id,
-                        version: version(core, index),
-                        is_imported: material.import.is_some(),
-                    });
+
+            for (index, material) in core.materials.iter().enumerate() {
+                let was_deleted = material.import.as_ref().is_some_and(|import| !import.is_there);
+                if was_deleted {
+                    continue;
                 }
+
+                let name = material_name(place, core, material);
+                expected.push(KeyMaterial {
+                    arn: place.arn(),
+                    cluster: cluster.to_owned(),
+                    label: name.label,
+                    id: name.id,
+                    version: material_version(core, index),
+                    is_imported: material.import.is_some(),
+                });
             }
         }
-        all
+        expected
     }
 
-    /// Returns the cluster with a key's material; `None` if that belongs to a key store that isn't connected.
-    fn cluster_of(&self, core: &Core) -> Option<&str> {
-        match core.store.as_ref().filter(|_| core.external_id.is_none()) {
-            Some(id) => {
-                self.stores.get(id).filter(|store| store.state == ConnectionState::Connected)?.cluster()
-            }
+    /// Returns the name of the cluster that holds a key's material, or `None` if the key is in a CloudHSM key
+    /// store that isn't connected.
+    fn cluster_of(&self, core: &KeyCore) -> Option<&str> {
+        match core.cloudhsm_store() {
+            Some(store_id) => self.stores.get(store_id).filter(|store| store.is_connected())?.cluster_id(),
             None => Some(KMS_CLUSTER),
         }
     }
 }
 
-fn version(core: &Core, index: usize) -> MaterialVersion {
-    if core.current().is_none_or(|current| current.id == core.materials[index].id) {
+/// Classifies `core.materials[index]` by its position among the key's rotations.
+fn material_version(core: &KeyCore, index: usize) -> MaterialVersion {
+    if core.current_material().is_none_or(|current| current.id == core.materials[index].id) {
         return MaterialVersion::Current;
     }
 

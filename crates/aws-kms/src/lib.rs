@@ -1,9 +1,14 @@
-//! The AWS KMS API. Records of keys, policies and grants are in a store; key material is in clusters.
+//! The AWS KMS API. The records of keys, policies and grants are in a store; key material is in clusters.
 //!
-//! [`Kms`] is a service of the AWS API. `model.rs` has the inputs of its operations, and `service.rs` the
-//! table of them. Each operation is a method in the file of its subject. `access.rs` finds the key that a
-//! call names, and decides whether the caller may use it. `connections.rs` reaches the clusters, and
-//! `ciphertext.rs` has the format of ciphertexts.
+//! [`Kms`] implements the service. `model.rs` describes the input of each operation, and `service.rs` maps
+//! each operation to a method of [`Kms`]. The methods are grouped by subject:
+//!
+//! - `access/` finds the key that a request names, and authorizes the caller by key policy or grant.
+//! - `keys/` creates, rotates, imports and deletes keys.
+//! - `crypto/` encrypts, signs and derives with keys, and defines the format of ciphertexts.
+//! - `stores/` manages custom key stores, and `xks/` speaks the protocol of external key stores.
+//! - `declared/` creates keys with IDs and material that a test chooses.
+//! - `trail/` writes CloudTrail events.
 
 #![forbid(unsafe_code)]
 
@@ -38,11 +43,12 @@ use strongroom_aws::{CallCounts, Clock, Exception, Region, Timestamp, Worker};
 use strongroom_crypto::seal::SealingKey;
 use strongroom_store::{Records, RecordsError, Store};
 
+use clusters::own_cluster_password;
 use records::KeyPlace;
 use state::State;
-use stores::connections::{Connection, own_password};
-use worker::NextCheck;
-use xks::client::Proxies;
+use stores::connections::Connection;
+use worker::NextScan;
+use xks::client::ProxyClients;
 
 pub use clusters::{Clusters, CustomerCluster, KMS_USER};
 pub use declared::{Seed, SeedError};
@@ -54,42 +60,46 @@ pub use xks::server::XksServer;
 /// The configuration of KMS.
 #[derive(Clone, Debug)]
 pub struct KmsConfig {
-    /// The regions that exist. If there are none, all.
+    /// The regions that KMS serves. An empty list allows every region.
     pub regions: Vec<Region>,
-    /// How long passing states last, such as that of a new replica, in seconds.
+    /// How long a key stays in the transient states `Creating` and `Updating`, in seconds.
     pub transition_delay_seconds: u32,
     /// The proxies of external key stores that KMS may call.
     pub proxies: Vec<ProxyAddress>,
-    /// The file for the records of calls.
+    /// The file to which KMS writes its CloudTrail events.
     pub trail: PathBuf,
     /// Whether callers may choose the IDs and the material of keys.
     pub is_for_tests: bool,
 }
 
-/// The keys, aliases, grants and key stores of all accounts and regions.
+/// The KMS service, with the keys, aliases, grants and key stores of all accounts and regions.
 pub struct Kms {
     records: Records<State>,
     clusters: Arc<dyn Clusters>,
     clock: Arc<dyn Clock>,
     config: KmsConfig,
-    /// Seals passwords and tokens.
+    /// The key that seals grant tokens, import tokens and the credentials of key stores.
     sealer: SealingKey,
     /// The connection to KMS's own cluster.
-    own: LazyHsm,
-    /// The connections to the clusters of key stores, by the stores' ids.
+    own_cluster: LazyHsm,
+    /// The connections to the clusters of CloudHSM key stores, by key store ID.
     connections: Mutex<HashMap<String, Connection>>,
-    proxies: Proxies,
+    proxy_clients: ProxyClients,
     trail: Arc<Trail>,
     last_uses: Mutex<HashMap<KeyPlace, LastUse>>,
-    /// Held while supplied key material is stored or deleted, so that its record and its cluster agree.
-    imports: Mutex<()>,
+    /// Held while imported or declared key material is stored or deleted, so that the records and the
+    /// cluster agree on which material exists.
+    import_lock: Mutex<()>,
     started: Timestamp,
-    next_check: Mutex<NextCheck>,
+    next_scan: Mutex<NextScan>,
     worker: Worker,
     calls: CallCounts,
 }
 
-/// The latest use of a key. It's in memory only, and AWS's is hours old, too.
+/// The latest cryptographic operation with a key, for `GetKeyLastUsage`.
+///
+/// The value is kept in memory only. Callers can't rely on a current value anyway, because on AWS it lags by
+/// hours.
 struct LastUse {
     operation: &'static str,
     time: Timestamp,
@@ -98,11 +108,12 @@ struct LastUse {
 }
 
 impl Kms {
-    /// Reads the records of a store, which may be empty. `sealer` must be the same each time.
+    /// Loads the service from a store, which may be empty. `sealer` must be the same key each time the store
+    /// is opened.
     ///
     /// # Errors
     ///
-    /// [`RecordsError`].
+    /// Fails if the store or one of its records can't be read.
     pub fn open(
         store: Arc<dyn Store>,
         clusters: Arc<dyn Clusters>,
@@ -112,16 +123,16 @@ impl Kms {
     ) -> Result<Self, RecordsError> {
         Ok(Self {
             records: Records::open(store, State::default())?,
-            own: clusters.own(own_password(&sealer)),
+            own_cluster: clusters.own(own_cluster_password(&sealer)),
             clusters,
             sealer,
             connections: Mutex::default(),
-            proxies: Proxies::new(&config.proxies),
+            proxy_clients: ProxyClients::new(&config.proxies),
             trail: Trail::at(&config.trail),
             last_uses: Mutex::default(),
-            imports: Mutex::default(),
+            import_lock: Mutex::default(),
             started: clock.now(),
-            next_check: Mutex::default(),
+            next_scan: Mutex::default(),
             worker: Worker::default(),
             calls: CallCounts::default(),
             clock,
@@ -129,7 +140,7 @@ impl Kms {
         })
     }
 
-    /// Checks that the records are those of all machines.
+    /// Fails if this machine may have missed changes that other machines made to the records.
     fn check_current(&self) -> Result<(), Exception> {
         self.records.check_current().map_err(|error| errors::dependency_timeout(format!("{error}.")))
     }
@@ -138,8 +149,8 @@ impl Kms {
         region.check_among(&self.config.regions).map_err(errors::validation)
     }
 
-    /// Returns the end of a state that begins now.
-    fn end_of(&self, now: Timestamp) -> Timestamp {
-        now.plus_seconds(i64::from(self.config.transition_delay_seconds))
+    /// Returns when a transient key state that starts at `start` is over.
+    fn transition_end(&self, start: Timestamp) -> Timestamp {
+        start.plus_seconds(i64::from(self.config.transition_delay_seconds))
     }
 }

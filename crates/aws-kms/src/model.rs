@@ -1,28 +1,56 @@
-//! The inputs of all operations in the API's published model: members, types and limits, in one table
+//! The members, types and limits of each operation's input, as in the API's published model
 //! (<https://github.com/boto/botocore>, botocore/data/kms/2014-11-01/service-2.json).
+//!
+//! The API server validates each request against these tables before it calls the operation.
 
 use strongroom_aws::{Member, Shape, Text, optional, required, texts};
 
 use crate::keys::specs::{KeyOrigin, KeySpec, KeyUsage};
 
+// The string types. The arguments are the minimum length, the maximum length, a pattern, and a description of
+// the pattern for error messages.
 texts! {
     KEY_ID = Text::new(1, 2048, None, "");
     ALIAS = Text::new(1, 256, Some("[a-zA-Z0-9:/_-]+"), "letters, digits and the characters : / _ - only");
     STORE_ID = Text::new(1, 64, None, "");
     STORE_NAME = Text::new(1, 256, None, "");
-    CLUSTER_ID = Text::new(19, 24, Some("cluster-[2-7a-zA-Z]{11,16}"), "cluster- and 11 to 16 of the characters 2-7, a-z and A-Z");
+    CLUSTER_ID = Text::new(
+        19, 24, Some("cluster-[2-7a-zA-Z]{11,16}"),
+        "cluster- and 11 to 16 of the characters 2-7, a-z and A-Z",
+    );
     ANCHOR = Text::new(1, 5000, None, "");
     STORE_PASSWORD = Text::new(7, 32, None, "").secret();
-    XKS_ENDPOINT = Text::new(10, 128, Some("https://[a-zA-Z0-9.-]+"), "https:// and a host name, without a port");
-    XKS_PATH = Text::new(10, 128, Some("(/[a-zA-Z0-9/_-]+/kms/xks/v\\d{1,2})|(/kms/xks/v\\d{1,2})"), "a path that ends with /kms/xks/v1");
-    XKS_SERVICE = Text::new(20, 64, Some("(com|eu)\\.amazonaws\\.vpce\\.([a-z]+-){2,3}\\d+\\.vpce-svc-[0-9a-z]+"), "the name of a VPC endpoint service");
+    XKS_ENDPOINT = Text::new(
+        10, 128, Some("https://[a-zA-Z0-9.-]+"),
+        "https:// and a host name, without a port",
+    );
+    XKS_PATH = Text::new(
+        10, 128, Some("(/[a-zA-Z0-9/_-]+/kms/xks/v\\d{1,2})|(/kms/xks/v\\d{1,2})"),
+        "a path that ends with /kms/xks/v1",
+    );
+    XKS_SERVICE = Text::new(
+        20, 64, Some("(com|eu)\\.amazonaws\\.vpce\\.([a-z]+-){2,3}\\d+\\.vpce-svc-[0-9a-z]+"),
+        "the name of a VPC endpoint service",
+    );
     XKS_OWNER = Text::new(12, 12, Some("[0-9]{12}"), "an account, twelve digits");
     XKS_ACCESS_KEY = Text::new(20, 30, Some("[A-Z2-7]+"), "letters A-Z and digits 2-7").secret();
-    XKS_SECRET_KEY = Text::new(43, 64, Some("[a-zA-Z0-9/+=]+"), "letters, digits and the characters / + =").secret();
-    XKS_KEY_ID = Text::new(1, 128, Some("[a-zA-Z0-9\\-_.]+"), "letters, digits and the characters - _ . only");
+    XKS_SECRET_KEY = Text::new(
+        43, 64, Some("[a-zA-Z0-9/+=]+"),
+        "letters, digits and the characters / + =",
+    ).secret();
+    XKS_KEY_ID = Text::new(
+        1, 128, Some("[a-zA-Z0-9\\-_.]+"),
+        "letters, digits and the characters - _ . only",
+    );
     PRINCIPAL = Text::new(1, 256, Some("[\\w+=,.@:/-]+"), "the ARN of a user, a role or an account");
-    SERVICE_PRINCIPAL = Text::new(1, 128, Some("([A-Za-z0-9\\-]+)\\.([A-Za-z0-9\\-]+)(\\.[A-Za-z0-9\\-]+)+"), "the name of a service, such as s3.amazonaws.com");
-    SOURCE_ARN = Text::new(20, 512, Some("arn:aws[a-z0-9-]*:[a-z0-9-]+:[a-z0-9-]*:[0-9]{12}:.+"), "an ARN with an account");
+    SERVICE_PRINCIPAL = Text::new(
+        1, 128, Some("([A-Za-z0-9\\-]+)\\.([A-Za-z0-9\\-]+)(\\.[A-Za-z0-9\\-]+)+"),
+        "the name of a service, such as s3.amazonaws.com",
+    );
+    SOURCE_ARN = Text::new(
+        20, 512, Some("arn:aws[a-z0-9-]*:[a-z0-9-]+:[a-z0-9-]*:[0-9]{12}:.+"),
+        "an ARN with an account",
+    );
     GRANT_TOKEN = Text::new(1, 8192, None, "");
     GRANT_ID = Text::new(1, 128, None, "");
     POLICY = Text::new(1, 131_072, Some("[\\x09\\x0A\\x0D\\x20-\\u{FF}]+"), "a policy in Latin-1 characters");
@@ -34,10 +62,13 @@ texts! {
     MARKER = Text::new(1, 1024, Some("[\\x20-\\u{FF}]*"), "the NextMarker of the previous page");
     CONTEXT = Text::new(0, 8192, None, "");
     MATERIAL_ID = Text::new(64, 64, Some("[a-f0-9]+"), "64 hexadecimal digits in lower case");
-    MATERIAL_DESCRIPTION = Text::new(0, 256, Some("[a-zA-Z0-9:/_\\s.-]+"), "letters, digits, spaces and the characters : / _ . - only");
+    MATERIAL_DESCRIPTION = Text::new(
+        0, 256, Some("[a-zA-Z0-9:/_\\s.-]+"),
+        "letters, digits, spaces and the characters : / _ . - only",
+    );
 }
 
-/// The greatest number of entries in lists that the model doesn't limit.
+/// The maximum number of entries in a list for which the published model has no limit.
 const MAX_LIST_ENTRIES: usize = 1000;
 
 const ENCRYPTION: Shape =
@@ -57,15 +88,16 @@ const SIGNING: Shape = Shape::Choice(&[
     "ED25519_SHA_512",
     "ED25519_PH_SHA_512",
 ]);
-/// The key specs that exist here, and SM2.
+/// The key specs that the model accepts: all that Strongroom supports, followed by SM2. `CreateKey` rejects
+/// SM2 later, as unsupported.
 const KEY_SPECS: &[&str] = &{
-    let mut all = ["SM2"; KeySpec::TEXTS.len() + 1];
-    let mut at = 0;
-    while at < KeySpec::TEXTS.len() {
-        all[at] = KeySpec::TEXTS[at];
-        at += 1;
+    let mut specs = ["SM2"; KeySpec::TEXTS.len() + 1];
+    let mut index = 0;
+    while index < KeySpec::TEXTS.len() {
+        specs[index] = KeySpec::TEXTS[index];
+        index += 1;
     }
-    all
+    specs
 };
 const MAC: Shape = Shape::Choice(&["HMAC_SHA_224", "HMAC_SHA_256", "HMAC_SHA_384", "HMAC_SHA_512"]);
 const MESSAGE_TYPE: Shape = Shape::Choice(&["RAW", "DIGEST", "EXTERNAL_MU", "PRE_HASH"]);
@@ -84,16 +116,18 @@ const PAIR_SPEC: Shape = Shape::Choice(&[
     "ML_KEM_1024",
 ]);
 const DATA_KEY_SPEC: Shape = Shape::Choice(&["AES_256", "AES_128"]);
-const GRANT_OPERATION: Shape = Shape::Choice(crate::access::grants::OPERATIONS);
+const GRANT_OPERATION: Shape = Shape::Choice(crate::access::grants::GRANT_OPERATIONS);
 
+// The members and shapes that several operations share.
 const KEY: Member = required("KeyId", Shape::Text(&KEY_ID));
 const DRY_RUN: Member = optional("DryRun", Shape::Boolean);
-const ONE_TOKEN: Shape = Shape::Text(&GRANT_TOKEN);
-const GRANT_TOKENS: Member = optional("GrantTokens", Shape::List(&ONE_TOKEN, 0, 10));
+const GRANT_TOKEN_SHAPE: Shape = Shape::Text(&GRANT_TOKEN);
+const GRANT_TOKENS: Member = optional("GrantTokens", Shape::List(&GRANT_TOKEN_SHAPE, 0, 10));
 const ENCRYPTION_CONTEXT: Member = optional("EncryptionContext", Shape::Map(&CONTEXT));
-/// The API reference names less for most operations, but AWS enforces only the model.
+/// The page size. The API reference gives a lower maximum for most operations, but AWS enforces only the
+/// model's maximum.
 const LIMIT: Member = optional("Limit", Shape::Number(1, 1000));
-const AFTER: Member = optional("Marker", Shape::Text(&MARKER));
+const PAGE_MARKER: Member = optional("Marker", Shape::Text(&MARKER));
 const PLAINTEXT: Shape = Shape::Bytes(1, 4096);
 const CIPHERTEXT: Shape = Shape::Bytes(1, 6144);
 const RECIPIENT: Member = optional(
@@ -111,7 +145,7 @@ const TAGS: Shape = Shape::List(
     0,
     MAX_LIST_ENTRIES,
 );
-const BYPASS: Member = optional("BypassPolicyLockoutSafetyCheck", Shape::Boolean);
+const BYPASS_LOCKOUT_CHECK: Member = optional("BypassPolicyLockoutSafetyCheck", Shape::Boolean);
 const DRY_RUN_MODIFIERS: Member =
     optional("DryRunModifiers", Shape::List(&Shape::Choice(&["IGNORE_CIPHERTEXT"]), 0, MAX_LIST_ENTRIES));
 const STORE: Member = required("CustomKeyStoreId", Shape::Text(&STORE_ID));
@@ -121,11 +155,12 @@ const CREDENTIAL: Shape = Shape::Structure(&[
 ]);
 const CONNECTIVITY: Shape = Shape::Choice(&["PUBLIC_ENDPOINT", "VPC_ENDPOINT_SERVICE"]);
 
-/// Operations whose only member is the key.
+/// The input of the operations that take only a key.
 pub(crate) static ONE_KEY: &[Member] = &[KEY];
-/// Operations whose only member is the custom key store.
+/// The input of the operations that take only a custom key store.
 pub(crate) static ONE_STORE: &[Member] = &[STORE];
 
+// The inputs of the other operations. The table in `service.rs` assigns them to the operations.
 pub(crate) static ALIAS_AND_KEY: &[Member] =
     &[required("AliasName", Shape::Text(&ALIAS)), required("TargetKeyId", Shape::Text(&KEY_ID))];
 pub(crate) static DELETE_ALIAS: &[Member] = &[required("AliasName", Shape::Text(&ALIAS))];
@@ -169,7 +204,7 @@ pub(crate) static CREATE_KEY: &[Member] = &[
     optional("KeySpec", Shape::Choice(KEY_SPECS)),
     optional("Origin", Shape::Choice(KeyOrigin::TEXTS)),
     optional("CustomKeyStoreId", Shape::Text(&STORE_ID)),
-    BYPASS,
+    BYPASS_LOCKOUT_CHECK,
     optional("Tags", TAGS),
     optional("MultiRegion", Shape::Boolean),
     optional("XksKeyId", Shape::Text(&XKS_KEY_ID)),
@@ -204,7 +239,7 @@ pub(crate) static DESCRIBE_STORES: &[Member] = &[
     optional("CustomKeyStoreId", Shape::Text(&STORE_ID)),
     optional("CustomKeyStoreName", Shape::Text(&STORE_NAME)),
     LIMIT,
-    AFTER,
+    PAGE_MARKER,
 ];
 pub(crate) static KEY_AND_TOKENS: &[Member] = &[KEY, GRANT_TOKENS];
 pub(crate) static ENABLE_ROTATION: &[Member] =
@@ -263,31 +298,31 @@ pub(crate) static IMPORT_KEY_MATERIAL: &[Member] = &[
     optional("KeyMaterialDescription", Shape::Text(&MATERIAL_DESCRIPTION)),
     optional("KeyMaterialId", Shape::Text(&MATERIAL_ID)),
 ];
-pub(crate) static LIST_ALIASES: &[Member] = &[optional("KeyId", Shape::Text(&KEY_ID)), LIMIT, AFTER];
+pub(crate) static LIST_ALIASES: &[Member] = &[optional("KeyId", Shape::Text(&KEY_ID)), LIMIT, PAGE_MARKER];
 pub(crate) static LIST_GRANTS: &[Member] = &[
     LIMIT,
-    AFTER,
+    PAGE_MARKER,
     KEY,
     optional("GrantId", Shape::Text(&GRANT_ID)),
     optional("GranteePrincipal", Shape::Text(&PRINCIPAL)),
     optional("GranteeServicePrincipal", Shape::Text(&SERVICE_PRINCIPAL)),
 ];
-pub(crate) static LIST_KEY_POLICIES: &[Member] = &[KEY, LIMIT, AFTER];
-pub(crate) static LIST_RESOURCE_TAGS: &[Member] = &[KEY, LIMIT, AFTER];
+pub(crate) static LIST_KEY_POLICIES: &[Member] = &[KEY, LIMIT, PAGE_MARKER];
+pub(crate) static LIST_RESOURCE_TAGS: &[Member] = &[KEY, LIMIT, PAGE_MARKER];
 pub(crate) static LIST_ROTATIONS: &[Member] = &[
     KEY,
     optional("IncludeKeyMaterial", Shape::Choice(&["ALL_KEY_MATERIAL", "ROTATIONS_ONLY"])),
     LIMIT,
-    AFTER,
+    PAGE_MARKER,
 ];
 pub(crate) static LIST_KEYS: &[Member] = &[
     LIMIT,
-    AFTER,
+    PAGE_MARKER,
     optional("ResourceOwners", Shape::List(&Shape::Choice(&["SELF", "OTHER_ACCOUNTS_VIA_RAM"]), 1, 2)),
 ];
 pub(crate) static LIST_RETIRABLE: &[Member] = &[
     LIMIT,
-    AFTER,
+    PAGE_MARKER,
     optional("RetiringPrincipal", Shape::Text(&PRINCIPAL)),
     optional("RetiringServicePrincipal", Shape::Text(&SERVICE_PRINCIPAL)),
 ];
@@ -295,7 +330,7 @@ pub(crate) static PUT_KEY_POLICY: &[Member] = &[
     KEY,
     optional("PolicyName", Shape::Text(&POLICY_NAME)),
     required("Policy", Shape::Text(&POLICY)),
-    BYPASS,
+    BYPASS_LOCKOUT_CHECK,
 ];
 pub(crate) static RE_ENCRYPT: &[Member] = &[
     optional("CiphertextBlob", CIPHERTEXT),
@@ -313,7 +348,7 @@ pub(crate) static REPLICATE_KEY: &[Member] = &[
     KEY,
     required("ReplicaRegion", Shape::Text(&REGION)),
     optional("Policy", Shape::Text(&POLICY)),
-    BYPASS,
+    BYPASS_LOCKOUT_CHECK,
     optional("Description", Shape::Text(&DESCRIPTION)),
     optional("Tags", TAGS),
 ];

@@ -1,4 +1,5 @@
-//! The API as a service of the server: the table of operations, and the record of each call.
+//! Connects KMS to the API server and the daemon: the table of operations, the steps around every call, and
+//! the hooks for background work, backups and status.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,16 +14,16 @@ use strongroom_aws::{
 use strongroom_model::KMS_CLUSTER;
 use strongroom_store::{Export, RecordsError, Store};
 
-use crate::access::identifiers;
-use crate::call::ApiCall;
+use crate::access::identifiers::resource_names;
+use crate::call::{ApiCall, EventDetails};
 use crate::declared::without_material;
-use crate::keys::aws_managed::{AWS_PREFIX, is_aws_managed};
-use crate::trail::Finished;
+use crate::keys::aws_managed::{AWS_ALIAS_PREFIX, is_aws_managed};
+use crate::trail::FinishedCall;
 use crate::values::wipe;
-use crate::worker::{NextCheck, POLL_INTERVAL};
+use crate::worker::{NextScan, POLL_INTERVAL};
 use crate::{Kms, LastUse, errors, model};
 
-/// The names of the API.
+/// The names that identify KMS on the wire, and the names of its generic exceptions.
 pub static API: Api = Api {
     name: "kms",
     target: "TrentService",
@@ -34,6 +35,8 @@ pub static API: Api = Api {
     message_member: "message",
 };
 
+// Each row has the operation's name, its method of `Kms`, its input in `model.rs`, and whether it changes
+// anything.
 operations! {
     fn dispatch(&Kms, &ApiCall<'_>) -> Value = invoke;
 
@@ -95,7 +98,8 @@ operations! {
     VerifyMac verify_mac VERIFY_MAC false,
 }
 
-/// Returns a stand-in for the API, which fails every call with this cause.
+/// Returns a stand-in for a KMS that couldn't be started. It fails every call, and names `cause` in the
+/// error.
 pub fn unserved(cause: String) -> Arc<dyn Service> {
     Arc::new(Unserved::new(&API, OPERATIONS, cause))
 }
@@ -110,7 +114,7 @@ impl Service for Kms {
     }
 
     fn resource_names(&self, caller: &Caller, input: &Value) -> Vec<String> {
-        identifiers::all_names(&self.records.read(), caller, input)
+        resource_names(&self.records.read(), caller, input)
     }
 
     fn calls(&self) -> Option<&CallCounts> {
@@ -127,35 +131,50 @@ impl Service for Kms {
         let now = self.clock.now();
         let call = ApiCall::new(caller, operation.name, &input, now);
         let request = without_material(parameters(operation.input, &input));
-        let checked = self.check_current().and_then(|()| self.check_region(&caller.region));
-        let mut outcome = checked.and_then(|()| dispatch(self, operation.name, &call));
-        if input["DryRun"] == true {
-            outcome = outcome.and_then(|answer| Err(dry_run(answer)));
-        }
-        let notes = call.into_notes();
+
+        let outcome = self.execute(&call);
+        let details = call.into_details();
         wipe(&mut input);
-        // ReEncrypt uses two.
-        let used = if outcome.is_ok() && uses_key(operation.name) { notes.keys.clone() } else { Vec::new() };
-        let finished = Finished { caller, operation, now, request, notes, outcome: outcome.as_ref() };
-        let event_id = self.record(finished);
-        for place in used {
-            let (event_id, request_id) = (event_id.clone(), caller.request_id.clone());
-            let last_use = LastUse { operation: operation.name, time: now, event_id, request_id };
+
+        // A call can use more than one key: `ReEncrypt` uses two.
+        let used_keys = if outcome.is_ok() && counts_as_key_use(operation.name) {
+            details.keys.clone()
+        } else {
+            Vec::new()
+        };
+        let event_id = self.log_call(FinishedCall {
+            caller,
+            operation,
+            now,
+            request,
+            details,
+            outcome: outcome.as_ref(),
+        });
+        for place in used_keys {
+            let last_use = LastUse {
+                operation: operation.name,
+                time: now,
+                event_id: event_id.clone(),
+                request_id: caller.request_id.clone(),
+            };
             self.last_uses.lock().insert(place, last_use);
         }
-        let body = outcome
-            .as_ref()
-            .map_err(Clone::clone)
-            .and_then(|answer| protocol.write(answer).map_err(errors::internal));
-        if let Ok(answer) = &mut outcome {
-            wipe(answer);
-        }
+
+        let mut response = outcome?;
+        let body = protocol.write(&response).map_err(errors::internal);
+        wipe(&mut response);
         body
     }
 
     fn refused(&self, caller: &Caller, operation: Operation, exception: &Exception) {
-        let (now, request, notes) = (self.clock.now(), Value::Null, crate::call::Notes::default());
-        self.record(Finished { caller, operation, now, request, notes, outcome: Err(exception) });
+        self.log_call(FinishedCall {
+            caller,
+            operation,
+            now: self.clock.now(),
+            request: Value::Null,
+            details: EventDetails::default(),
+            outcome: Err(exception),
+        });
     }
 }
 
@@ -170,7 +189,7 @@ impl HostedService for Kms {
 
     fn catch_up(&self) -> Result<(), RecordsError> {
         self.records.catch_up()?;
-        if self.records.read().take_store_news() {
+        if self.records.read().take_stores_changed() {
             self.worker.wake();
         }
         Ok(())
@@ -182,30 +201,42 @@ impl HostedService for Kms {
 
     fn work(&self) -> Result<Duration, Exception> {
         self.trail.expire(&*self.clock);
-        let has_changed =
-            self.do_due_work().inspect_err(|_| *self.next_check.lock() = NextCheck::default())?;
-        Ok(if has_changed { Duration::ZERO } else { POLL_INTERVAL })
+
+        match self.run_background_tasks() {
+            // A change to a key can enable further tasks, so the worker continues without a delay.
+            Ok(true) => Ok(Duration::ZERO),
+            Ok(false) => Ok(POLL_INTERVAL),
+            Err(error) => {
+                // Force a new scan, which finds the tasks that the error has left undone.
+                *self.next_scan.lock() = NextScan::default();
+                Err(error)
+            }
+        }
     }
 
     fn troubles(&self) -> Vec<ServiceTrouble> {
-        let of_worker = self.worker.trouble(KMS_CLUSTER, "KMS can't do its background work");
-        of_worker.into_iter().chain(self.records.read().failed_stores()).collect()
+        let worker_problem = self.worker.trouble(KMS_CLUSTER, "KMS can't do its background work");
+        worker_problem.into_iter().chain(self.records.read().failed_stores()).collect()
     }
 
     fn resources(&self) -> Vec<(&'static str, String)> {
         let state = self.records.read();
-        // No program can delete AWS's keys and aliases, so none has leaked them.
-        let aliases = state.aliases.keys().filter(|alias| !alias.name.starts_with(AWS_PREFIX));
-        let mut all: Vec<_> = aliases.map(|alias| ("KMS alias", alias.name.clone())).collect();
+
+        // `strongroom explore` looks for leaks in this list. AWS managed keys and their aliases are left out,
+        // because no program can delete them.
+        let aliases = state.aliases.keys().filter(|alias| !alias.name.starts_with(AWS_ALIAS_PREFIX));
+        let mut resources: Vec<_> = aliases.map(|alias| ("KMS alias", alias.name.clone())).collect();
+
         for (place, key) in &state.keys {
             if key.record.deletion.is_some() || is_aws_managed(&state, place) {
                 continue;
             }
-            all.push(("KMS key", key.record.description.clone()));
-            let grants = state.grants.get(place).into_iter().flat_map(|grants| grants.values());
-            all.extend(grants.map(|grant| ("KMS grant", grant.name.clone().unwrap_or_default())));
+            resources.push(("KMS key", key.record.description.clone()));
+            for grant in state.grants_of(place) {
+                resources.push(("KMS grant", grant.name.clone().unwrap_or_default()));
+            }
         }
-        all
+        resources
     }
 
     fn key_material(&self) -> Vec<KeyMaterial> {
@@ -213,28 +244,38 @@ impl HostedService for Kms {
     }
 
     fn key_store_logins(&self) -> Vec<KeyStoreLogin> {
-        self.logins()
+        self.store_logins()
     }
 
     fn create_cluster(&self) -> Result<(), String> {
-        self.own.get().map(drop)
+        self.own_cluster.get().map(drop)
     }
 
     fn unused_cluster(&self) -> Option<&'static str> {
         let state = self.records.read();
-        (state.cores.is_empty() && state.wrapping_keys.is_empty()).then_some(KMS_CLUSTER)
+        if state.cores.is_empty() && state.wrapping_keys.is_empty() { Some(KMS_CLUSTER) } else { None }
     }
 }
 
-/// Drops the answer to a dry run. The call was carried out, because only that finds every error. Operations
-/// that change something end before they do.
-fn dry_run(mut answer: Value) -> Exception {
-    wipe(&mut answer);
-    errors::dry_run()
+impl Kms {
+    /// Runs the operation of a call, and returns its response.
+    fn execute(&self, call: &ApiCall<'_>) -> Result<Value, Exception> {
+        self.check_current()?;
+        self.check_region(&call.caller.region)?;
+        let mut response = dispatch(self, call.operation, call)?;
+
+        // A dry run performs the whole operation, because only that finds every error, and then discards the
+        // response. Operations that change records return `DryRunOperationException` before they commit.
+        if call.input["DryRun"] == true {
+            wipe(&mut response);
+            return Err(errors::dry_run());
+        }
+        Ok(response)
+    }
 }
 
-/// Returns whether an operation counts as a use of the key.
-fn uses_key(operation: &str) -> bool {
+/// Returns whether `GetKeyLastUsage` reports an operation as a use of its key.
+fn counts_as_key_use(operation: &str) -> bool {
     matches!(
         operation,
         "Decapsulate"
@@ -254,6 +295,7 @@ fn uses_key(operation: &str) -> bool {
     )
 }
 
+/// Deserializes the request into the input type of an operation's method, and calls the method.
 fn invoke<I: DeserializeOwned>(
     kms: &Kms,
     call: &ApiCall<'_>,

@@ -1,80 +1,220 @@
-//! All records of KMS in memory, and their stored form.
+//! The in-memory state of KMS, and the conversion of its records to and from the store.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use sha2::{Digest, Sha256};
 use strongroom_aws::Exception;
 use strongroom_aws::policy::Policy;
 use strongroom_aws::stored::{RecordKinds, decode, encode};
-use strongroom_store::{Exportable, RecordSet, RecordsError, Write};
+use strongroom_model::hex;
+use strongroom_store::{Exportable, MAX_KEY, RecordSet, RecordsError, Write};
 
 use crate::records::{
-    Alias, AliasPlace, Core, Grant, KeyPlace, KeyRecord, KeyStore, MULTI_REGION_PREFIX, WrappingKey,
+    Alias, AliasPlace, Grant, KeyCore, KeyPlace, KeyRecord, KeyStore, MULTI_REGION_PREFIX, WrappingKey,
 };
 use crate::{Kms, errors};
 
-/// The records in memory.
+// The first byte of a record's key in the store gives the kind of the record.
+const CORE: u8 = b'c';
+const KEY: u8 = b'k';
+const ALIAS: u8 = b'a';
+const GRANT: u8 = b'g';
+const WRAPPING_KEY: u8 = b'w';
+const KEY_STORE: u8 = b's';
+
+/// The kinds of records that stand for a customer's resources: the name of each kind in reports, and the
+/// first byte of its keys in the store.
+pub const RECORD_KINDS: RecordKinds =
+    &[("keys", KEY), ("aliases", ALIAS), ("grants", GRANT), ("key stores", KEY_STORE)];
+
+/// All records of KMS, and the indexes that are derived from them.
 #[derive(Default)]
 pub(crate) struct State {
-    pub(crate) cores: HashMap<String, Arc<Core>>,
-    pub(crate) keys: BTreeMap<KeyPlace, Arc<Key>>,
+    /// The properties that a key shares with its replicas, by key ID.
+    pub(crate) cores: HashMap<String, Arc<KeyCore>>,
+    pub(crate) keys: BTreeMap<KeyPlace, Arc<RegionalKey>>,
     pub(crate) aliases: BTreeMap<AliasPlace, Alias>,
+    /// The grants of each key, by grant ID.
     pub(crate) grants: BTreeMap<KeyPlace, BTreeMap<String, Arc<Grant>>>,
     pub(crate) wrapping_keys: BTreeMap<String, WrappingKey>,
     pub(crate) stores: BTreeMap<String, Arc<KeyStore>>,
-    /// The ids of the keys that have key material, by its id.
+    /// An index from key material ID to key ID, with which `Decrypt` finds the key of a ciphertext.
     pub(crate) materials: HashMap<String, String>,
-    /// The places of multi-region keys, by their id.
+    /// An index from the ID of a multi-region key to its primary key and all its replicas.
     pub(crate) multi_region: HashMap<String, BTreeSet<KeyPlace>>,
-    /// Whether another machine can have changed a key store since [`State::take_store_news`].
-    has_store_news: AtomicBool,
+    /// Whether another machine may have changed a key store since [`State::take_stores_changed`] last ran.
+    stores_changed: AtomicBool,
 }
 
-/// A key in one region, with its parsed policy.
+/// The record of a key in one region, with its parsed policy.
 #[derive(Debug)]
-pub(crate) struct Key {
+pub(crate) struct RegionalKey {
     pub(crate) record: KeyRecord,
     pub(crate) policy: Policy,
 }
 
-/// A change of one record.
+/// A write or a deletion of one record.
 pub(crate) enum Entry {
-    Core(Core),
-    NoCore(String),
+    Core(KeyCore),
+    DeleteCore(String),
     Key(Box<KeyRecord>),
-    NoKey(KeyPlace),
+    DeleteKey(KeyPlace),
     Alias(AliasPlace, Alias),
-    NoAlias(AliasPlace),
+    DeleteAlias(AliasPlace),
     Grant(Grant),
-    NoGrant(KeyPlace, String),
+    DeleteGrant(KeyPlace, String),
     WrappingKey(WrappingKey),
-    NoWrappingKey(String),
+    DeleteWrappingKey(String),
     Store(Box<KeyStore>),
-    NoStore(String),
+    DeleteStore(String),
 }
 
 impl Kms {
-    /// Makes the changes that `plan` decides on, by one commit, and returns its result. Changes wait for each
-    /// other. If another machine was faster, `plan` decides again.
+    /// Atomically commits the entries that `plan` returns, and returns the value that comes with them.
+    ///
+    /// Changes run one at a time. If another machine commits first, `plan` runs again on the new state.
     pub(crate) fn change<T>(
         &self,
         plan: impl FnMut(&State) -> Result<(Vec<Entry>, T), Exception>,
     ) -> Result<T, Exception> {
-        self.records.change_once(plan).map_err(unwritten)?
+        self.records.change_once(plan).map_err(commit_exception)?
     }
 }
 
-/// The things of value among the records.
-pub const RECORD_KINDS: RecordKinds =
-    &[("keys", b'k'), ("aliases", b'a'), ("grants", b'g'), ("key stores", b's')];
-
-fn unwritten(error: RecordsError) -> Exception {
+fn commit_exception(error: RecordsError) -> Exception {
     if matches!(error, RecordsError::Contended) {
         return errors::dependency_timeout("Other machines keep changing the records. Retry the request.");
     }
+
     tracing::error!("the records of KMS can't be written: {error}");
     errors::internal(format!("The records of KMS can't be written: {error}."))
+}
+
+impl State {
+    /// Returns a copy of a key's record, which the caller can modify and commit.
+    pub(crate) fn clone_record(&self, place: &KeyPlace) -> Result<KeyRecord, Exception> {
+        let key = self.keys.get(place).ok_or_else(|| errors::key_not_found(&place.arn()))?;
+        Ok(key.record.clone())
+    }
+
+    /// Returns a copy of a key's shared properties, which the caller can modify and commit.
+    pub(crate) fn clone_core(&self, key_id: &str) -> Result<KeyCore, Exception> {
+        let core = self.cores.get(key_id).ok_or_else(|| errors::key_not_found(key_id))?;
+        Ok(KeyCore::clone(core))
+    }
+
+    /// Returns the keys in other regions that have the same ID as `key`. For a replica, they include the
+    /// primary key.
+    pub(crate) fn related_keys<'a>(&'a self, key: &'a KeyPlace) -> impl Iterator<Item = &'a KeyPlace> {
+        self.multi_region.get(&key.id).into_iter().flatten().filter(move |place| *place != key)
+    }
+
+    /// Returns whether a key with the same ID as `key` exists in another region.
+    pub(crate) fn has_related_keys(&self, key: &KeyPlace) -> bool {
+        self.related_keys(key).next().is_some()
+    }
+
+    pub(crate) fn alias(&self, place: &AliasPlace) -> Result<&Alias, Exception> {
+        self.aliases
+            .get(place)
+            .ok_or_else(|| errors::not_found(format!("Alias {} is not found.", place.arn())))
+    }
+
+    /// Returns the aliases that point to a key.
+    pub(crate) fn aliases_of<'a>(&'a self, key: &'a KeyPlace) -> impl Iterator<Item = &'a AliasPlace> {
+        self.aliases
+            .iter()
+            .filter(|(place, alias)| {
+                place.account == key.account && place.region == key.region && alias.target == key.id
+            })
+            .map(|(place, _)| place)
+    }
+
+    /// Returns the grants of a key, sorted by grant ID.
+    pub(crate) fn grants_of<'a>(&'a self, key: &KeyPlace) -> impl Iterator<Item = &'a Grant> + use<'a> {
+        self.grants.get(key).into_iter().flat_map(BTreeMap::values).map(Arc::as_ref)
+    }
+
+    pub(crate) fn grant(&self, key: &KeyPlace, grant_id: &str) -> Option<&Grant> {
+        self.grants.get(key)?.get(grant_id).map(Arc::as_ref)
+    }
+
+    /// Returns whether another machine may have changed a key store, and clears the flag.
+    pub(crate) fn take_stores_changed(&self) -> bool {
+        self.stores_changed.swap(false, Ordering::Relaxed)
+    }
+
+    fn insert_core(&mut self, core: KeyCore) {
+        for material in &core.materials {
+            self.materials.insert(material.id.clone(), core.id.clone());
+        }
+        self.cores.insert(core.id.clone(), Arc::new(core));
+    }
+
+    fn remove_core(&mut self, key_id: &str) {
+        let Some(core) = self.cores.remove(key_id) else { return };
+        for material in &core.materials {
+            self.materials.remove(&material.id);
+        }
+    }
+
+    fn insert_key(&mut self, record: KeyRecord) -> Result<(), RecordsError> {
+        let place = &record.place;
+        let policy = Policy::read(&record.policy, &place.region)
+            .map_err(|_| RecordsError::Unreadable(format!("k{}", key_path(place))))?;
+
+        if place.id.starts_with(MULTI_REGION_PREFIX) {
+            self.multi_region.entry(place.id.clone()).or_default().insert(place.clone());
+        }
+        self.keys.insert(place.clone(), Arc::new(RegionalKey { record, policy }));
+        Ok(())
+    }
+
+    fn remove_key(&mut self, place: &KeyPlace) {
+        self.keys.remove(place);
+
+        let Some(places) = self.multi_region.get_mut(&place.id) else { return };
+        places.remove(place);
+        if places.is_empty() {
+            self.multi_region.remove(&place.id);
+        }
+    }
+
+    fn remove_grant(&mut self, key: &KeyPlace, grant_id: &str) {
+        let Some(grants) = self.grants.get_mut(key) else { return };
+        grants.remove(grant_id);
+        if grants.is_empty() {
+            self.grants.remove(key);
+        }
+    }
+
+    /// Converts the deletion of `record_key` from the store to an entry. Returns `None` if the key names no
+    /// known record.
+    fn decode_deletion(&self, record_key: &[u8]) -> Option<Entry> {
+        let (&kind, id) = record_key.split_first()?;
+        let id = str::from_utf8(id).ok()?;
+
+        Some(match kind {
+            CORE => Entry::DeleteCore(id.to_owned()),
+            KEY => {
+                let place = self.keys.keys().find(|place| key_path(place) == id)?;
+                Entry::DeleteKey(place.clone())
+            }
+            ALIAS => {
+                let place = self.aliases.keys().find(|place| hash_if_too_long(alias_path(place)) == id)?;
+                Entry::DeleteAlias(place.clone())
+            }
+            GRANT => {
+                let (place, _) = self.grants.iter().find(|(_, grants)| grants.contains_key(id))?;
+                Entry::DeleteGrant(place.clone(), id.to_owned())
+            }
+            WRAPPING_KEY => Entry::DeleteWrappingKey(id.to_owned()),
+            KEY_STORE => Entry::DeleteStore(id.to_owned()),
+            _ => return None,
+        })
+    }
 }
 
 impl RecordSet for State {
@@ -82,95 +222,72 @@ impl RecordSet for State {
     type Error = RecordsError;
 
     fn emptied(&self) -> Self {
-        Self { has_store_news: AtomicBool::new(true), ..Self::default() }
+        Self { stores_changed: AtomicBool::new(true), ..Self::default() }
     }
 
     fn encode(entry: &Entry) -> Write {
-        // A grant's id is unique by itself.
         let (kind, id, value) = match entry {
-            Entry::Core(core) => (b'c', core.id.clone(), Some(encode(core))),
-            Entry::NoCore(id) => (b'c', id.clone(), None),
-            Entry::Key(record) => (b'k', name_of_key(&record.place), Some(encode(&**record))),
-            Entry::NoKey(of) => (b'k', name_of_key(of), None),
-            Entry::Alias(of, alias) => (b'a', name_of_alias(of), Some(encode(&(of, alias)))),
-            Entry::NoAlias(of) => (b'a', name_of_alias(of), None),
-            Entry::Grant(grant) => (b'g', grant.id.clone(), Some(encode(grant))),
-            Entry::NoGrant(_, id) => (b'g', id.clone(), None),
-            Entry::WrappingKey(key) => (b'w', key.id.clone(), Some(encode(key))),
-            Entry::NoWrappingKey(id) => (b'w', id.clone(), None),
-            Entry::Store(store) => (b's', store.id.clone(), Some(encode(&**store))),
-            Entry::NoStore(id) => (b's', id.clone(), None),
+            Entry::Core(core) => (CORE, core.id.clone(), Some(encode(core))),
+            Entry::DeleteCore(id) => (CORE, id.clone(), None),
+            Entry::Key(record) => (KEY, key_path(&record.place), Some(encode(&**record))),
+            Entry::DeleteKey(place) => (KEY, key_path(place), None),
+            Entry::Alias(place, alias) => (ALIAS, alias_path(place), Some(encode(&(place, alias)))),
+            Entry::DeleteAlias(place) => (ALIAS, alias_path(place), None),
+            // Grant IDs are unique across all keys, so a grant is stored under its ID alone.
+            Entry::Grant(grant) => (GRANT, grant.id.clone(), Some(encode(grant))),
+            Entry::DeleteGrant(_, id) => (GRANT, id.clone(), None),
+            Entry::WrappingKey(key) => (WRAPPING_KEY, key.id.clone(), Some(encode(key))),
+            Entry::DeleteWrappingKey(id) => (WRAPPING_KEY, id.clone(), None),
+            Entry::Store(store) => (KEY_STORE, store.id.clone(), Some(encode(&**store))),
+            Entry::DeleteStore(id) => (KEY_STORE, id.clone(), None),
         };
-        Write { key: [&[kind], &shortened(id)[..]].concat(), value }
+
+        Write { key: [&[kind], hash_if_too_long(id).as_bytes()].concat(), value }
     }
 
     fn receive(&mut self, write: Write) -> Result<(), RecordsError> {
         let entry = match &write.value {
-            Some(value) => Some(read(&write.key, value).ok_or_else(|| RecordsError::unreadable(&write.key))?),
-            None => self.deletion(&write.key),
+            Some(value) => {
+                decode_record(&write.key, value).ok_or_else(|| RecordsError::unreadable(&write.key))?
+            }
+            None => match self.decode_deletion(&write.key) {
+                Some(deletion) => deletion,
+                None => return Ok(()),
+            },
         };
-        *self.has_store_news.get_mut() |= matches!(entry, Some(Entry::Store(_) | Entry::NoStore(_)));
-        entry.map_or(Ok(()), |entry| self.apply(entry))
+
+        if matches!(entry, Entry::Store(_) | Entry::DeleteStore(_)) {
+            *self.stores_changed.get_mut() = true;
+        }
+        self.apply(entry)
     }
 
     fn apply(&mut self, entry: Entry) -> Result<(), RecordsError> {
         match entry {
-            Entry::Core(core) => {
-                for material in &core.materials {
-                    self.materials.insert(material.id.clone(), core.id.clone());
-                }
-                self.cores.insert(core.id.clone(), Arc::new(core));
-            }
-            Entry::NoCore(id) => {
-                if let Some(core) = self.cores.remove(&id) {
-                    core.materials.iter().for_each(|material| drop(self.materials.remove(&material.id)));
-                }
-            }
-            Entry::Key(record) => {
-                let policy = Policy::read(&record.policy, &record.place.region)
-                    .map_err(|_| RecordsError::Unreadable(format!("k{}", name_of_key(&record.place))))?;
-                if record.place.id.starts_with(MULTI_REGION_PREFIX) {
-                    let places = self.multi_region.entry(record.place.id.clone()).or_default();
-                    places.insert(record.place.clone());
-                }
-                self.keys.insert(record.place.clone(), Arc::new(Key { record: *record, policy }));
-            }
-            Entry::NoKey(place) => {
-                self.keys.remove(&place);
-                if let Some(places) = self.multi_region.get_mut(&place.id) {
-                    places.remove(&place);
-                    if places.is_empty() {
-                        self.multi_region.remove(&place.id);
-                    }
-                }
-            }
+            Entry::Core(core) => self.insert_core(core),
+            Entry::DeleteCore(id) => self.remove_core(&id),
+            Entry::Key(record) => self.insert_key(*record)?,
+            Entry::DeleteKey(place) => self.remove_key(&place),
             Entry::Alias(place, alias) => {
                 self.aliases.insert(place, alias);
             }
-            Entry::NoAlias(place) => {
+            Entry::DeleteAlias(place) => {
                 self.aliases.remove(&place);
             }
             Entry::Grant(grant) => {
                 self.grants.entry(grant.key.clone()).or_default().insert(grant.id.clone(), Arc::new(grant));
             }
-            Entry::NoGrant(place, id) => {
-                if let Some(grants) = self.grants.get_mut(&place) {
-                    grants.remove(&id);
-                    if grants.is_empty() {
-                        self.grants.remove(&place);
-                    }
-                }
-            }
+            Entry::DeleteGrant(place, id) => self.remove_grant(&place, &id),
             Entry::WrappingKey(key) => {
                 self.wrapping_keys.insert(key.id.clone(), key);
             }
-            Entry::NoWrappingKey(id) => {
+            Entry::DeleteWrappingKey(id) => {
                 self.wrapping_keys.remove(&id);
             }
             Entry::Store(store) => {
                 self.stores.insert(store.id.clone(), Arc::new(*store));
             }
-            Entry::NoStore(id) => {
+            Entry::DeleteStore(id) => {
                 self.stores.remove(&id);
             }
         }
@@ -180,7 +297,7 @@ impl RecordSet for State {
 
 impl Exportable for State {
     fn entries(&self) -> impl Iterator<Item = Entry> + use<> {
-        // The pattern names every member, so that no new kind of record can be missing from backups.
+        // The pattern has no `..`, so a new kind of record doesn't compile until backups include it.
         let Self {
             cores,
             keys,
@@ -190,83 +307,57 @@ impl Exportable for State {
             stores,
             materials: _,
             multi_region: _,
-            has_store_news: _,
+            stores_changed: _,
         } = self;
+
+        // The iterator must not borrow the state, so it works on a snapshot.
         let cores = Vec::from_iter(cores.values().cloned()).into_iter();
         let keys = Vec::from_iter(keys.values().cloned()).into_iter();
         let grants = Vec::from_iter(grants.values().flat_map(BTreeMap::values).cloned()).into_iter();
-        (cores.map(|core| Entry::Core(Arc::unwrap_or_clone(core))))
+        let aliases = aliases.clone().into_iter();
+        let wrapping_keys = wrapping_keys.clone().into_values();
+        let stores = stores.clone().into_values();
+
+        cores
+            .map(|core| Entry::Core(Arc::unwrap_or_clone(core)))
             .chain(keys.map(|key| Entry::Key(Box::new(key.record.clone()))))
             .chain(grants.map(|grant| Entry::Grant(Arc::unwrap_or_clone(grant))))
-            .chain(aliases.clone().into_iter().map(|(place, alias)| Entry::Alias(place, alias)))
-            .chain(wrapping_keys.clone().into_values().map(Entry::WrappingKey))
-            .chain(
-                stores.clone().into_values().map(|store| Entry::Store(Box::new(Arc::unwrap_or_clone(store)))),
-            )
+            .chain(aliases.map(|(place, alias)| Entry::Alias(place, alias)))
+            .chain(wrapping_keys.map(Entry::WrappingKey))
+            .chain(stores.map(|store| Entry::Store(Box::new(Arc::unwrap_or_clone(store)))))
     }
 }
 
-impl State {
-    /// Returns whether another machine can have changed a key store since the last call.
-    pub(crate) fn take_store_news(&self) -> bool {
-        self.has_store_news.swap(false, Ordering::Relaxed)
-    }
-
-    /// Returns the deletion of the record with a key, if there is one.
-    fn deletion(&self, key: &[u8]) -> Option<Entry> {
-        let (kind, id) = key.split_first()?;
-        let text = || String::from_utf8(id.to_vec()).ok();
-        Some(match kind {
-            b'c' => Entry::NoCore(text()?),
-            b'k' => Entry::NoKey(self.keys.keys().find(|place| name_of_key(place).as_bytes() == id)?.clone()),
-            b'a' => {
-                let mut places = self.aliases.keys();
-                Entry::NoAlias(places.find(|place| shortened(name_of_alias(place)) == id)?.clone())
-            }
-            b'g' => {
-                let id = text()?;
-                let (place, _) = self.grants.iter().find(|(_, grants)| grants.contains_key(&id))?;
-                Entry::NoGrant(place.clone(), id)
-            }
-            b'w' => Entry::NoWrappingKey(text()?),
-            b's' => Entry::NoStore(text()?),
-            _ => return None,
-        })
-    }
-}
-
-fn read(key: &[u8], value: &[u8]) -> Option<Entry> {
-    let (kind, _) = key.split_first()?;
-    Some(match kind {
-        b'c' => Entry::Core(decode(value)?),
-        b'k' => Entry::Key(Box::new(decode(value)?)),
-        b'a' => {
+/// Decodes a stored record. Returns `None` if its kind is unknown or its value is corrupt.
+fn decode_record(record_key: &[u8], value: &[u8]) -> Option<Entry> {
+    Some(match *record_key.first()? {
+        CORE => Entry::Core(decode(value)?),
+        KEY => Entry::Key(Box::new(decode(value)?)),
+        ALIAS => {
             let (place, alias) = decode(value)?;
             Entry::Alias(place, alias)
         }
-        b'g' => Entry::Grant(decode(value)?),
-        b'w' => Entry::WrappingKey(decode(value)?),
-        b's' => Entry::Store(Box::new(decode(value)?)),
+        GRANT => Entry::Grant(decode(value)?),
+        WRAPPING_KEY => Entry::WrappingKey(decode(value)?),
+        KEY_STORE => Entry::Store(Box::new(decode(value)?)),
         _ => return None,
     })
 }
 
-fn name_of_key(place: &KeyPlace) -> String {
+/// Returns the name under which the store has the record of a key.
+fn key_path(place: &KeyPlace) -> String {
     format!("{}/{}/{}", place.account, place.region, place.id)
 }
 
-fn name_of_alias(place: &AliasPlace) -> String {
+/// Returns the name under which the store has the record of an alias, before [`hash_if_too_long`].
+fn alias_path(place: &AliasPlace) -> String {
     format!("{}/{}/{}", place.account, place.region, place.name)
 }
 
-/// The name of an alias can have 256 characters, as many bytes as a whole key of the store.
-fn shortened(id: String) -> Vec<u8> {
-    if id.len() < strongroom_store::MAX_KEY { id.into_bytes() } else { digest(&id) }
-}
-
-fn digest(id: &str) -> Vec<u8> {
-    use sha2::{Digest, Sha256};
-    strongroom_model::hex(&Sha256::digest(id)).into_bytes()
+/// Replaces a record's name with its SHA-256 digest if the name doesn't fit into a key of the store. An alias
+/// name alone can have 256 characters, which is the store's limit for the whole key.
+fn hash_if_too_long(name: String) -> String {
+    if name.len() < MAX_KEY { name } else { hex(&Sha256::digest(&name)) }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What the unit tests share.
+//! Fixtures that the unit tests of this crate share.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,12 +10,12 @@ use strongroom_model::Blob;
 use strongroom_store::MemoryStore;
 
 use crate::keys::specs::{KeySpec, KeyUsage};
-use crate::records::{Core, KeyPlace};
+use crate::records::{KeyCore, KeyPlace};
 use crate::{Clusters, CustomerCluster, Kms, KmsConfig};
 
 /// The account that owns the keys.
 pub(crate) const OWNER: &str = "111111111111";
-/// Another account.
+/// An account that owns no keys, for tests of cross-account access.
 pub(crate) const OTHER: &str = "222222222222";
 
 struct NoClusters;
@@ -37,15 +37,17 @@ pub(crate) fn empty_kms() -> Kms {
         regions: Vec::new(),
         transition_delay_seconds: 0,
         proxies: Vec::new(),
-        // No file can be opened there. Not a device, because KMS renames the file when it has written enough.
+        // An empty path can't be opened, so no trail is written. A device such as `/dev/null` would be
+        // unsafe, because the trail renames its file when the file is full.
         trail: PathBuf::new(),
     };
+
     let store = Arc::new(MemoryStore::new());
     Kms::open(store, Arc::new(NoClusters), Arc::new(SystemClock), SealingKey::generate(), config).unwrap()
 }
 
-/// Returns a key of the owner, without key material.
-pub(crate) fn core(spec: KeySpec, usage: KeyUsage) -> Core {
+/// Returns the shared properties of a key in the account [`OWNER`], without key material.
+pub(crate) fn core(spec: KeySpec, usage: KeyUsage) -> KeyCore {
     let id = "1234abcd-12ab-34cd-56ef-1234567890ab";
-    Core::new(&KeyPlace::new(&OWNER.parse().unwrap(), &"us-east-1".parse().unwrap(), id), spec, usage)
+    KeyCore::new(&KeyPlace::new(&OWNER.parse().unwrap(), &"us-east-1".parse().unwrap(), id), spec, usage)
 }

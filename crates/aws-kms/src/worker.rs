@@ -1,4 +1,8 @@
-//! What KMS does by itself: connections, deletions, rotations, and the end of imported key material.
+//! The background work of KMS: connecting key stores, deleting and rotating keys, and removing expired import
+//! tokens and key material.
+//!
+//! Deletions and rotations can't be undone, so they follow the clock's confirmed time, which stays behind for
+//! a day after the system's clock has jumped ahead.
 
 use std::time::Duration;
 
@@ -6,215 +10,292 @@ use strongroom_aws::{DAY, Exception, Timestamp, lasts};
 use strongroom_store::Revision;
 
 use crate::Kms;
-use crate::access::identifiers::aliases_of;
-use crate::access::{Found, lookup};
+use crate::access::{ResolvedKey, lookup_key};
 use crate::keys::key_state::KeyState;
-use crate::keys::lifecycle::{core_of, is_primary, replicas};
-use crate::records::{Deletion, KeyPlace, Rotation, RotationType};
-use crate::state::Entry;
+use crate::records::{Deletion, KeyCore, KeyPlace, KeyRecord, Material, Rotation, RotationType};
+use crate::state::{Entry, State};
 
 /// How often the worker looks for something to do.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// When there can be something to do again. Until then, nobody needs to look through 100,000 keys.
+/// The conditions under which the worker must scan the keys again. They spare it a scan of 100,000 keys on
+/// every poll. The default value forces a scan.
 #[derive(Default)]
-pub(crate) struct NextCheck {
-    /// The records' revision at the last look, if everything that was due then was done.
+pub(crate) struct NextScan {
+    /// The revision of the records at the last scan, if all tasks from that scan were completed.
     revision: Option<Revision>,
-    /// The earliest date in the records that was in the future then.
-    date: Option<Timestamp>,
-    /// The unconfirmed time of the last look, to notice that the clock is set back.
-    looked: Option<Timestamp>,
+    /// The earliest date in the records that was still in the future at the last scan.
+    earliest_date: Option<Timestamp>,
+    /// The system's time at the last scan, which reveals that the clock was set back.
+    scanned_at: Option<Timestamp>,
 }
 
-impl NextCheck {
-    fn is_needed(&self, revision: Revision, now: Timestamp) -> bool {
-        self.revision != Some(revision) || self.date.is_some_and(|date| date <= now)
+impl NextScan {
+    fn is_needed(&self, revision: Revision, now: Timestamp, system_time: Timestamp) -> bool {
+        self.revision != Some(revision)
+            || self.earliest_date.is_some_and(|date| date <= now)
+            || self.scanned_at > Some(system_time)
     }
 
-    fn note(&mut self, date: Timestamp, now: Timestamp) {
-        if date > now && self.date.is_none_or(|earliest| date < earliest) {
-            self.date = Some(date);
+    /// Requests a scan at `date`, if that date is in the future.
+    fn schedule(&mut self, date: Timestamp, now: Timestamp) {
+        if date > now && self.earliest_date.is_none_or(|earliest| date < earliest) {
+            self.earliest_date = Some(date);
         }
     }
 }
 
-/// Something that is due.
-enum Due {
-    /// The deletion of a key.
-    Deletion(KeyPlace),
-    /// The waiting period of a primary key begins, because its last replica is gone.
-    WaitingPeriod(KeyPlace),
-    Rotation(Found),
-    /// The rotation of the key with this id was scheduled while the clock was ahead.
-    Rescheduling(String),
-    /// Imported key material expires.
-    Expiry(Found, String),
+/// A piece of work that a scan of the keys has found.
+enum Task {
+    /// Deletes a key whose waiting period is over.
+    Delete(KeyPlace),
+    /// Starts the waiting period of a primary key whose last replica has been deleted.
+    StartWaitingPeriod(KeyPlace),
+    /// Rotates a key on its schedule.
+    Rotate(ResolvedKey),
+    /// Corrects the next rotation of the key with this ID, which was scheduled while the clock was ahead.
+    RescheduleRotation(String),
+    /// Deletes the expired imported key material with this ID.
+    ExpireMaterial(ResolvedKey, String),
 }
 
 impl Kms {
-    /// Does what is due now. Returns whether that changed a key, which can make more steps due.
+    /// Runs the background work whose time has come. Returns whether a key changed, in which case the caller
+    /// should call again at once, because the change can enable further tasks.
     ///
     /// # Errors
     ///
-    /// The first error. The rest is done the next time.
-    pub(crate) fn do_due_work(&self) -> Result<bool, Exception> {
+    /// Stops at the first error. The remaining tasks run on the next call.
+    pub(crate) fn run_background_tasks(&self) -> Result<bool, Exception> {
         if self.records.check_current().is_err() {
             return Ok(false);
         }
-        self.work_on_stores()?;
+        self.update_store_connections()?;
         if !self.records.leads() {
             return Ok(false);
         }
-        // None of these steps can be undone.
+
+        // The remaining work can't be undone, so it must not follow a clock that has just jumped ahead.
         let now = self.clock.confirmed();
-        self.end_wrapping_keys(now)?;
-        let steps = self.due(now);
-        if steps.is_empty() {
+        self.expire_wrapping_keys(now)?;
+
+        let tasks = self.scan_keys(now);
+        if tasks.is_empty() {
             return Ok(false);
         }
+
         let revision = self.records.revision();
-        for due in steps {
-            match due {
-                Due::Deletion(place) => self.delete(&place, now)?,
-                Due::WaitingPeriod(_) if self.clock.is_in_doubt() => {
-                    *self.next_check.lock() = NextCheck::default()
-                }
-                Due::Rescheduling(id) => self.reschedule_rotation(&id)?,
-                Due::WaitingPeriod(place) => self.edit(&place, |record| {
-                    // Somebody may have cancelled the deletion since.
-                    if let Some(Deletion { days, date: date @ None }) = &mut record.deletion {
-                        *date = Some(now.plus_seconds(i64::from(*days) * DAY));
-                    }
-                })?,
-                Due::Rotation(found) => {
-                    if self.rotate(&found, RotationType::Automatic, now)? {
-                        self.record_event(&found, "RotateKey", now);
-                        self.record_synchronization(found.place(), now);
-                    }
-                }
-                Due::Expiry(found, material) => {
-                    if self.forget_import(&found.core, &material, Some(now))? {
-                        self.record_event(&found, "DeleteExpiredKeyMaterial", now);
-                    }
-                }
-            }
+        for task in tasks {
+            self.run_task(task, now)?;
         }
         Ok(self.records.revision() != revision)
     }
 
-    fn due(&self, now: Timestamp) -> Vec<Due> {
+    /// Returns the tasks whose time has come, and records when the next scan is needed.
+    fn scan_keys(&self, now: Timestamp) -> Vec<Task> {
         let revision = self.records.revision();
-        let mut next_check = self.next_check.lock();
-        let present = self.clock.now();
-        if !next_check.is_needed(revision, now) && next_check.looked <= Some(present) {
+        let mut next_scan = self.next_scan.lock();
+        let system_time = self.clock.now();
+        if !next_scan.is_needed(revision, now, system_time) {
             return Vec::new();
         }
-        *next_check = NextCheck { revision: Some(revision), date: None, looked: Some(present) };
+        *next_scan =
+            NextScan { revision: Some(revision), earliest_date: None, scanned_at: Some(system_time) };
+
         let state = self.records.read();
-        let mut due = Vec::new();
+        let mut tasks = Vec::new();
         for (place, key) in &state.keys {
-            match &key.record.deletion {
-                Some(Deletion { date: Some(date), .. }) if *date <= now => {
-                    due.push(Due::Deletion(place.clone()));
-                }
-                Some(Deletion { date: Some(date), .. }) => next_check.note(*date, now),
-                Some(Deletion { date: None, .. }) if replicas(&state, place).next().is_none() => {
-                    due.push(Due::WaitingPeriod(place.clone()));
-                }
-                _ => {}
-            }
+            tasks.extend(deletion_task(&state, &key.record, &mut next_scan, now));
             if let Some((_, end)) = key.record.passing {
-                next_check.note(end, now);
+                next_scan.schedule(end, now);
             }
+
             let Some(core) = state.cores.get(&place.id) else { continue };
-            // Before the key's creation, it's the present time that is wrong.
-            if key.record.created <= present
-                && core.rotation.as_ref().is_some_and(|rotation| is_too_late(rotation, present))
+            // If the clock shows a time before the key's creation, the clock is wrong, not the schedule.
+            if key.record.created <= system_time
+                && core.rotation.as_ref().is_some_and(|rotation| is_too_far_ahead(rotation, system_time))
             {
-                due.push(Due::Rescheduling(core.id.clone()));
+                tasks.push(Task::RescheduleRotation(core.id.clone()));
             }
-            let mut has_passed = |end: &Timestamp| {
-                next_check.note(*end, now);
-                *end <= now
-            };
-            let expired = core.materials.iter().find(|material| {
-                let import = material.import.as_ref().filter(|import| import.is_there);
-                import.is_some_and(|import| import.valid_to.as_ref().is_some_and(&mut has_passed))
-            });
-            let rotates = core.rotation.as_ref().is_some_and(|rotation| has_passed(&rotation.next));
-            if expired.is_none() && !rotates {
-                continue;
-            }
-            let Some(found) = lookup(&state, place) else { continue };
-            let is_main = core.primary.is_none() || is_primary(&found);
-            match expired {
-                Some(material) if is_main => due.push(Due::Expiry(found, material.id.clone())),
-                // A disabled key is rotated when it's enabled.
-                None if is_main && self.key_state(&state, &found, now) == KeyState::Enabled => {
-                    due.push(Due::Rotation(found));
-                }
-                _ => {}
-            }
+            tasks.extend(self.material_task(&state, place, core, &mut next_scan, now));
         }
-        due
+        tasks
     }
 
-    fn reschedule_rotation(&self, id: &str) -> Result<(), Exception> {
+    /// Returns the task for a key whose imported material has expired, or whose rotation date has come.
+    fn material_task(
+        &self,
+        state: &State,
+        place: &KeyPlace,
+        core: &KeyCore,
+        next_scan: &mut NextScan,
+        now: Timestamp,
+    ) -> Option<Task> {
+        let expired = first_expired_material(core, next_scan, now);
+        if let Some(rotation) = &core.rotation {
+            next_scan.schedule(rotation.next, now);
+        }
+        if expired.is_none() && !core.is_rotation_due(now) {
+            return None;
+        }
+
+        // Replicas share the material of their primary key, so only the primary key gets the task.
+        let key = lookup_key(state, place)?;
+        if core.primary.is_some() && !key.is_primary() {
+            return None;
+        }
+
+        if let Some(material) = expired {
+            return Some(Task::ExpireMaterial(key, material.id.clone()));
+        }
+        // The rotation of a disabled key waits until the key is enabled again.
+        if self.key_state(state, &key, now) != KeyState::Enabled {
+            return None;
+        }
+        Some(Task::Rotate(key))
+    }
+
+    fn run_task(&self, task: Task, now: Timestamp) -> Result<(), Exception> {
+        match task {
+            Task::Delete(place) => self.delete_key(&place, now)?,
+            Task::StartWaitingPeriod(place) => self.start_waiting_period(&place, now)?,
+            Task::RescheduleRotation(key_id) => self.reschedule_rotation(&key_id)?,
+            Task::Rotate(key) => {
+                if self.rotate(&key, RotationType::Automatic, now)? {
+                    self.log_service_event(&key, "RotateKey", now);
+                    self.log_synchronization(key.place(), now);
+                }
+            }
+            Task::ExpireMaterial(key, material_id) => {
+                if self.delete_imported_material(&key.core, &material_id, Some(now))? {
+                    self.log_service_event(&key, "DeleteExpiredKeyMaterial", now);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes a key with its aliases and grants, and its material if no other region has the key. Does
+    /// nothing if `CancelKeyDeletion` was called after the scan.
+    fn delete_key(&self, place: &KeyPlace, now: Timestamp) -> Result<(), Exception> {
+        let deleted = self.change(|state| {
+            let Some(key) = lookup_key(state, place).filter(|key| key.record().is_deletion_due(now)) else {
+                return Ok((Vec::new(), None));
+            };
+
+            let mut entries = vec![Entry::DeleteKey(place.clone())];
+            entries.extend(state.aliases_of(place).cloned().map(Entry::DeleteAlias));
+            for grant in state.grants_of(place) {
+                entries.push(Entry::DeleteGrant(place.clone(), grant.id.clone()));
+            }
+
+            let is_last_region = !state.has_related_keys(place);
+            if is_last_region {
+                entries.push(Entry::DeleteCore(place.id.clone()));
+            }
+            Ok((entries, Some((key, is_last_region))))
+        })?;
+        let Some((key, is_last_region)) = deleted else { return Ok(()) };
+
+        self.last_uses.lock().remove(place);
+        if is_last_region {
+            self.delete_material(place, &key.core);
+        }
+        self.log_service_event(&key, "DeleteKey", now);
+        Ok(())
+    }
+
+    fn start_waiting_period(&self, place: &KeyPlace, now: Timestamp) -> Result<(), Exception> {
+        // While a jump of the clock is unconfirmed, the period could become too long or too short. Forcing
+        // another scan retries the task on the next poll.
+        if self.clock.is_in_doubt() {
+            *self.next_scan.lock() = NextScan::default();
+            return Ok(());
+        }
+
+        self.edit_key(place, |record| {
+            // `CancelKeyDeletion` may have been called after the scan.
+            if let Some(deletion) = &mut record.deletion
+                && deletion.date.is_none()
+            {
+                deletion.start_waiting_period(now);
+            }
+        })
+    }
+
+    fn reschedule_rotation(&self, key_id: &str) -> Result<(), Exception> {
         let now = self.clock.now();
         self.change(|state| {
-            let mut core = core_of(state, id)?;
-            let Some(rotation) = core.rotation.as_mut().filter(|rotation| is_too_late(rotation, now)) else {
+            let mut core = state.clone_core(key_id)?;
+            let Some(rotation) = core.rotation.as_mut().filter(|rotation| is_too_far_ahead(rotation, now))
+            else {
                 return Ok((Vec::new(), ()));
             };
+
             *rotation = Rotation::every(rotation.days, now);
             Ok((vec![Entry::Core(core)], ()))
         })
     }
 
-    /// Deletes a key with its aliases and grants, and its material if no other region has the key. Does
-    /// nothing if somebody has cancelled the deletion.
-    fn delete(&self, place: &KeyPlace, now: Timestamp) -> Result<(), Exception> {
-        let deleted = self.change(|state| {
-            let is_due = |found: &Found| {
-                let deletion = found.key.record.deletion.as_ref();
-                deletion.and_then(|deletion| deletion.date).is_some_and(|date| date <= now)
-            };
-            let Some(found) = lookup(state, place).filter(is_due) else { return Ok((Vec::new(), None)) };
-            let is_last = replicas(state, place).next().is_none();
-            let mut entries = vec![Entry::NoKey(place.clone())];
-            entries.extend(aliases_of(state, place).cloned().map(Entry::NoAlias));
-            let grants = state.grants.get(place).into_iter().flatten();
-            entries.extend(grants.map(|(id, _)| Entry::NoGrant(place.clone(), id.clone())));
-            if is_last {
-                entries.push(Entry::NoCore(place.id.clone()));
-            }
-            Ok((entries, Some((found, is_last))))
-        })?;
-        let Some((found, is_last)) = deleted else { return Ok(()) };
-        self.last_uses.lock().remove(place);
-        if is_last {
-            self.forget_material(place, &found.core);
-        }
-        self.record_event(&found, "DeleteKey", now);
-        Ok(())
-    }
-
-    fn end_wrapping_keys(&self, now: Timestamp) -> Result<(), Exception> {
-        let ended: Vec<_> = {
-            let state = self.records.read();
-            state.wrapping_keys.values().filter(|key| key.valid_to <= now).cloned().collect()
-        };
-        if ended.is_empty() {
+    /// Deletes the wrapping keys of expired import tokens.
+    fn expire_wrapping_keys(&self, now: Timestamp) -> Result<(), Exception> {
+        let expired: Vec<_> =
+            self.records.read().wrapping_keys.values().filter(|key| key.valid_to <= now).cloned().collect();
+        if expired.is_empty() {
             return Ok(());
         }
-        self.change(|_| Ok((ended.iter().map(|key| Entry::NoWrappingKey(key.id.clone())).collect(), ())))?;
-        self.delete_wrapping(&ended);
+
+        self.change(|_| {
+            let deletions = expired.iter().map(|key| Entry::DeleteWrappingKey(key.id.clone()));
+            Ok((deletions.collect(), ()))
+        })?;
+        self.destroy_wrapping_keys(&expired);
         Ok(())
     }
 }
 
-/// Returns whether the next rotation is more than its period away.
-fn is_too_late(rotation: &Rotation, now: Timestamp) -> bool {
+/// Returns the task that advances the scheduled deletion of a key, if its time has come.
+fn deletion_task(
+    state: &State,
+    record: &KeyRecord,
+    next_scan: &mut NextScan,
+    now: Timestamp,
+) -> Option<Task> {
+    let Deletion { date, .. } = record.deletion.as_ref()?;
+    match *date {
+        Some(date) if date <= now => Some(Task::Delete(record.place.clone())),
+        Some(date) => {
+            next_scan.schedule(date, now);
+            None
+        }
+        None if state.has_related_keys(&record.place) => None,
+        None => Some(Task::StartWaitingPeriod(record.place.clone())),
+    }
+}
+
+/// Returns the first imported material that has expired but is still in the cluster. Schedules scans for the
+/// future expiration dates that the search passes.
+fn first_expired_material<'a>(
+    core: &'a KeyCore,
+    next_scan: &mut NextScan,
+    now: Timestamp,
+) -> Option<&'a Material> {
+    for material in &core.materials {
+        if let Some(import) = &material.import
+            && import.is_there
+            && let Some(valid_to) = import.valid_to
+        {
+            if valid_to <= now {
+                return Some(material);
+            }
+            next_scan.schedule(valid_to, now);
+        }
+    }
+    None
+}
+
+/// Returns whether the next rotation is more than one rotation period away, which means that it was scheduled
+/// while the clock was ahead.
+fn is_too_far_ahead(rotation: &Rotation, now: Timestamp) -> bool {
     now < rotation.next && !lasts(i64::from(rotation.days) * DAY, rotation.next, now)
 }

@@ -1,4 +1,4 @@
-//! The names of keys in requests: ids, ARNs, and aliases.
+//! Resolves the identifiers by which requests name keys: key IDs, key ARNs, alias names and alias ARNs.
 
 use std::collections::BTreeSet;
 
@@ -12,113 +12,129 @@ use crate::records::{AliasPlace, KeyPlace, MULTI_REGION_PREFIX};
 use crate::state::State;
 use crate::values::Bytes;
 
-/// What a request can call a key.
+/// The kinds of identifier that an operation accepts for a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Names {
-    /// Only its id or ARN.
-    Keys,
-    /// Also an alias.
-    KeysAndAliases,
+pub(crate) enum KeyIdForms {
+    /// A key ID or a key ARN.
+    IdOnly,
+    /// A key ID, a key ARN, an alias name or an alias ARN.
+    IdOrAlias,
 }
 
-/// Returns the place of the key that a request names.
+/// Returns the place of the key that `identifier` names. An alias must exist, but the key itself needn't.
 pub(crate) fn resolve(
     state: &State,
     caller: &Caller,
-    name: &str,
-    names: Names,
+    identifier: &str,
+    forms: KeyIdForms,
 ) -> Result<KeyPlace, Exception> {
-    let invalid = || errors::not_found(format!("Invalid keyId '{}'", echoed(name)));
-    let (account, region, resource) = match name.strip_prefix("arn:") {
-        None => (caller.account.clone(), caller.region.clone(), name.to_owned()),
-        Some(_) => parse(caller, name)?,
+    let is_arn = identifier.starts_with("arn:");
+    let (account, region, resource) = if is_arn {
+        parse_arn(caller, identifier)?
+    } else {
+        (caller.account.clone(), caller.region.clone(), identifier)
     };
-    if let Some(alias) = resource.strip_prefix("alias/") {
-        if names == Names::Keys {
+
+    if let Some(alias_name) = resource.strip_prefix("alias/") {
+        if forms == KeyIdForms::IdOnly {
             return Err(errors::invalid_arn(
                 "Key Aliases are not supported for this operation. Use the KeyId that DescribeKey returns \
                  for the alias.",
             ));
         }
-        if alias.is_empty() {
-            return Err(invalid());
+        if alias_name.is_empty() {
+            return Err(invalid_key_id(identifier));
         }
-        let place = AliasPlace { account, region, name: resource };
-        let alias = state
-            .aliases
-            .get(&place)
-            .ok_or_else(|| errors::not_found(format!("Alias {} is not found.", place.arn())))?;
+
+        let place = AliasPlace { account, region, name: resource.to_owned() };
+        let alias = state.alias(&place)?;
         return Ok(KeyPlace::new(&place.account, &place.region, &alias.target));
     }
-    let id = match name.strip_prefix("arn:") {
-        Some(_) => resource.strip_prefix("key/").ok_or_else(invalid)?,
-        None => resource.strip_prefix("key/").unwrap_or(&resource),
+
+    let id = match resource.strip_prefix("key/") {
+        Some(id) => id,
+        None if is_arn => return Err(invalid_key_id(identifier)),
+        None => resource,
     };
-    // A declared key can have an ID of any form.
+    // Tests can declare keys with IDs of any form, so the ID of an existing key is always valid.
     if !is_key_id(id) && !state.cores.contains_key(id) {
-        return Err(invalid());
+        return Err(invalid_key_id(identifier));
     }
     Ok(KeyPlace::new(&account, &region, id))
 }
 
-/// Returns the place of the key that made a ciphertext, if the caller's region has that key.
-pub(crate) fn key_of(state: &State, caller: &Caller, ciphertext: &Ciphertext) -> Option<KeyPlace> {
-    let core = state.cores.get(state.materials.get(&ciphertext.material)?)?;
-    Some(KeyPlace::new(&core.account, &caller.region, &core.id))
-        .filter(|place| state.keys.contains_key(place))
+/// Returns the alias name in a key identifier, if the identifier is an alias name or an alias ARN.
+pub(crate) fn alias_in(identifier: &str) -> Option<&str> {
+    let resource =
+        if identifier.starts_with("arn:") { identifier.splitn(6, ':').last()? } else { identifier };
+    resource.starts_with("alias/").then_some(resource)
 }
 
-/// Returns the IDs, ARNs and aliases of the keys that a request names, and of its ciphertext's key.
-pub(crate) fn all_names(state: &State, caller: &Caller, input: &Value) -> Vec<String> {
-    let named = ["KeyId", "TargetKeyId", "SourceKeyId", "DestinationKeyId"]
+/// Returns the place of the key that encrypted a ciphertext, if that key exists in the caller's region.
+pub(crate) fn key_of_ciphertext(state: &State, caller: &Caller, ciphertext: &Ciphertext) -> Option<KeyPlace> {
+    let key_id = state.materials.get(&ciphertext.material_id)?;
+    let core = state.cores.get(key_id)?;
+
+    let place = KeyPlace::new(&core.account, &caller.region, &core.id);
+    state.keys.contains_key(&place).then_some(place)
+}
+
+/// Returns every ID, ARN and alias of the keys that a request names, including the key of its ciphertext.
+pub(crate) fn resource_names(state: &State, caller: &Caller, input: &Value) -> Vec<String> {
+    let mut keys: BTreeSet<_> = ["KeyId", "TargetKeyId", "SourceKeyId", "DestinationKeyId"]
         .into_iter()
-        .filter_map(|member| resolve(state, caller, input[member].as_str()?, Names::KeysAndAliases).ok());
+        .filter_map(|member| resolve(state, caller, input[member].as_str()?, KeyIdForms::IdOrAlias).ok())
+        .collect();
+
     let blob = Bytes::deserialize(&input["CiphertextBlob"]).unwrap_or_default();
-    let of_ciphertext = Ciphertext::read(&blob.0).and_then(|ciphertext| key_of(state, caller, &ciphertext));
+    if let Some(ciphertext) = Ciphertext::parse(&blob.0) {
+        keys.extend(key_of_ciphertext(state, caller, &ciphertext));
+    }
+
     let mut names = Vec::new();
-    for key in named.chain(of_ciphertext).collect::<BTreeSet<_>>() {
-        names.extend(aliases_of(state, &key).flat_map(|alias| [alias.name.clone(), alias.arn()]));
+    for key in keys {
+        names.extend(state.aliases_of(&key).flat_map(|alias| [alias.name.clone(), alias.arn()]));
         names.extend([key.arn(), key.id]);
     }
     names
 }
 
-/// Returns the aliases that point to a key.
-pub(crate) fn aliases_of<'a>(state: &'a State, key: &'a KeyPlace) -> impl Iterator<Item = &'a AliasPlace> {
-    let own = state.aliases.iter().filter(|(of, alias)| {
-        (&of.account, &of.region, &alias.target) == (&key.account, &key.region, &key.id)
-    });
-    own.map(|(of, _)| of)
-}
-
-/// Splits an ARN into account, region and resource.
-fn parse(caller: &Caller, arn: &str) -> Result<(AccountId, Region, String), Exception> {
-    let invalid = || errors::not_found(format!("Invalid arn {}", echoed(arn)));
-    let ["arn", partition, "kms", region, account, resource] = arn.splitn(6, ':').collect::<Vec<_>>()[..]
-    else {
-        return Err(invalid());
+/// Splits a KMS ARN into its account, region and resource. The ARN must be in the caller's region.
+fn parse_arn<'a>(caller: &Caller, arn: &'a str) -> Result<(AccountId, Region, &'a str), Exception> {
+    let fields: Vec<_> = arn.splitn(6, ':').collect();
+    let ["arn", partition, "kms", region, account, resource] = fields[..] else {
+        return Err(invalid_arn(arn));
     };
-    let (region, account) = (region.parse::<Region>(), account.parse::<AccountId>());
-    let (Ok(region), Ok(account)) = (region, account) else { return Err(invalid()) };
+    let region: Region = region.parse().map_err(|_| invalid_arn(arn))?;
+    let account: AccountId = account.parse().map_err(|_| invalid_arn(arn))?;
+
     if region != caller.region {
         return Err(errors::not_found(format!("Invalid arn {region}")));
     }
     if partition != region.partition() {
-        return Err(errors::not_found(format!("Invalid arn {}", echoed(partition))));
+        return Err(invalid_arn(partition));
     }
-    Ok((account, region, resource.to_owned()))
+    Ok((account, region, resource))
 }
 
-/// Returns whether a text has the form of a key's id: a UUID, or `mrk-` and 32 hexadecimal digits.
+/// Returns whether `id` has the form of a key ID: a UUID, or `mrk-` and 32 hexadecimal digits.
 fn is_key_id(id: &str) -> bool {
-    let is_hex = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
     match id.strip_prefix(MULTI_REGION_PREFIX) {
         Some(digits) => digits.len() == 32 && is_hex(digits),
-        None => {
-            let parts: Vec<_> = id.split('-').collect();
-            parts.iter().map(|part| part.len()).eq([8, 4, 4, 4, 12]) && parts.into_iter().all(is_hex)
-        }
+        None => id.split('-').map(str::len).eq([8, 4, 4, 4, 12]) && id.split('-').all(is_hex),
     }
+}
+
+fn is_hex(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+fn invalid_key_id(identifier: &str) -> Exception {
+    errors::not_found(format!("Invalid keyId '{}'", echoed(identifier)))
+}
+
+fn invalid_arn(wrong_part: &str) -> Exception {
+    errors::not_found(format!("Invalid arn {}", echoed(wrong_part)))
 }
 
 #[cfg(test)]
@@ -143,10 +159,10 @@ mod tests {
         state.aliases.insert(place, Alias { target: ID.to_owned(), created: now, updated: now });
         let arn = |resource: &str| format!("arn:aws:kms:us-east-1:123456789012:{resource}");
         for name in [ID.to_owned(), arn(&format!("key/{ID}")), "alias/a/b".to_owned(), arn("alias/a/b")] {
-            let found = resolve(&state, &caller, &name, Names::KeysAndAliases);
-            assert_eq!(found.unwrap(), KeyPlace::of(&caller, ID), "{name}");
+            let found = resolve(&state, &caller, &name, KeyIdForms::IdOrAlias);
+            assert_eq!(found.unwrap(), KeyPlace::for_caller(&caller, ID), "{name}");
             assert_eq!(
-                resolve(&state, &caller, &name, Names::Keys).is_ok(),
+                resolve(&state, &caller, &name, KeyIdForms::IdOnly).is_ok(),
                 !name.contains("alias"),
                 "{name}"
             );
@@ -161,7 +177,7 @@ mod tests {
             (&arn(&format!("key/{ID}")).replace("arn:aws:", "arn:aws-cn:"), "aws-cn"),
             (&arn("alias/a/b").replace("arn:aws:", "arn::"), "Invalid arn"),
         ] {
-            let error = resolve(&state, &caller, name, Names::KeysAndAliases).unwrap_err();
+            let error = resolve(&state, &caller, name, KeyIdForms::IdOrAlias).unwrap_err();
             assert!(error.name == "NotFoundException" && error.message.contains(why), "{name}: {error}");
         }
     }

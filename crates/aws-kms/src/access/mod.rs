@@ -1,9 +1,12 @@
-//! Finds the key of a call, and decides whether the caller may use it: by the key's policy, or by a grant.
+//! Finds the key that a request names, and authorizes the caller by the key's policy or by a grant.
+//!
+//! [`identifiers`] resolves key IDs, ARNs and aliases, and [`conditions`] supplies the values of a policy's
+//! condition keys. [`policies`] and [`grants`] have the operations that manage permissions.
 
 pub(crate) mod conditions;
 pub(crate) mod grants;
 pub(crate) mod identifiers;
-mod policies;
+pub(crate) mod policies;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,21 +14,21 @@ use std::sync::Arc;
 use strongroom_aws::policy::Decision;
 use strongroom_aws::{Caller, Exception, Timestamp};
 
-use crate::access::conditions::Circumstances;
-use crate::access::identifiers::{Names, resolve};
 use crate::call::ApiCall;
 use crate::keys::key_state::{KeyState, StateRule};
 use crate::keys::specs::KeyOrigin;
-use crate::records::{Core, KeyPlace};
-use crate::state::{Key, State};
+use crate::records::{KeyCore, KeyPlace, KeyRecord};
+use crate::state::{RegionalKey, State};
 use crate::xks::error::NOT_CONNECTED;
 use crate::{Kms, errors};
+use conditions::PolicyContext;
+use identifiers::{KeyIdForms, alias_in, resolve};
 
-/// An encryption context.
-pub(crate) type Context = BTreeMap<String, String>;
+/// The key-value pairs that a caller binds to a ciphertext as additional authenticated data.
+pub(crate) type EncryptionContext = BTreeMap<String, String>;
 
-/// The operations that other accounts can call, if the key's policy allows it.
-const FOR_OTHER_ACCOUNTS: &[&str] = &[
+/// The actions that a key's policy or a grant can allow to other accounts.
+const CROSS_ACCOUNT_ACTIONS: &[&str] = &[
     "CreateGrant",
     "Decapsulate",
     "Decrypt",
@@ -50,20 +53,29 @@ const FOR_OTHER_ACCOUNTS: &[&str] = &[
     "VerifyMac",
 ];
 
-/// A key that a call may use.
+/// A snapshot of a key in one region, which stays usable after the records are unlocked.
 #[derive(Clone)]
-pub(crate) struct Found {
-    pub(crate) key: Arc<Key>,
-    pub(crate) core: Arc<Core>,
+pub(crate) struct ResolvedKey {
+    regional: Arc<RegionalKey>,
+    pub(crate) core: Arc<KeyCore>,
 }
 
-impl Found {
+impl ResolvedKey {
+    pub(crate) fn record(&self) -> &KeyRecord {
+        &self.regional.record
+    }
+
     pub(crate) fn place(&self) -> &KeyPlace {
-        &self.key.record.place
+        &self.record().place
     }
 
     pub(crate) fn arn(&self) -> String {
         self.place().arn()
+    }
+
+    /// Returns whether this is the primary key of a multi-region key.
+    pub(crate) fn is_primary(&self) -> bool {
+        self.core.primary.as_ref() == Some(&self.place().region)
     }
 
     pub(crate) fn check_origin(&self, origin: KeyOrigin) -> Result<(), Exception> {
@@ -78,149 +90,197 @@ impl Found {
     }
 }
 
-/// What a request says beside the key, for conditions of policies and constraints of grants.
+/// The parts of a request that policy conditions and grant constraints test for one key. `ReEncrypt` has
+/// different values for its source key and its destination key.
 #[derive(Default)]
-pub(crate) struct Facts<'a> {
-    pub(crate) context: Option<&'a Context>,
-    /// The name by which the request calls the key, if that's an alias.
+pub(crate) struct RequestContext<'a> {
+    pub(crate) encryption_context: Option<&'a EncryptionContext>,
+    /// The alias by which the request names the key, if it uses one.
     pub(crate) alias: Option<&'a str>,
 }
 
 impl Kms {
-    /// Finds a key of the caller's account, which the call manages. No alias can name it.
-    pub(crate) fn managed(
+    /// Finds a key by its ID or ARN, and authorizes the call's operation on it. Aliases are rejected.
+    pub(crate) fn find_by_id(
         &self,
         call: &ApiCall<'_>,
-        name: &str,
+        key_id: &str,
         rule: StateRule,
-    ) -> Result<Found, Exception> {
-        self.find(call, name, Names::Keys, call.operation, rule, &Facts::default())
+    ) -> Result<ResolvedKey, Exception> {
+        self.find_key(call, key_id, KeyIdForms::IdOnly, call.operation, rule, None)
     }
 
-    /// Finds a key, and checks that the caller may do `action` with it and that its state allows that.
-    pub(crate) fn find(
+    /// Finds a key by its ID, its ARN or an alias, and authorizes the call's operation on it.
+    pub(crate) fn find_by_id_or_alias(
         &self,
         call: &ApiCall<'_>,
-        name: &str,
-        names: Names,
+        key_id: &str,
+        rule: StateRule,
+    ) -> Result<ResolvedKey, Exception> {
+        self.find_key(call, key_id, KeyIdForms::IdOrAlias, call.operation, rule, None)
+    }
+
+    /// Finds a key, and checks that the caller may perform `action` and that the key's state satisfies
+    /// `rule`.
+    pub(crate) fn find_key(
+        &self,
+        call: &ApiCall<'_>,
+        key_id: &str,
+        forms: KeyIdForms,
         action: &str,
         rule: StateRule,
-        facts: &Facts<'_>,
-    ) -> Result<Found, Exception> {
+        encryption_context: Option<&EncryptionContext>,
+    ) -> Result<ResolvedKey, Exception> {
         let state = self.records.read();
-        let place = resolve(&state, call.caller, name, names)?;
-        let facts = Facts { alias: alias_in(name), ..*facts };
-        self.admit(call, &state, &place, action, rule, &facts)
+        let place = resolve(&state, call.caller, key_id, forms)?;
+
+        let request = RequestContext { encryption_context, alias: alias_in(key_id) };
+        self.authorize(call, &state, &place, action, rule, &request)
     }
 
-    /// As [`Self::find`], for a key whose place is known.
-    pub(crate) fn admit(
+    /// Returns the key at `place` if the caller may perform `action` and the key's state satisfies `rule`.
+    pub(crate) fn authorize(
         &self,
         call: &ApiCall<'_>,
         state: &State,
         place: &KeyPlace,
         action: &str,
         rule: StateRule,
-        facts: &Facts<'_>,
-    ) -> Result<Found, Exception> {
-        let is_own = place.account == call.caller.account;
-        let found = lookup(state, place).ok_or_else(|| match is_own {
-            true => errors::not_found(format!("Key '{}' does not exist", place.arn())),
-            false => denied(call.caller, action, place),
-        })?;
-        call.note_key(place);
-        if let Some(store) = &found.core.store {
-            call.note("customKeyStoreId", store.as_str());
+        request: &RequestContext<'_>,
+    ) -> Result<ResolvedKey, Exception> {
+        let key = lookup_key(state, place).ok_or_else(|| missing_key(call.caller, action, place))?;
+        call.record_key(place);
+        if let Some(store_id) = &key.core.store {
+            call.add_event_data("customKeyStoreId", store_id.as_str());
         }
 
-        // Grants take effect at once, so grant tokens add nothing. AWS doesn't refuse unknown ones either.
-        let decision = match is_own || FOR_OTHER_ACCOUNTS.contains(&action) {
-            true => self.ask_policy(call, state, &found, action, facts),
-            false => Decision::Denied,
-        };
-        match decision {
-            Decision::Allowed => {}
-            Decision::Undecided if is_granted(state, call.caller, place, action, facts) => {}
-            Decision::Denied if is_own => return Err(explicitly_denied(call.caller, action, place)),
-            _ => return Err(denied(call.caller, action, place)),
+        self.check_permission(call, state, &key, action, request)?;
+
+        let key_state = self.key_state(state, &key, call.now);
+        if key_state == KeyState::Unavailable && key.core.external_id.is_some() && !key_state.allows(rule) {
+            return Err(errors::invalid_state(NOT_CONNECTED));
         }
-        let key_state = self.key_state(state, &found, call.now);
-        key_state.check(rule, &found.arn()).map_err(|error| match key_state {
-            KeyState::Unavailable if found.core.external_id.is_some() => errors::invalid_state(NOT_CONNECTED),
-            _ => error,
-        })?;
-        Ok(found)
+        key_state.check(rule, &key.arn())?;
+        Ok(key)
     }
 
-    /// Asks the policy of a key whether it allows an action. If it's undecided, a grant can allow it.
-    pub(crate) fn ask_policy(
+    /// Checks that the key's policy or one of its grants allows `action`. A denial in the policy overrides
+    /// all grants.
+    ///
+    /// Grants take effect immediately here, so the request's grant tokens are ignored. AWS doesn't reject
+    /// unknown grant tokens either.
+    fn check_permission(
         &self,
         call: &ApiCall<'_>,
         state: &State,
-        found: &Found,
+        key: &ResolvedKey,
         action: &str,
-        facts: &Facts<'_>,
+        request: &RequestContext<'_>,
+    ) -> Result<(), Exception> {
+        let place = key.place();
+        let is_own_account = place.account == call.caller.account;
+        if !is_own_account && !CROSS_ACCOUNT_ACTIONS.contains(&action) {
+            return Err(denied(call.caller, action, place));
+        }
+
+        match self.evaluate_policy(call, state, key, action, request) {
+            Decision::Allowed => Ok(()),
+            Decision::Undecided if is_granted(state, call.caller, place, action, request) => Ok(()),
+            Decision::Denied if is_own_account => Err(explicitly_denied(call.caller, action, place)),
+            _ => Err(denied(call.caller, action, place)),
+        }
+    }
+
+    /// Evaluates the key's policy for an action, without considering grants.
+    fn evaluate_policy(
+        &self,
+        call: &ApiCall<'_>,
+        state: &State,
+        key: &ResolvedKey,
+        action: &str,
+        request: &RequestContext<'_>,
     ) -> Decision {
-        let (place, core, tags) = (found.place(), &found.core, &found.key.record.tags);
-        let idle_since = || self.idle_since(found);
-        Circumstances { call, action, state, place, core, tags, facts, idle_since: &idle_since }
-            .ask(&found.key.policy)
+        let context = PolicyContext {
+            call,
+            action,
+            state,
+            place: key.place(),
+            core: &key.core,
+            tags: &key.record().tags,
+            request,
+            idle_since: &|| self.idle_since(key),
+        };
+        context.evaluate(&key.regional.policy)
     }
 
-    /// Returns since when nobody has used a key. KMS knows only the uses since its own start.
-    fn idle_since(&self, found: &Found) -> Timestamp {
-        let last_use = self.last_uses.lock().get(found.place()).map(|usage| usage.time);
-        last_use.unwrap_or_else(|| found.key.record.created.max(self.started))
+    /// Returns the time since which a key has been unused. Uses aren't stored, so the result is never
+    /// earlier than the start of this service.
+    fn idle_since(&self, key: &ResolvedKey) -> Timestamp {
+        let last_use = self.last_uses.lock().get(key.place()).map(|usage| usage.time);
+        last_use.unwrap_or_else(|| key.record().created.max(self.started))
     }
 
-    /// Returns the state of a key.
-    pub(crate) fn key_state(&self, state: &State, found: &Found, now: Timestamp) -> KeyState {
-        let store = found.core.store.as_ref().and_then(|id| state.stores.get(id));
-        let delay = self.config.transition_delay_seconds.into();
-        KeyState::of(&found.key.record, &found.core, store.map(|store| store.state), delay, now)
+    pub(crate) fn key_state(&self, state: &State, key: &ResolvedKey, now: Timestamp) -> KeyState {
+        let store = key.core.store.as_ref().and_then(|id| state.stores.get(id));
+        let transition_seconds = self.config.transition_delay_seconds.into();
+        KeyState::derive(key.record(), &key.core, store.map(|store| store.state), transition_seconds, now)
     }
 }
 
-/// Returns the alias in the name of a key, if it has one. The name can be an ARN.
-pub(crate) fn alias_in(name: &str) -> Option<&str> {
-    let resource = if name.starts_with("arn:") { name.splitn(6, ':').last() } else { Some(name) };
-    resource.filter(|resource| resource.starts_with("alias/"))
-}
-
-pub(crate) fn lookup(state: &State, place: &KeyPlace) -> Option<Found> {
-    let key = Arc::clone(state.keys.get(place)?);
+/// Returns the key at `place`, without checking any permission.
+pub(crate) fn lookup_key(state: &State, place: &KeyPlace) -> Option<ResolvedKey> {
+    let regional = Arc::clone(state.keys.get(place)?);
     let core = Arc::clone(state.cores.get(&place.id)?);
-    Some(Found { key, core })
+    Some(ResolvedKey { regional, core })
 }
 
-/// Returns the error for a caller without permission. It's the same if another account's key doesn't exist.
-pub(crate) fn denied(caller: &Caller, action: &str, place: &KeyPlace) -> Exception {
-    let because = match place.account == caller.account {
-        true => format!("no resource-based policy allows the kms:{action} action"),
-        false => "the resource does not exist in this Region, no resource-based policies allow access, or a resource-based \
-                  policy explicitly denies access"
-            .to_owned(),
+fn is_granted(
+    state: &State,
+    caller: &Caller,
+    place: &KeyPlace,
+    action: &str,
+    request: &RequestContext<'_>,
+) -> bool {
+    state.grants_of(place).any(|grant| grant.allows(caller, action, request.encryption_context))
+}
+
+/// Returns the exception for a key that doesn't exist. A caller from another account gets the same exception
+/// as for a missing permission, and so can't learn which keys exist.
+fn missing_key(caller: &Caller, action: &str, place: &KeyPlace) -> Exception {
+    if place.account == caller.account {
+        errors::key_not_found(&place.arn())
+    } else {
+        denied(caller, action, place)
+    }
+}
+
+/// Returns the exception for a caller without permission. For another account's key, the message doesn't
+/// reveal the reason.
+fn denied(caller: &Caller, action: &str, place: &KeyPlace) -> Exception {
+    let reason = if place.account == caller.account {
+        format!("no resource-based policy allows the kms:{action} action")
+    } else {
+        "the resource does not exist in this Region, no resource-based policies allow access, or a \
+         resource-based policy explicitly denies access"
+            .to_owned()
     };
+
     errors::access_denied(format!(
-        "User: {} is not authorized to perform: kms:{action} on resource: {} because {because}",
+        "User: {} is not authorized to perform: kms:{action} on resource: {} because {reason}",
         caller.arn(),
         place.arn()
     ))
 }
 
-/// Returns the error for a caller whom a statement of the policy denies an action. Only the key's own account
-/// learns that.
+/// Returns the exception for an action that a `Deny` statement forbids. Only callers in the key's own account
+/// get this exception.
 fn explicitly_denied(caller: &Caller, action: &str, place: &KeyPlace) -> Exception {
     errors::access_denied(format!(
-        "User: {} is not authorized to perform: kms:{action} on resource: {} with an explicit deny in a resource-based policy",
+        "User: {} is not authorized to perform: kms:{action} on resource: {} with an explicit deny in a \
+         resource-based policy",
         caller.arn(),
         place.arn()
     ))
-}
-
-fn is_granted(state: &State, caller: &Caller, place: &KeyPlace, action: &str, facts: &Facts<'_>) -> bool {
-    let mut grants = state.grants.get(place).into_iter().flat_map(BTreeMap::values);
-    grants.any(|grant| grant.allows(caller, action, facts.context))
 }
 
 #[cfg(test)]

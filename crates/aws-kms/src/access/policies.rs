@@ -1,28 +1,29 @@
-//! Key policies.
+//! The operations on key policies, and the validation of new policies.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::policy::{ConditionKey, Decision, Policy, formatted};
+use strongroom_aws::policy::{Decision, Policy, formatted};
 use strongroom_aws::{Caller, Exception, shown};
 
-use crate::access::Facts;
-use crate::access::conditions::{Circumstances, Meaning};
+use super::RequestContext;
+use super::conditions::{ConditionKeySupport, PolicyContext};
 use crate::call::ApiCall;
+use crate::keys::KeyPageInput;
 use crate::keys::key_state::StateRule;
-use crate::keys::tags::PageOfKey;
-use crate::records::{Core, KeyPlace};
+use crate::records::{KeyCore, KeyPlace};
 use crate::{Kms, errors};
 
 /// The name of every key's only policy.
-const NAME: &str = "default";
-/// The name of the policy that AWS RAM manages, for keys that it shares.
-const RAM: &str = "AWS_RAM";
-/// The greatest length of a policy, in bytes.
-const MAX_POLICY: usize = 32 * 1024;
-/// The greatest number of warnings of each kind about one policy.
+const POLICY_NAME: &str = "default";
+/// The name of the policy that AWS Resource Access Manager (RAM) maintains for the keys that it shares.
+const RAM_POLICY_NAME: &str = "AWS_RAM";
+/// The maximum length of a policy, in bytes.
+const MAX_POLICY_LEN: usize = 32 * 1024;
+/// The maximum number of warnings of each kind that are logged for one policy.
 const MAX_WARNINGS: usize = 10;
+const DEFAULT_PAGE_SIZE: usize = 100;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -47,9 +48,9 @@ impl Kms {
         call: &ApiCall<'_>,
         input: GetPolicyInput,
     ) -> Result<Value, Exception> {
-        let found = self.managed(call, &input.key_id, StateRule::Any)?;
-        check_name(input.policy_name.as_deref())?;
-        Ok(json!({"Policy": formatted(&found.key.record.policy), "PolicyName": NAME}))
+        let key = self.find_by_id(call, &input.key_id, StateRule::Any)?;
+        check_policy_name(input.policy_name.as_deref())?;
+        Ok(json!({"Policy": formatted(&key.record().policy), "PolicyName": POLICY_NAME}))
     }
 
     pub(crate) fn put_key_policy(
@@ -57,104 +58,146 @@ impl Kms {
         call: &ApiCall<'_>,
         input: PutPolicyInput,
     ) -> Result<Value, Exception> {
-        let found = self.managed(call, &input.key_id, StateRule::Any)?;
-        if input.policy_name.as_deref() == Some(RAM) {
+        let key = self.find_by_id(call, &input.key_id, StateRule::Any)?;
+        if input.policy_name.as_deref() == Some(RAM_POLICY_NAME) {
             return Err(errors::validation("The AWS_RAM policy can only be managed by the RAM service"));
         }
-        check_name(input.policy_name.as_deref())?;
-        let is_bypassed = input.bypass_policy_lockout_safety_check;
-        self.check_policy(call.caller, found.place(), &input.policy, is_bypassed)?;
-        self.edit(found.place(), |record| record.policy.clone_from(&input.policy))?;
+        check_policy_name(input.policy_name.as_deref())?;
+
+        let core = self.records.read().clone_core(&key.core.id)?;
+        let bypass_lockout_check = input.bypass_policy_lockout_safety_check;
+        self.check_policy(call.caller, key.place(), &core, &input.policy, bypass_lockout_check)?;
+
+        self.edit_key(key.place(), |record| record.policy.clone_from(&input.policy))?;
         Ok(json!({}))
     }
 
-    pub(crate) fn list_key_policies(&self, call: &ApiCall<'_>, input: PageOfKey) -> Result<Value, Exception> {
-        let found = self.managed(call, &input.key_id, StateRule::Any)?;
-        input.paging.answer(&format!("policies {}", found.arn()), "PolicyNames", 100, |after| {
-            after.is_none().then(|| (NAME.to_owned(), json!(NAME))).into_iter()
+    pub(crate) fn list_key_policies(
+        &self,
+        call: &ApiCall<'_>,
+        input: KeyPageInput,
+    ) -> Result<Value, Exception> {
+        let key = self.find_by_id(call, &input.key_id, StateRule::Any)?;
+
+        let list_id = format!("policies {}", key.arn());
+        input.paging.respond(&list_id, "PolicyNames", DEFAULT_PAGE_SIZE, |after| {
+            // A key has only one policy, so every page after the first is empty.
+            let policy =
+                if after.is_none() { Some((POLICY_NAME.to_owned(), json!(POLICY_NAME))) } else { None };
+            policy.into_iter()
         })
     }
 
-    /// Checks a new policy of a key that exists, or that has replicas.
+    /// Validates a new policy for the key at `place`. Unless `bypass_lockout_check` is set, the policy must
+    /// allow the caller to replace it later.
     pub(crate) fn check_policy(
         &self,
         caller: &Caller,
         place: &KeyPlace,
-        text: &str,
-        is_bypassed: bool,
+        core: &KeyCore,
+        document: &str,
+        bypass_lockout_check: bool,
     ) -> Result<(), Exception> {
-        let core = crate::keys::lifecycle::core_of(&self.records.read(), &place.id)?;
-        self.check_policy_of(caller, place, &core, text, is_bypassed)
-    }
+        let policy = parse_policy(document, place)?;
+        warn_of_ineffective_parts(&policy, place);
 
-    /// Checks the policy of a key. Without the bypass, it must let the caller change it again.
-    pub(crate) fn check_policy_of(
-        &self,
-        caller: &Caller,
-        place: &KeyPlace,
-        core: &Core,
-        text: &str,
-        is_bypassed: bool,
-    ) -> Result<(), Exception> {
-        if text.len() > MAX_POLICY {
-            return Err(errors::limit_exceeded(format!(
-                "A policy has at most {MAX_POLICY} bytes, and this one has {}.",
-                text.len()
-            )));
-        }
-
-        let malformed = |why| errors::malformed_policy(format!("Policy {why}."));
-        let policy = Policy::read(text, &place.region).map_err(malformed)?;
-        policy.require_principals().map_err(malformed)?;
-        if let Some(violation) = policy.invalid_principal(&place.region) {
-            return Err(errors::malformed_policy(format!(
-                "Policy contains a statement with one or more invalid principals. {violation}."
-            )));
-        }
-        check_conditions(&policy)?;
-        warn_of_no_effect(&policy, place);
-        if is_bypassed {
+        if bypass_lockout_check || self.allows_policy_update(&policy, caller, place, core) {
             return Ok(());
         }
-        let (now, no_input) = (self.clock.now(), Value::Null);
-        let again = Circumstances {
-            call: &ApiCall::new(caller, "PutKeyPolicy", &no_input, now),
+        Err(errors::malformed_policy(
+            "The new key policy will not allow you to update the key policy in the future. Allow yourself \
+             kms:PutKeyPolicy, or set BypassPolicyLockoutSafetyCheck.",
+        ))
+    }
+
+    /// Returns whether `policy` would allow the caller a later `PutKeyPolicy`.
+    fn allows_policy_update(
+        &self,
+        policy: &Policy,
+        caller: &Caller,
+        place: &KeyPlace,
+        core: &KeyCore,
+    ) -> bool {
+        let now = self.clock.now();
+        let later_call = PolicyContext {
+            call: &ApiCall::new(caller, "PutKeyPolicy", &Value::Null, now),
             action: "PutKeyPolicy",
             state: &self.records.read(),
             place,
             core,
             tags: &BTreeMap::new(),
-            facts: &Facts::default(),
+            request: &RequestContext::default(),
             idle_since: &|| now,
         };
-        if again.ask(&policy) == Decision::Allowed {
-            return Ok(());
-        }
-        Err(errors::malformed_policy(
-            "The new key policy will not allow you to update the key policy in the future. Allow yourself kms:PutKeyPolicy, or set \
-             BypassPolicyLockoutSafetyCheck.",
-        ))
+        later_call.evaluate(policy) == Decision::Allowed
     }
 }
 
-/// Refuses the conditions that AWS KMS refuses in key policies: on tags and aliases of the key, and those
-/// that hold for requests without the one name that they are about.
+/// Returns the policy of a key that is created without one. It leaves all decisions to the IAM policies of
+/// the key's account.
+pub(crate) fn default_policy(place: &KeyPlace) -> String {
+    let principal = format!("arn:{}:iam::{}:root", place.region.partition(), place.account);
+    let policy = json!({
+        "Version": "2012-10-17",
+        "Id": "key-default-1",
+        "Statement": [{
+            "Sid": "Enable IAM User Permissions",
+            "Effect": "Allow",
+            "Principal": {"AWS": principal},
+            "Action": "kms:*",
+            "Resource": "*",
+        }],
+    });
+    policy.to_string()
+}
+
+/// Parses a new key policy, and rejects it wherever AWS KMS would.
+fn parse_policy(document: &str, place: &KeyPlace) -> Result<Policy, Exception> {
+    if document.len() > MAX_POLICY_LEN {
+        return Err(errors::limit_exceeded(format!(
+            "A policy has at most {MAX_POLICY_LEN} bytes, and this one has {}.",
+            document.len()
+        )));
+    }
+
+    let malformed = |problem| errors::malformed_policy(format!("Policy {problem}."));
+    let policy = Policy::read(document, &place.region).map_err(malformed)?;
+    policy.require_principals().map_err(malformed)?;
+
+    if let Some(violation) = policy.invalid_principal(&place.region) {
+        return Err(errors::malformed_policy(format!(
+            "Policy contains a statement with one or more invalid principals. {violation}."
+        )));
+    }
+    check_conditions(&policy)?;
+    Ok(policy)
+}
+
+/// Rejects the conditions that AWS KMS doesn't allow in key policies: conditions on the key's own tags and
+/// aliases, and `ForAllValues` with a single-valued condition key, which also matches requests that don't
+/// have that key.
 fn check_conditions(policy: &Policy) -> Result<(), Exception> {
     for key in policy.condition_keys() {
         let name = key.name.to_ascii_lowercase();
-        let is_about = |prefix: &str| name.starts_with(prefix);
-        if is_about("aws:resourcetag/") || is_about("kms:resourcetag/") || name == "kms:resourcealiases" {
+
+        let is_iam_only = name.starts_with("aws:resourcetag/")
+            || name.starts_with("kms:resourcetag/")
+            || name == "kms:resourcealiases";
+        if is_iam_only {
             return Err(errors::malformed_policy(format!(
-                "These condition keys are not permitted in a key policy: {}. Remove the condition from the statement {}: only IAM policies can \
-                 have it.",
+                "These condition keys are not permitted in a key policy: {}. Remove the condition from the \
+                 statement {}: only IAM policies can have it.",
                 shown(key.name).trim_matches('"'),
                 shown(key.statement)
             )));
         }
-        if key.is_for_all && (is_about("kms:encryptioncontext:") || is_about("aws:requesttag/")) {
+
+        let is_single_valued =
+            name.starts_with("kms:encryptioncontext:") || name.starts_with("aws:requesttag/");
+        if key.is_for_all && is_single_valued {
             return Err(errors::malformed_policy(format!(
-                "OverlyPermissiveCondition: ForAllValues with the single-valued condition key {} in the statement {} also holds for \
-                 requests without it. To fix, remove ForAllValues.",
+                "OverlyPermissiveCondition: ForAllValues with the single-valued condition key {} in the \
+                 statement {} also holds for requests without it. To fix, remove ForAllValues.",
                 shown(key.name),
                 shown(key.statement)
             )));
@@ -163,8 +206,9 @@ fn check_conditions(policy: &Policy) -> Result<(), Exception> {
     Ok(())
 }
 
-/// Warns of the parts of a policy that AWS accepts, too, but that have no effect.
-fn warn_of_no_effect(policy: &Policy, place: &KeyPlace) {
+/// Logs warnings for the statements and condition keys that have no effect. They aren't errors, because AWS
+/// accepts them too.
+fn warn_of_ineffective_parts(policy: &Policy, place: &KeyPlace) {
     let arn = place.arn();
     for statement in policy.without_effect().take(MAX_WARNINGS) {
         tracing::warn!(
@@ -172,26 +216,31 @@ fn warn_of_no_effect(policy: &Policy, place: &KeyPlace) {
             shown(statement)
         );
     }
-    let violation = |key: ConditionKey<'_>| match Meaning::of(key.name) {
-        Meaning::Known => None,
-        Meaning::OfServices => Some("only AWS services make calls with it, and they don't call this daemon"),
-        Meaning::Unknown => Some("AWS KMS has no such condition key"),
-    };
-    let violations = policy.condition_keys().filter_map(|key| Some((key, violation(key)?)));
-    for (key, violation) in violations.take(MAX_WARNINGS) {
+
+    let unset_keys = policy.condition_keys().filter_map(|key| Some((key, reason_never_set(key.name)?)));
+    for (key, reason) in unset_keys.take(MAX_WARNINGS) {
         tracing::warn!(
-            "the condition key {} in the statement {} of the policy of {arn} is never set: {violation}",
+            "the condition key {} in the statement {} of the policy of {arn} is never set: {reason}",
             shown(key.name),
             shown(key.statement)
         );
     }
 }
 
-fn check_name(name: Option<&str>) -> Result<(), Exception> {
-    match name {
-        None | Some(NAME) => Ok(()),
-        Some(_) => {
-            Err(errors::not_found("No such policy exists: every key has one, and its name is default."))
+/// Returns why no request ever has a condition key, or `None` if requests can have it.
+fn reason_never_set(condition_key: &str) -> Option<&'static str> {
+    match ConditionKeySupport::for_name(condition_key) {
+        ConditionKeySupport::Supported => None,
+        ConditionKeySupport::ServicesOnly => {
+            Some("only AWS services make calls with it, and they don't call this daemon")
         }
+        ConditionKeySupport::Unknown => Some("AWS KMS has no such condition key"),
     }
+}
+
+fn check_policy_name(name: Option<&str>) -> Result<(), Exception> {
+    if name.is_none_or(|name| name == POLICY_NAME) {
+        return Ok(());
+    }
+    Err(errors::not_found("No such policy exists: every key has one, and its name is default."))
 }

@@ -1,23 +1,21 @@
-//! `DeriveSharedSecret`, `Encapsulate`, `Decapsulate` and `GetPublicKey`.
+//! The operations that establish a shared secret: `DeriveSharedSecret` with ECDH, and `Encapsulate` and
+//! `Decapsulate` with ML-KEM.
 
 use rsa::pkcs8::der::{Decode, Encode};
 use rsa::pkcs8::spki::SubjectPublicKeyInfoRef;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::Exception;
+use strongroom_aws::hsm::{Hsm, KeyName};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, KeyType, Mechanism, MechanismType, ObjectClass, Params,
-    Result as HsmResult,
+    Result as HsmResult, ReturnCode,
 };
 use strongroom_wire::Request;
 
-use crate::access::identifiers::Names;
-use crate::access::{Facts, Found};
+use super::recipient::{Recipient, add_secret};
 use crate::call::ApiCall;
-use crate::crypto::encryption::current;
-use crate::crypto::recipient::{Recipient, add_secret};
-use crate::keys::key_state::StateRule;
-use crate::keys::lifecycle::OneKey;
+use crate::clusters::hsm_exception;
 use crate::keys::specs::{KeySpec, KeyUsage};
 use crate::values::{Bytes, base64};
 use crate::{Kms, errors};
@@ -31,12 +29,13 @@ pub(crate) struct DeriveInput {
     recipient: Option<Recipient>,
 }
 
+/// The input of `Encapsulate` and `Decapsulate`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct EncapsulationInput {
     key_id: String,
     encapsulation_algorithm: String,
-    /// Only in requests to decapsulate.
+    /// The ciphertext for `Decapsulate`. It's empty for `Encapsulate`.
     #[serde(default)]
     shared_secret_ciphertext_blob: Bytes,
 }
@@ -48,25 +47,22 @@ impl Kms {
         input: DeriveInput,
     ) -> Result<Value, Exception> {
         let algorithm = &input.key_agreement_algorithm;
-        let found = self.using(call, &input.key_id, KeyUsage::KeyAgreement, algorithm)?;
-        let public = point(&input.public_key.0, found.core.spec)?;
-        let key = self.key_name(&found, current(&found)?);
-        let params = Params::Ecdh { kdf: None, shared: Blob::new(), public };
-        let mechanism = Mechanism { kind: MechanismType::ECDH1_DERIVE, params };
-        let make = |base| Request::Derive { mechanism: mechanism.clone(), base, template: secret() };
-        let hsm = self.hsm_of(&found)?;
-        let derived =
-            hsm.with_key(&key, make).and_then(|response| hsm.take(&response.into_object()?, A::VALUE));
-        let derived = derived.map_err(|error| match error.code {
-            strongroom_model::ReturnCode::MECHANISM_PARAM_INVALID => {
+        let key = self.find_for_usage(call, &input.key_id, KeyUsage::KeyAgreement, algorithm)?;
+        let peer_point = parse_ec_point(&input.public_key.0, key.core.spec)?;
+
+        let name = key.current_material_name()?;
+        let hsm = self.hsm_for(&key.core)?;
+        let secret = ecdh(&hsm, &name, peer_point).map_err(|error| match error.code {
+            ReturnCode::MECHANISM_PARAM_INVALID => {
                 errors::validation("PublicKey isn't a point of the key's curve.")
             }
-            _ => self.failed(&found, error),
+            _ => hsm_exception(&key, error),
         })?;
-        let mut answer =
-            json!({"KeyId": found.arn(), "KeyAgreementAlgorithm": algorithm, "KeyOrigin": found.core.origin});
-        add_secret(&mut answer, "SharedSecret", &derived, input.recipient.as_ref())?;
-        Ok(answer)
+
+        let mut response =
+            json!({"KeyId": key.arn(), "KeyAgreementAlgorithm": algorithm, "KeyOrigin": key.core.origin});
+        add_secret(&mut response, "SharedSecret", &secret, input.recipient.as_ref())?;
+        Ok(response)
     }
 
     pub(crate) fn encapsulate(
@@ -74,21 +70,19 @@ impl Kms {
         call: &ApiCall<'_>,
         input: EncapsulationInput,
     ) -> Result<Value, Exception> {
-        let found = self.encapsulating(call, &input)?;
-        let key = self.key_name(&found, current(&found)?).as_class(ObjectClass::PublicKey);
-        let mechanism = Mechanism::plain(MechanismType::ML_KEM);
-        let make = |public| Request::Encapsulate { mechanism: mechanism.clone(), public, template: secret() };
-        let hsm = self.hsm_of(&found)?;
-        let answer: HsmResult<_> = hsm.with_key(&key, make).and_then(|response| {
-            let (object, ciphertext) = response.into_encapsulated()?;
-            Ok((hsm.take(&object, A::VALUE)?, ciphertext))
-        });
-        let (shared, ciphertext) = answer.map_err(|error| self.failed(&found, error))?;
+        let algorithm = &input.encapsulation_algorithm;
+        let key = self.find_for_usage(call, &input.key_id, KeyUsage::EncapsulateDecapsulate, algorithm)?;
+
+        let name = key.current_material_name()?.as_class(ObjectClass::PublicKey);
+        let hsm = self.hsm_for(&key.core)?;
+        let (secret, ciphertext) =
+            ml_kem_encapsulate(&hsm, &name).map_err(|error| hsm_exception(&key, error))?;
+
         Ok(json!({
-            "KeyId": found.arn(),
-            "SharedSecret": base64(&shared),
+            "KeyId": key.arn(),
+            "SharedSecret": base64(&secret),
             "SharedSecretCiphertextBlob": base64(&ciphertext),
-            "EncapsulationAlgorithm": input.encapsulation_algorithm,
+            "EncapsulationAlgorithm": algorithm,
         }))
     }
 
@@ -97,75 +91,57 @@ impl Kms {
         call: &ApiCall<'_>,
         input: EncapsulationInput,
     ) -> Result<Value, Exception> {
-        let found = self.encapsulating(call, &input)?;
+        let algorithm = &input.encapsulation_algorithm;
+        let key = self.find_for_usage(call, &input.key_id, KeyUsage::EncapsulateDecapsulate, algorithm)?;
         let ciphertext = &input.shared_secret_ciphertext_blob.0;
-        let wanted = match found.core.spec {
-            KeySpec::MlKem512 => 768,
-            KeySpec::MlKem768 => 1088,
-            _ => 1568,
-        };
-        if ciphertext.len() != wanted {
-            return Err(errors::invalid_ciphertext(format!(
-                "A ciphertext for key spec {} has {wanted} bytes, and this one has {}.",
-                found.core.spec,
-                ciphertext.len()
-            )));
-        }
-        let key = self.key_name(&found, current(&found)?);
-        let mechanism = Mechanism::plain(MechanismType::ML_KEM);
-        let make = |private| Request::Decapsulate {
-            mechanism: mechanism.clone(),
-            private,
-            ciphertext: ciphertext.clone(),
-            template: secret(),
-        };
-        let hsm = self.hsm_of(&found)?;
-        let shared =
-            hsm.with_key(&key, make).and_then(|response| hsm.take(&response.into_object()?, A::VALUE));
-        Ok(json!({
-            "KeyId": found.arn(),
-            "SharedSecret": base64(&shared.map_err(|error| self.failed(&found, error))?),
-            "EncapsulationAlgorithm": input.encapsulation_algorithm,
-        }))
-    }
+        check_ml_kem_ciphertext_len(key.core.spec, ciphertext.len())?;
 
-    fn encapsulating(&self, call: &ApiCall<'_>, input: &EncapsulationInput) -> Result<Found, Exception> {
-        let usage = KeyUsage::EncapsulateDecapsulate;
-        self.using(call, &input.key_id, usage, &input.encapsulation_algorithm)
-    }
+        let name = key.current_material_name()?;
+        let hsm = self.hsm_for(&key.core)?;
+        let secret =
+            ml_kem_decapsulate(&hsm, &name, ciphertext).map_err(|error| hsm_exception(&key, error))?;
 
-    pub(crate) fn get_public_key(&self, call: &ApiCall<'_>, input: OneKey) -> Result<Value, Exception> {
-        let facts = Facts::default();
-        let rule = StateRule::PublicKey;
-        let found = self.find(call, &input.key_id, Names::KeysAndAliases, call.operation, rule, &facts)?;
-        let core = &found.core;
-        if !core.spec.is_asymmetric() {
-            return Err(errors::unsupported(format!(
-                "{} has the key spec {}, and such keys have no public key.",
-                found.arn(),
-                core.spec
-            )));
-        }
-        let (name, algorithms) = core.spec.algorithms(core.usage);
-        Ok(json!({
-            "KeyId": found.arn(),
-            "PublicKey": base64(&self.public_key(&found)?),
-            "CustomerMasterKeySpec": core.spec,
-            "KeySpec": core.spec,
-            "KeyUsage": core.usage,
-            name: algorithms,
-        }))
-    }
-
-    /// Returns the public key, as SubjectPublicKeyInfo in DER.
-    pub(crate) fn public_key(&self, found: &Found) -> Result<Blob, Exception> {
-        let (hsm, key) = (self.hsm_of(found)?, self.key_name(found, current(found)?));
-        hsm.public_key(&key).map_err(|error| self.failed(found, error))
+        Ok(json!({"KeyId": key.arn(), "SharedSecret": base64(&secret), "EncapsulationAlgorithm": algorithm}))
     }
 }
 
-/// Returns the template of a shared secret, which leaves the cluster and is deleted there.
-fn secret() -> Attributes {
+/// Returns the raw ECDH secret of a private key in the cluster and the peer's public point.
+fn ecdh(hsm: &Hsm, private_key: &KeyName, peer_point: Blob) -> HsmResult<Blob> {
+    let params = Params::Ecdh { kdf: None, shared: Blob::new(), public: peer_point };
+    let mechanism = Mechanism { kind: MechanismType::ECDH1_DERIVE, params };
+
+    let response = hsm.with_key(private_key, |base| Request::Derive {
+        mechanism: mechanism.clone(),
+        base,
+        template: shared_secret_template(),
+    })?;
+    hsm.take(&response.into_object()?, A::VALUE)
+}
+
+/// Returns a new shared secret, and the ciphertext that encapsulates it.
+fn ml_kem_encapsulate(hsm: &Hsm, public_key: &KeyName) -> HsmResult<(Blob, Blob)> {
+    let response = hsm.with_key(public_key, |public| Request::Encapsulate {
+        mechanism: Mechanism::plain(MechanismType::ML_KEM),
+        public,
+        template: shared_secret_template(),
+    })?;
+
+    let (secret, ciphertext) = response.into_encapsulated()?;
+    Ok((hsm.take(&secret, A::VALUE)?, ciphertext))
+}
+
+fn ml_kem_decapsulate(hsm: &Hsm, private_key: &KeyName, ciphertext: &Blob) -> HsmResult<Blob> {
+    let response = hsm.with_key(private_key, |private| Request::Decapsulate {
+        mechanism: Mechanism::plain(MechanismType::ML_KEM),
+        private,
+        ciphertext: ciphertext.clone(),
+        template: shared_secret_template(),
+    })?;
+    hsm.take(&response.into_object()?, A::VALUE)
+}
+
+/// Returns the template for a shared secret: an extractable session key, which KMS reads and then deletes.
+fn shared_secret_template() -> Attributes {
     Attributes::new()
         .with(A::CLASS, ObjectClass::SecretKey.to_ck())
         .with(A::KEY_TYPE, KeyType::GenericSecret.to_ck())
@@ -174,14 +150,32 @@ fn secret() -> Attributes {
         .with(A::EXTRACTABLE, true)
 }
 
-/// Returns the point in a public key of a key's curve.
-fn point(public_key: &[u8], spec: KeySpec) -> Result<Blob, Exception> {
-    let unreadable =
-        || errors::validation("PublicKey must be a SubjectPublicKeyInfo in DER, as GetPublicKey returns it.");
-    let info = SubjectPublicKeyInfoRef::from_der(public_key).map_err(|_| unreadable())?;
+fn check_ml_kem_ciphertext_len(spec: KeySpec, len: usize) -> Result<(), Exception> {
+    let expected_len = match spec {
+        KeySpec::MlKem512 => 768,
+        KeySpec::MlKem768 => 1088,
+        _ => 1568,
+    };
+    if len == expected_len {
+        return Ok(());
+    }
+
+    Err(errors::invalid_ciphertext(format!(
+        "A ciphertext for key spec {spec} has {expected_len} bytes, and this one has {len}."
+    )))
+}
+
+/// Extracts the point from the peer's SubjectPublicKeyInfo, which must name the curve of `spec`.
+fn parse_ec_point(public_key_info: &[u8], spec: KeySpec) -> Result<Blob, Exception> {
+    let info = SubjectPublicKeyInfoRef::from_der(public_key_info).map_err(|_| malformed_public_key())?;
+
     let curve = info.algorithm.parameters.and_then(|curve| curve.to_der().ok());
     if curve.as_deref() != Some(spec.curve()) {
         return Err(errors::validation(format!("PublicKey must be a key on the same curve, {spec}.")));
     }
-    info.subject_public_key.as_bytes().map(Blob::from).ok_or_else(unreadable)
+    info.subject_public_key.as_bytes().map(Blob::from).ok_or_else(malformed_public_key)
+}
+
+fn malformed_public_key() -> Exception {
+    errors::validation("PublicKey must be a SubjectPublicKeyInfo in DER, as GetPublicKey returns it.")
 }

@@ -1,131 +1,148 @@
-//! The formats of ciphertexts of symmetric keys.
+//! The two formats of ciphertexts from symmetric keys.
 //!
-//! Both have the ID of the key material, and the output of the cluster's AES-256-GCM: IV (12 bytes),
-//! encrypted data, and tag (16 bytes). The additional data is authenticated, and isn't in the ciphertext: the
-//! format, the material's ID, the key's ID, and the encryption context.
+//! Both formats contain the ID of the key material, and the output of the cluster's AES-256-GCM: the IV (12
+//! bytes), the encrypted data, and the tag (16 bytes). The additional authenticated data isn't part of the
+//! ciphertext. It consists of the format, the material's ID, the key's ID, and the encryption context.
 //!
-//! [`Format::Cms`] has the length and the outline of AWS's ciphertexts, on which programs rely:
+//! [`Format::Cms`] has the same length and outer structure as AWS's ciphertexts, because programs rely on
+//! both:
 //!
 //! | bytes | content |
 //! |---|---|
-//! | 5 | `01 02`, the [`Content`], `00 78` |
+//! | 5 | `01 02`, the [`ContentKind`], `00 78` |
 //! | 32 | the material's ID |
-//! | 17 | `01`, and filler |
+//! | 17 | `01`, and padding |
 //! | 4 | the length of the rest |
-//! | | EncryptedData (RFC 5652 section 8) with the IV, 11 bytes of filler, the data and the tag |
+//! | | EncryptedData (RFC 5652 section 8) with the IV, 11 bytes of padding, the data and the tag |
 //!
-//! The filler is a digest of the IV. The reader accepts only the bytes that [`write()`] gives, so a change of
-//! any bit is noticed.
+//! The padding is a digest of the IV. The parser accepts only the exact bytes that [`encode`] produces, so a
+//! change to any bit is detected.
 
 use der::asn1::AnyRef;
-use der::{Decode, Encode, Reader, SliceReader, Tag, TagNumber};
+use der::{Decode, Reader, SliceReader};
 use sha2::{Digest, Sha256};
 use strongroom_model::{hex, parse_hex};
 
-use crate::access::Context;
+use super::asn1::{ID_DATA, explicit, implicit_octets, octet_string, sequence};
+use crate::access::EncryptionContext;
 use crate::call::ApiCall;
 
+/// The length of a key material ID in a ciphertext, in bytes.
 const ID_LEN: usize = 32;
 const IV_LEN: usize = 12;
-const HEADER_FILLER_LEN: usize = 16;
-const CONTENT_FILLER_LEN: usize = 11;
-/// The number of bytes between the material's ID and the DER.
-const HEADER_REST_LEN: usize = 1 + HEADER_FILLER_LEN + 4;
+const HEADER_PADDING_LEN: usize = 16;
+const CONTENT_PADDING_LEN: usize = 11;
+/// The number of bytes between the material's ID and the DER: `01`, the padding, and the length field.
+const HEADER_TAIL_LEN: usize = 1 + HEADER_PADDING_LEN + 4;
 
-/// The constant elements of the DER: three object identifiers, the version, and the length of GCM's tag.
-const ENCRYPTED_DATA: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x06";
-const DATA: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01";
-const AES_256_GCM: &[u8] = b"\x06\x09\x60\x86\x48\x01\x65\x03\x04\x01\x2e";
-const VERSION: &[u8] = &[2, 1, 0];
-const TAG_LEN: &[u8] = &[2, 1, 16];
+// The constant elements of the EncryptedData, in DER: two object identifiers, the version, and the length of
+// GCM's tag.
+const ID_ENCRYPTED_DATA: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x06";
+const ID_AES256_GCM: &[u8] = b"\x06\x09\x60\x86\x48\x01\x65\x03\x04\x01\x2e";
+const VERSION_0: &[u8] = &[2, 1, 0];
+const GCM_TAG_LEN: &[u8] = &[2, 1, 16];
 
-/// The parts of a ciphertext.
+/// A parsed ciphertext of a symmetric key.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Ciphertext {
     pub(crate) format: Format,
-    /// The id of the key material, in hexadecimal.
-    pub(crate) material: String,
-    /// The cluster's output.
+    /// The ID of the key material that encrypted the data, in hexadecimal.
+    pub(crate) material_id: String,
+    /// The output of the cluster's AES-GCM, or of the proxy for a key in an external key store.
     pub(crate) sealed: Vec<u8>,
 }
 
-/// The format of a ciphertext.
+/// The layout of a ciphertext.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
-    /// The byte 1, the material's ID, and the cluster's output. Released versions wrote it.
+    /// The byte `01`, the material's ID, and the cluster's output. Earlier releases wrote this format, so it
+    /// must stay readable.
     Compact,
-    Cms(Content),
+    /// The format of new ciphertexts, which imitates AWS's.
+    Cms(ContentKind),
 }
 
-/// What a ciphertext has, as AWS's third byte tells.
+/// The kind of data in a ciphertext, which AWS encodes in the third byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Content {
+pub(crate) enum ContentKind {
+    /// A data key that was requested with `NumberOfBytes`.
     DataKeyOfLength = 1,
+    /// Data from `Encrypt` or `ReEncrypt`.
     Plaintext = 2,
+    /// A data key or the private key of a data key pair that was requested with a key spec.
     DataKeyOfSpec = 3,
 }
 
 impl Ciphertext {
-    /// Splits a ciphertext. Returns `None` if it has another format, such as that of an RSA key.
-    pub(crate) fn read(blob: &[u8]) -> Option<Self> {
-        Self::read_cms(blob).or_else(|| Self::read_compact(blob))
+    /// Parses a ciphertext. Returns `None` if it has neither format, like the ciphertext of an RSA key.
+    pub(crate) fn parse(blob: &[u8]) -> Option<Self> {
+        Self::parse_cms(blob).or_else(|| Self::parse_compact(blob))
     }
 
-    /// Returns whether it begins as [`Format::Cms`], but isn't valid as such. One in a billion IDs of key
-    /// material makes compact ciphertexts begin so, too.
-    pub(crate) fn may_be_damaged_cms(&self) -> bool {
+    /// Returns whether the ciphertext starts like [`Format::Cms`] but parsed only as [`Format::Compact`].
+    ///
+    /// Such a ciphertext is almost certainly corrupt. However, one in a billion material IDs makes a valid
+    /// compact ciphertext start the same way.
+    pub(crate) fn may_be_corrupt_cms(&self) -> bool {
+        // The compact format shares the prefix's first byte, and reads the rest as the start of the ID.
         self.format == Format::Compact
-            && Content::ALL.iter().any(|content| self.material.starts_with(&hex(&content.prefix()[1..])))
+            && ContentKind::ALL.iter().any(|kind| self.material_id.starts_with(&hex(&kind.prefix()[1..])))
     }
 
-    fn read_cms(blob: &[u8]) -> Option<Self> {
-        let (content, rest) = Content::ALL
-            .into_iter()
-            .find_map(|content| Some((content, blob.strip_prefix(&content.prefix())?)))?;
-        let (material, rest) = rest.split_at_checked(ID_LEN)?;
-        let material = hex(material);
+    fn parse_cms(blob: &[u8]) -> Option<Self> {
+        let (kind, rest) =
+            ContentKind::ALL.into_iter().find_map(|kind| Some((kind, blob.strip_prefix(&kind.prefix())?)))?;
+        let (material_id, rest) = rest.split_at_checked(ID_LEN)?;
+        let material_id = hex(material_id);
 
-        let info = descend(rest.get(HEADER_REST_LEN..)?, &[0, 1, 0, 1])?;
-        let iv = descend(info, &[1, 1, 0])?;
-        let sealed = [iv, descend(info, &[2])?.get(CONTENT_FILLER_LEN..)?].concat();
+        // The path leads through ContentInfo, its `content` and EncryptedData to the EncryptedContentInfo.
+        let content_info = nested_content(rest.get(HEADER_TAIL_LEN..)?, &[0, 1, 0, 1])?;
+        let iv = nested_content(content_info, &[1, 1, 0])?;
+        let encrypted = nested_content(content_info, &[2])?.get(CONTENT_PADDING_LEN..)?;
+        let sealed = [iv, encrypted].concat();
 
-        (write(content, &material, &sealed) == blob).then_some(Self {
-            format: Format::Cms(content),
-            material,
-            sealed,
-        })
+        // Encoding the parts again verifies every byte that the parser skipped.
+        if encode(kind, &material_id, &sealed) != blob {
+            return None;
+        }
+        Some(Self { format: Format::Cms(kind), material_id, sealed })
     }
 
-    fn read_compact(blob: &[u8]) -> Option<Self> {
-        let (material, sealed) = blob.strip_prefix(&[1])?.split_at_checked(ID_LEN)?;
-        Some(Self { format: Format::Compact, material: hex(material), sealed: sealed.to_vec() })
+    fn parse_compact(blob: &[u8]) -> Option<Self> {
+        let (material_id, sealed) = blob.strip_prefix(&[1])?.split_at_checked(ID_LEN)?;
+        Some(Self { format: Format::Compact, material_id: hex(material_id), sealed: sealed.to_vec() })
     }
 }
 
 impl Format {
-    /// Returns the additional data for the cluster. Each text follows its length, so that no two contexts
-    /// have the same bytes.
-    pub(crate) fn additional_data(self, material: &str, key_id: &str, context: &Context) -> Vec<u8> {
+    /// Returns the additional authenticated data for AES-GCM. Each string is prefixed with its length, so
+    /// that different encryption contexts never have the same encoding.
+    pub(crate) fn additional_data(
+        self,
+        material_id: &str,
+        key_id: &str,
+        context: &EncryptionContext,
+    ) -> Vec<u8> {
         let mut data = match self {
             Self::Compact => vec![1],
-            Self::Cms(content) => vec![2, content as u8],
+            Self::Cms(kind) => vec![2, kind as u8],
         };
-        data.extend(parse_hex(material).unwrap_or_default());
+        data.extend(parse_hex(material_id).unwrap_or_default());
 
-        let pairs = context.iter().flat_map(|(key, value)| [key.as_str(), value]);
-        for text in std::iter::once(key_id).chain(pairs) {
-            data.extend(length(text.as_bytes()));
-            data.extend(text.as_bytes());
+        let context_strings = context.iter().flat_map(|(key, value)| [key.as_str(), value]);
+        for string in std::iter::once(key_id).chain(context_strings) {
+            data.extend(length_prefix(string.as_bytes()));
+            data.extend(string.as_bytes());
         }
         data
     }
 }
 
-impl Content {
+impl ContentKind {
     const ALL: [Self; 3] = [Self::DataKeyOfLength, Self::Plaintext, Self::DataKeyOfSpec];
 
-    /// Returns what a call encrypts.
-    pub(crate) fn of(call: &ApiCall<'_>) -> Self {
+    /// Returns the kind of data that a call encrypts.
+    pub(crate) fn for_call(call: &ApiCall<'_>) -> Self {
         if !call.operation.starts_with("GenerateDataKey") {
             return Self::Plaintext;
         }
@@ -137,41 +154,40 @@ impl Content {
     }
 }
 
-/// Returns a ciphertext. The output of an XKS proxy begins with other bytes than an IV, which take its place.
-pub(crate) fn write(content: Content, material: &str, sealed: &[u8]) -> Vec<u8> {
+/// Encodes a ciphertext in [`Format::Cms`].
+///
+/// The first 12 bytes of `sealed` go into the field for the IV. For a key in an external key store, those
+/// bytes aren't an IV, but they are stored and restored in the same way.
+pub(crate) fn encode(kind: ContentKind, material_id: &str, sealed: &[u8]) -> Vec<u8> {
     let (iv, encrypted) = sealed.split_at(IV_LEN.min(sealed.len()));
-    let filler = Sha256::digest(iv);
-    let (header_filler, content_filler) = filler.split_at(HEADER_FILLER_LEN);
+    let padding = Sha256::digest(iv);
+    let (header_padding, content_padding) = padding.split_at(HEADER_PADDING_LEN);
 
-    let sequence = |parts: &[&[u8]]| element(Tag::Sequence, parts);
-    let first_field = |constructed| Tag::ContextSpecific { constructed, number: TagNumber(0) };
-    let algorithm = sequence(&[AES_256_GCM, &sequence(&[&element(Tag::OctetString, &[iv]), TAG_LEN])]);
-    let encrypted = element(first_field(false), &[&content_filler[..CONTENT_FILLER_LEN], encrypted]);
-    let data = sequence(&[VERSION, &sequence(&[DATA, &algorithm, &encrypted])]);
-    let der = sequence(&[ENCRYPTED_DATA, &element(first_field(true), &[&data])]);
+    let gcm_params = sequence(&[&octet_string(iv), GCM_TAG_LEN]);
+    let algorithm = sequence(&[ID_AES256_GCM, &gcm_params]);
+    let content = implicit_octets(0, &[&content_padding[..CONTENT_PADDING_LEN], encrypted]);
+    let encrypted_data = sequence(&[VERSION_0, &sequence(&[ID_DATA, &algorithm, &content])]);
+    let der = sequence(&[ID_ENCRYPTED_DATA, &explicit(0, &encrypted_data)]);
 
-    let material = parse_hex(material).unwrap_or_default();
-    [&content.prefix()[..], &material, &[1], header_filler, &length(&der), &der].concat()
+    let material_id = parse_hex(material_id).unwrap_or_default();
+    [&kind.prefix()[..], &material_id, &[1], header_padding, &length_prefix(&der), &der].concat()
 }
 
-fn element(tag: Tag, parts: &[&[u8]]) -> Vec<u8> {
-    AnyRef::new(tag, &parts.concat())
-        .and_then(|element| element.to_der())
-        .expect("requests are shorter than DER's limit")
-}
-
-/// Returns the content of a nested element. `path` has its position on each level, from 0.
-fn descend<'a>(der: &'a [u8], path: &[usize]) -> Option<&'a [u8]> {
-    path.iter().try_fold(der, |elements, position| {
-        let mut reader = SliceReader::new(elements).ok()?;
-        for _ in 0..*position {
+/// Returns the content of a nested DER element. `path` has the element's zero-based index at each level.
+fn nested_content<'a>(der: &'a [u8], path: &[usize]) -> Option<&'a [u8]> {
+    let mut content = der;
+    for &index in path {
+        let mut reader = SliceReader::new(content).ok()?;
+        for _ in 0..index {
             reader.tlv_bytes().ok()?;
         }
-        Some(AnyRef::decode(&mut reader).ok()?.value())
-    })
+        content = AnyRef::decode(&mut reader).ok()?.value();
+    }
+    Some(content)
 }
 
-fn length(bytes: &[u8]) -> [u8; 4] {
+/// Returns the length of `bytes` as a big-endian 32-bit number.
+fn length_prefix(bytes: &[u8]) -> [u8; 4] {
     u32::try_from(bytes.len()).unwrap_or(u32::MAX).to_be_bytes()
 }
 
@@ -185,14 +201,14 @@ mod tests {
     #[test]
     fn ciphertexts_have_the_lengths_of_aws() {
         for (plaintext, ciphertext) in [(7, 159), (20, 172), (32, 184), (108, 265), (512, 674)] {
-            let material = "0123456789abcdef".repeat(4);
+            let material_id = "0123456789abcdef".repeat(4);
             let sealed = vec![7; plaintext + IV_AND_TAG];
-            let blob = write(Content::Plaintext, &material, &sealed);
+            let blob = encode(ContentKind::Plaintext, &material_id, &sealed);
 
             assert_eq!(blob.len(), ciphertext);
             assert_eq!(
-                Ciphertext::read(&blob),
-                Some(Ciphertext { format: Format::Cms(Content::Plaintext), material, sealed })
+                Ciphertext::parse(&blob),
+                Some(Ciphertext { format: Format::Cms(ContentKind::Plaintext), material_id, sealed })
             );
         }
     }
@@ -200,10 +216,10 @@ mod tests {
     #[test]
     fn each_changed_bit_changes_what_is_authenticated() {
         let authenticated = |blob: &[u8]| {
-            let Ciphertext { format, material, sealed } = Ciphertext::read(blob)?;
-            Some((format.additional_data(&material, "key", &Context::new()), sealed))
+            let Ciphertext { format, material_id, sealed } = Ciphertext::parse(blob)?;
+            Some((format.additional_data(&material_id, "key", &EncryptionContext::new()), sealed))
         };
-        let blob = write(Content::DataKeyOfSpec, &"ab".repeat(ID_LEN), &[7; 32 + IV_AND_TAG]);
+        let blob = encode(ContentKind::DataKeyOfSpec, &"ab".repeat(ID_LEN), &[7; 32 + IV_AND_TAG]);
 
         for bit in 0..8 * blob.len() {
             let mut changed = blob.clone();
@@ -215,15 +231,15 @@ mod tests {
 
     #[test]
     fn compact_ciphertext_is_read_even_if_it_begins_as_cms() {
-        let material = "02030078".repeat(8);
-        let blob = [&[1], &parse_hex(&material).unwrap()[..], &[7; 151]].concat();
+        let material_id = "02030078".repeat(8);
+        let blob = [&[1], &parse_hex(&material_id).unwrap()[..], &[7; 151]].concat();
 
         assert_eq!(
-            Ciphertext::read(&blob),
-            Some(Ciphertext { format: Format::Compact, material, sealed: vec![7; 151] })
+            Ciphertext::parse(&blob),
+            Some(Ciphertext { format: Format::Compact, material_id, sealed: vec![7; 151] })
         );
-        assert_eq!(Ciphertext::read(&blob[..ID_LEN]), None);
-        assert_eq!(Ciphertext::read(&[2; 100]), None);
+        assert_eq!(Ciphertext::parse(&blob[..ID_LEN]), None);
+        assert_eq!(Ciphertext::parse(&[2; 100]), None);
     }
 
     #[test]

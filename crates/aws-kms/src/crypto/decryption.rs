@@ -1,139 +1,183 @@
-//! Finds the key that encrypted a ciphertext, and decrypts.
+//! The steps that `Decrypt` and `ReEncrypt` share: finding the key of a ciphertext, and decrypting with it.
 
 use strongroom_aws::Exception;
 use strongroom_model::{Blob, Error, ObjectClass, ReturnCode};
 
-use super::encryption::{SYMMETRIC, check_context, check_use, current, facts};
-use crate::access::identifiers::{Names, key_of, resolve};
-use crate::access::{Context, Facts, Found, alias_in};
+use super::check_usage;
+use super::ciphertext::{Ciphertext, Format};
+use super::encryption::check_encryption_context;
+use crate::access::identifiers::{KeyIdForms, alias_in, key_of_ciphertext, resolve};
+use crate::access::{EncryptionContext, RequestContext, ResolvedKey};
 use crate::call::ApiCall;
-use crate::crypto::ciphertext::{Ciphertext, Format};
+use crate::clusters::hsm_exception;
 use crate::keys::key_state::StateRule;
-use crate::keys::specs::{KeyUsage, oaep};
+use crate::keys::specs::{KeyUsage, SYMMETRIC, oaep_mechanism};
 use crate::records::{KeyPlace, Material};
 use crate::state::State;
 use crate::values::Bytes;
 use crate::xks::error::WRONG_PLAINTEXT;
 use crate::{Kms, errors};
 
-/// What is to be decrypted.
-pub(super) struct Source<'a> {
+/// The members of a `Decrypt` or `ReEncrypt` request that describe the decryption.
+pub(super) struct DecryptionRequest<'a> {
+    /// The permission that the caller needs: `Decrypt` or `ReEncryptFrom`.
     pub(super) action: &'a str,
     pub(super) ciphertext: Option<&'a Bytes>,
-    /// Whether a dry run without a ciphertext is wanted.
+    /// Whether the request is a dry run with `IGNORE_CIPHERTEXT`, which checks the key but decrypts nothing.
     pub(super) ignores_ciphertext: bool,
-    pub(super) context: &'a Context,
-    pub(super) key: Option<&'a str>,
-    pub(super) algorithm: Option<&'a str>,
+    pub(super) context: &'a EncryptionContext,
+    pub(super) key_id: Option<&'a str>,
+    pub(super) algorithm: &'a str,
 }
 
-/// A key that can decrypt, and the material that did encrypt.
-pub(super) struct Opener {
-    pub(super) found: Found,
-    pub(super) algorithm: String,
-    /// `None` for RSA keys.
+/// The key that will decrypt a ciphertext, after the caller has been authorized to use it.
+pub(super) struct Decryptor {
+    pub(super) key: ResolvedKey,
+    /// The version of a symmetric key's material that encrypted the ciphertext. It's `None` for an RSA key.
     pub(super) material: Option<Material>,
-    /// The parts of the ciphertext; `None` for RSA keys.
+    /// The parsed ciphertext of a symmetric key. It's `None` for an RSA key.
     parsed: Option<Ciphertext>,
+}
+
+impl DecryptionRequest<'_> {
+    fn blob(&self) -> Result<&Blob, Exception> {
+        let Bytes(blob) = self.ciphertext.ok_or_else(|| errors::validation("CiphertextBlob is missing."))?;
+        Ok(blob)
+    }
+
+    fn request_context(&self) -> RequestContext<'_> {
+        RequestContext { encryption_context: Some(self.context), alias: self.key_id.and_then(alias_in) }
+    }
 }
 
 impl Kms {
     /// Finds the key that can decrypt a ciphertext, and checks that the caller may use it.
-    pub(super) fn opener(&self, call: &ApiCall<'_>, source: &Source<'_>) -> Result<Opener, Exception> {
-        let algorithm = source.algorithm.unwrap_or(SYMMETRIC);
-        let facts = Facts { alias: source.key.and_then(alias_in), ..facts(source.context) };
-        if algorithm != SYMMETRIC || source.ignores_ciphertext {
-            let key = source.key.ok_or_else(|| {
+    pub(super) fn find_decryptor(
+        &self,
+        call: &ApiCall<'_>,
+        request: &DecryptionRequest<'_>,
+    ) -> Result<Decryptor, Exception> {
+        let DecryptionRequest { action, algorithm, context, .. } = *request;
+
+        // An RSA ciphertext or an ignored ciphertext can't identify its key, so the request must name one.
+        if algorithm != SYMMETRIC || request.ignores_ciphertext {
+            let key_id = request.key_id.ok_or_else(|| {
                 errors::validation("KeyId is missing: only ciphertexts of symmetric keys name their key.")
             })?;
-            let found = self.encrypting(call, key, source.action, algorithm, &facts)?;
-            return Ok(Opener { found, algorithm: algorithm.to_owned(), material: None, parsed: None });
+            let key = self.find_encryption_key(call, key_id, action, algorithm, context)?;
+            return Ok(Decryptor { key, material: None, parsed: None });
         }
+
         let state = self.records.read();
-        let (place, parsed) = self.encrypted_by(call, &state, source, &facts)?;
-        let found = self.admit(call, &state, &place, source.action, StateRule::Cryptographic, &facts)?;
-        check_use(call, &found, KeyUsage::EncryptDecrypt, algorithm)?;
-        let material = found.core.materials.iter().find(|known| known.id == parsed.material).cloned();
-        Ok(Opener { found, algorithm: algorithm.to_owned(), material, parsed: Some(parsed) })
+        let (place, parsed) = self.identify_symmetric_key(call, &state, request)?;
+        let rule = StateRule::Cryptographic;
+        let key = self.authorize(call, &state, &place, action, rule, &request.request_context())?;
+        check_usage(call, &key, KeyUsage::EncryptDecrypt, algorithm)?;
+
+        let material = key.core.materials.iter().find(|material| material.id == parsed.material_id).cloned();
+        Ok(Decryptor { key, material, parsed: Some(parsed) })
     }
 
-    /// Returns the symmetric key that encrypted a ciphertext, and the ciphertext's parts. If the request
-    /// names a key, it must be that one.
-    fn encrypted_by(
+    /// Parses a ciphertext, and finds the symmetric key that encrypted it. If the request names a key, the
+    /// two keys must be the same.
+    fn identify_symmetric_key(
         &self,
         call: &ApiCall<'_>,
         state: &State,
-        source: &Source<'_>,
-        facts: &Facts<'_>,
+        request: &DecryptionRequest<'_>,
     ) -> Result<(KeyPlace, Ciphertext), Exception> {
-        let parsed = Ciphertext::read(&source.ciphertext.ok_or_else(no_ciphertext)?.0);
-        let place = parsed.as_ref().and_then(|parsed| key_of(state, call.caller, parsed));
-        if let Some(name) = source.key {
-            let named = match resolve(state, call.caller, name, Names::KeysAndAliases) {
-                // AWS answers so for a key of another region, too.
-                Err(_) if name.contains(":key/") && parsed.is_some() && place.is_none() => {
+        let parsed = Ciphertext::parse(request.blob()?);
+        let actual = parsed.as_ref().and_then(|parsed| key_of_ciphertext(state, call.caller, parsed));
+
+        if let Some(key_id) = request.key_id {
+            let named = match resolve(state, call.caller, key_id, KeyIdForms::IdOrAlias) {
+                Ok(named) => named,
+                // For a key in another region, AWS reports the ciphertext's unknown key, not the invalid ARN.
+                Err(_) if key_id.contains(":key/") && parsed.is_some() && actual.is_none() => {
                     return Err(unknown_key());
                 }
-                named => named?,
+                Err(error) => return Err(error),
             };
-            // The id alone can be that of another account's key.
-            let is_same =
-                |place: &KeyPlace| *place == named || place.id == named.id && !name.starts_with("arn:");
-            if !place.as_ref().is_some_and(is_same) {
-                // A key that is gone, or that the caller may not use, is the better reason.
-                self.admit(call, state, &named, source.action, StateRule::Any, facts)?;
-                return Err(if place.is_some() { incorrect_key() } else { not_ours() });
+
+            if !actual.as_ref().is_some_and(|actual| is_named_key(actual, &named, key_id)) {
+                // If the named key doesn't exist or the caller may not use it, that error takes precedence.
+                self.authorize(
+                    call,
+                    state,
+                    &named,
+                    request.action,
+                    StateRule::Any,
+                    &request.request_context(),
+                )?;
+                return Err(if actual.is_some() { incorrect_key() } else { foreign_ciphertext() });
             }
         }
 
-        let parsed = parsed.ok_or_else(not_ours)?;
-        match place {
+        let parsed = parsed.ok_or_else(foreign_ciphertext)?;
+        match actual {
             Some(place) => Ok((place, parsed)),
-            None if parsed.may_be_damaged_cms() => Err(not_ours()),
+            None if parsed.may_be_corrupt_cms() => Err(foreign_ciphertext()),
             None => Err(unknown_key()),
         }
     }
 
-    /// Decrypts a ciphertext.
-    pub(super) fn open_blob(
+    /// Decrypts the ciphertext of `request`.
+    pub(super) fn decrypt_with(
         &self,
         call: &ApiCall<'_>,
-        opener: &Opener,
-        source: &Source<'_>,
+        decryptor: &Decryptor,
+        request: &DecryptionRequest<'_>,
     ) -> Result<Blob, Exception> {
-        let blob = &source.ciphertext.ok_or_else(no_ciphertext)?.0;
-        let found = &opener.found;
-        let hsm = self.hsm_of(found)?;
-        let failed = |error: Error| match error.code {
-            ReturnCode::ENCRYPTED_DATA_INVALID | ReturnCode::ENCRYPTED_DATA_LEN_RANGE => {
-                errors::invalid_ciphertext(
-                    "The ciphertext was modified or truncated, or it was encrypted with another encryption context or algorithm.",
-                )
-            }
-            _ => self.failed(found, error),
-        };
-        let (Some(material), Some(parsed)) = (&opener.material, &opener.parsed) else {
-            let key = self.key_name(found, current(found)?).as_class(ObjectClass::PrivateKey);
-            return hsm.decrypt(&key, &oaep(&opener.algorithm), blob).map_err(failed);
+        let blob = request.blob()?;
+        let key = &decryptor.key;
+        let hsm = self.hsm_for(&key.core)?;
+
+        let Decryptor { material: Some(material), parsed: Some(parsed), .. } = decryptor else {
+            let name = key.current_material_name()?.as_class(ObjectClass::PrivateKey);
+            return hsm
+                .decrypt(&name, &oaep_mechanism(request.algorithm), blob)
+                .map_err(|error| decryption_exception(key, error));
         };
 
-        // A compact ciphertext can have a context that AWS refuses, and must stay readable.
+        // Earlier releases wrote the compact format, and accepted encryption contexts that AWS rejects. Their
+        // ciphertexts must stay readable.
         if parsed.format != Format::Compact {
-            check_context(SYMMETRIC, Some(source.context))?;
+            check_encryption_context(SYMMETRIC, request.context)?;
         }
 
-        let aad = parsed.format.additional_data(&material.id, &found.core.id, source.context);
-        let key = self.key_name(found, material);
-        match &found.core.external_id {
-            Some(_) => {
-                let sealed = self.open_by_proxy(call, found, &aad, &parsed.sealed)?;
-                hsm.open(&key, &aad, &sealed).map_err(|error| match error.code {
-                    ReturnCode::ENCRYPTED_DATA_INVALID => errors::invalid_state(WRONG_PLAINTEXT),
-                    _ => failed(error),
-                })
-            }
-            None => hsm.open(&key, &aad, &parsed.sealed).map_err(failed),
+        let aad = parsed.format.additional_data(&material.id, &key.core.id, request.context);
+        let name = key.material_name(material);
+        if key.core.external_id.is_none() {
+            return hsm.open(&name, &aad, &parsed.sealed).map_err(|error| decryption_exception(key, error));
         }
+
+        // A key in an external key store encrypts twice. The proxy removes the outer layer.
+        let sealed = self.decrypt_externally(call, key, &aad, &parsed.sealed)?;
+        hsm.open(&name, &aad, &sealed).map_err(|error| match error.code {
+            ReturnCode::ENCRYPTED_DATA_INVALID => errors::invalid_state(WRONG_PLAINTEXT),
+            _ => decryption_exception(key, error),
+        })
+    }
+}
+
+/// Returns whether `actual` is the key that the request's `key_id` names. `key_id` has resolved to `named`.
+///
+/// An identifier that isn't an ARN resolves in the caller's account, but it also matches another account's
+/// key with the same key ID.
+fn is_named_key(actual: &KeyPlace, named: &KeyPlace, key_id: &str) -> bool {
+    actual == named || (actual.id == named.id && !key_id.starts_with("arn:"))
+}
+
+/// Converts the cluster's error from a decryption to an API exception.
+fn decryption_exception(key: &ResolvedKey, error: Error) -> Exception {
+    match error.code {
+        ReturnCode::ENCRYPTED_DATA_INVALID | ReturnCode::ENCRYPTED_DATA_LEN_RANGE => {
+            errors::invalid_ciphertext(
+                "The ciphertext was modified or truncated, or it was encrypted with another encryption \
+                 context or algorithm.",
+            )
+        }
+        _ => hsm_exception(key, error),
     }
 }
 
@@ -150,10 +194,6 @@ fn incorrect_key() -> Exception {
     )
 }
 
-fn no_ciphertext() -> Exception {
-    errors::validation("CiphertextBlob is missing.")
-}
-
-fn not_ours() -> Exception {
+fn foreign_ciphertext() -> Exception {
     errors::invalid_ciphertext("The ciphertext isn't from this KMS, or it was truncated or modified.")
 }

@@ -1,29 +1,26 @@
-//! `Encrypt`, `Decrypt` and `ReEncrypt`.
+//! `Encrypt`, `Decrypt` and `ReEncrypt`. [`super::decryption`] finds the key of a ciphertext and decrypts.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::hsm::KeyName;
 use strongroom_aws::{Exception, shown};
 use strongroom_model::{Blob, ObjectClass};
 
-use super::ciphertext;
-use super::decryption::Source;
-use crate::access::identifiers::Names;
-use crate::access::{Context, Facts, Found};
+use super::check_usage;
+use super::ciphertext::{self, ContentKind, Format};
+use super::decryption::DecryptionRequest;
+use super::recipient::{Recipient, add_secret};
+use crate::access::identifiers::KeyIdForms;
+use crate::access::{EncryptionContext, ResolvedKey};
 use crate::call::ApiCall;
-use crate::crypto::ciphertext::{Content, Format};
-use crate::crypto::recipient::{Recipient, add_secret};
-use crate::keys::import::name_at;
+use crate::clusters::hsm_exception;
 use crate::keys::key_state::StateRule;
-use crate::keys::specs::{KeySpec, KeyUsage, oaep};
-use crate::records::Material;
+use crate::keys::specs::{KeySpec, KeyUsage, SYMMETRIC, oaep_hash, oaep_mechanism};
 use crate::values::{Bytes, base64};
 use crate::{Kms, errors};
 
-/// The algorithm of symmetric keys.
-pub(crate) const SYMMETRIC: &str = "SYMMETRIC_DEFAULT";
-/// The most bytes in the keys and values of an encryption context. AWS's limit was measured with one pair.
-const MAX_CONTEXT: usize = 8150;
+/// The maximum total length of the keys and values in an encryption context, in bytes. The limit was measured
+/// on AWS, with a context of one pair.
+const MAX_CONTEXT_LEN: usize = 8150;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -31,7 +28,7 @@ pub(crate) struct EncryptInput {
     key_id: String,
     plaintext: Bytes,
     #[serde(default)]
-    encryption_context: Context,
+    encryption_context: EncryptionContext,
     encryption_algorithm: Option<String>,
 }
 
@@ -40,7 +37,7 @@ pub(crate) struct EncryptInput {
 pub(crate) struct DecryptInput {
     ciphertext_blob: Option<Bytes>,
     #[serde(default)]
-    encryption_context: Context,
+    encryption_context: EncryptionContext,
     key_id: Option<String>,
     encryption_algorithm: Option<String>,
     recipient: Option<Recipient>,
@@ -55,11 +52,11 @@ pub(crate) struct DecryptInput {
 pub(crate) struct ReEncryptInput {
     ciphertext_blob: Option<Bytes>,
     #[serde(default)]
-    source_encryption_context: Context,
+    source_encryption_context: EncryptionContext,
     source_key_id: Option<String>,
     destination_key_id: String,
     #[serde(default)]
-    destination_encryption_context: Context,
+    destination_encryption_context: EncryptionContext,
     source_encryption_algorithm: Option<String>,
     destination_encryption_algorithm: Option<String>,
     #[serde(default)]
@@ -68,177 +65,150 @@ pub(crate) struct ReEncryptInput {
     dry_run_modifiers: Vec<String>,
 }
 
+/// The result of an encryption.
+pub(super) struct Encrypted {
+    pub(super) ciphertext: Vec<u8>,
+    /// The ID of the key material that was used. It's `None` for an RSA key.
+    pub(super) material_id: Option<String>,
+}
+
 impl Kms {
     pub(crate) fn encrypt(&self, call: &ApiCall<'_>, input: EncryptInput) -> Result<Value, Exception> {
         let algorithm = input.encryption_algorithm.as_deref().unwrap_or(SYMMETRIC);
-        let facts = facts(&input.encryption_context);
-        let found = self.encrypting(call, &input.key_id, "Encrypt", algorithm, &facts)?;
-        check_len(&found, algorithm, input.plaintext.0.len())?;
-        let (blob, _) = self.seal(call, &found, algorithm, &input.encryption_context, &input.plaintext.0)?;
-        Ok(json!({"CiphertextBlob": base64(&blob), "KeyId": found.arn(), "EncryptionAlgorithm": algorithm}))
+        let context = &input.encryption_context;
+        let key = self.find_encryption_key(call, &input.key_id, "Encrypt", algorithm, context)?;
+        check_plaintext_len(key.core.spec, algorithm, input.plaintext.0.len())?;
+
+        let encrypted = self.encrypt_with_key(call, &key, algorithm, context, &input.plaintext.0)?;
+        Ok(json!({
+            "CiphertextBlob": base64(&encrypted.ciphertext),
+            "KeyId": key.arn(),
+            "EncryptionAlgorithm": algorithm,
+        }))
     }
 
     pub(crate) fn decrypt(&self, call: &ApiCall<'_>, input: DecryptInput) -> Result<Value, Exception> {
-        let source = Source {
+        let request = DecryptionRequest {
             action: "Decrypt",
             ciphertext: input.ciphertext_blob.as_ref(),
             ignores_ciphertext: input.dry_run && !input.dry_run_modifiers.is_empty(),
             context: &input.encryption_context,
-            key: input.key_id.as_deref(),
-            algorithm: input.encryption_algorithm.as_deref(),
+            key_id: input.key_id.as_deref(),
+            algorithm: input.encryption_algorithm.as_deref().unwrap_or(SYMMETRIC),
         };
-        let opener = self.opener(call, &source)?;
-        if source.ignores_ciphertext {
+        let decryptor = self.find_decryptor(call, &request)?;
+        if request.ignores_ciphertext {
             return Err(errors::dry_run());
         }
-        let plaintext = self.open_blob(call, &opener, &source)?;
-        let mut answer = json!({"KeyId": opener.found.arn(), "EncryptionAlgorithm": opener.algorithm});
-        if let Some(material) = &opener.material {
-            answer["KeyMaterialId"] = material.id.as_str().into();
+
+        let plaintext = self.decrypt_with(call, &decryptor, &request)?;
+
+        let mut response = json!({"KeyId": decryptor.key.arn(), "EncryptionAlgorithm": request.algorithm});
+        if let Some(material) = &decryptor.material {
+            response["KeyMaterialId"] = material.id.as_str().into();
         }
-        add_secret(&mut answer, "Plaintext", &plaintext, input.recipient.as_ref())?;
-        Ok(answer)
+        add_secret(&mut response, "Plaintext", &plaintext, input.recipient.as_ref())?;
+        Ok(response)
     }
 
     pub(crate) fn re_encrypt(&self, call: &ApiCall<'_>, input: ReEncryptInput) -> Result<Value, Exception> {
-        let source = Source {
+        let source = DecryptionRequest {
             action: "ReEncryptFrom",
             ciphertext: input.ciphertext_blob.as_ref(),
             ignores_ciphertext: input.dry_run && !input.dry_run_modifiers.is_empty(),
             context: &input.source_encryption_context,
-            key: input.source_key_id.as_deref(),
-            algorithm: input.source_encryption_algorithm.as_deref(),
+            key_id: input.source_key_id.as_deref(),
+            algorithm: input.source_encryption_algorithm.as_deref().unwrap_or(SYMMETRIC),
         };
-        let opener = self.opener(call, &source)?;
+        let decryptor = self.find_decryptor(call, &source)?;
+
         let algorithm = input.destination_encryption_algorithm.as_deref().unwrap_or(SYMMETRIC);
         let context = &input.destination_encryption_context;
-        let facts = facts(context);
-        let found = self.encrypting(call, &input.destination_key_id, "ReEncryptTo", algorithm, &facts)?;
+        let destination =
+            self.find_encryption_key(call, &input.destination_key_id, "ReEncryptTo", algorithm, context)?;
         if source.ignores_ciphertext {
             return Err(errors::dry_run());
         }
-        let plaintext = self.open_blob(call, &opener, &source)?;
-        check_len(&found, algorithm, plaintext.len())?;
-        let (blob, material) = self.seal(call, &found, algorithm, context, &plaintext)?;
-        let mut answer = json!({
-            "CiphertextBlob": base64(&blob),
-            "SourceKeyId": opener.found.arn(),
-            "KeyId": found.arn(),
-            "SourceEncryptionAlgorithm": opener.algorithm,
+
+        let plaintext = self.decrypt_with(call, &decryptor, &source)?;
+        check_plaintext_len(destination.core.spec, algorithm, plaintext.len())?;
+        let encrypted = self.encrypt_with_key(call, &destination, algorithm, context, &plaintext)?;
+
+        let mut response = json!({
+            "CiphertextBlob": base64(&encrypted.ciphertext),
+            "SourceKeyId": decryptor.key.arn(),
+            "KeyId": destination.arn(),
+            "SourceEncryptionAlgorithm": source.algorithm,
             "DestinationEncryptionAlgorithm": algorithm,
         });
-        if let Some(material) = &opener.material {
-            answer["SourceKeyMaterialId"] = material.id.as_str().into();
+        if let Some(material) = &decryptor.material {
+            response["SourceKeyMaterialId"] = material.id.as_str().into();
         }
-        if let Some(material) = material {
-            answer["DestinationKeyMaterialId"] = material.into();
+        if let Some(material_id) = encrypted.material_id {
+            response["DestinationKeyMaterialId"] = material_id.into();
         }
-        Ok(answer)
+        Ok(response)
     }
 
-    /// Finds a key with a usage and an algorithm, for a call without an encryption context.
-    pub(crate) fn using(
+    /// Finds an encryption key, authorizes `action` on it, and validates the algorithm and the encryption
+    /// context.
+    pub(super) fn find_encryption_key(
         &self,
         call: &ApiCall<'_>,
-        key: &str,
-        usage: KeyUsage,
-        algorithm: &str,
-    ) -> Result<Found, Exception> {
-        let rule = StateRule::Cryptographic;
-        let found = self.find(call, key, Names::KeysAndAliases, call.operation, rule, &Facts::default())?;
-        check_use(call, &found, usage, algorithm)?;
-        Ok(found)
-    }
-
-    /// Finds a key that can encrypt with an algorithm.
-    pub(crate) fn encrypting(
-        &self,
-        call: &ApiCall<'_>,
-        key: &str,
+        key_id: &str,
         action: &str,
         algorithm: &str,
-        facts: &Facts<'_>,
-    ) -> Result<Found, Exception> {
-        let found = self.find(call, key, Names::KeysAndAliases, action, StateRule::Cryptographic, facts)?;
-        check_use(call, &found, KeyUsage::EncryptDecrypt, algorithm)?;
-        check_context(algorithm, facts.context)?;
-        Ok(found)
+        context: &EncryptionContext,
+    ) -> Result<ResolvedKey, Exception> {
+        let key = self.find_key(
+            call,
+            key_id,
+            KeyIdForms::IdOrAlias,
+            action,
+            StateRule::Cryptographic,
+            Some(context),
+        )?;
+        check_usage(call, &key, KeyUsage::EncryptDecrypt, algorithm)?;
+        check_encryption_context(algorithm, context)?;
+        Ok(key)
     }
 
-    /// Encrypts data. Returns the ciphertext, and the id of the key material if the key is symmetric.
-    pub(crate) fn seal(
+    /// Encrypts `plaintext` with the current material of `key`.
+    pub(super) fn encrypt_with_key(
         &self,
         call: &ApiCall<'_>,
-        found: &Found,
+        key: &ResolvedKey,
         algorithm: &str,
-        context: &Context,
-        data: &Blob,
-    ) -> Result<(Vec<u8>, Option<String>), Exception> {
-        let material = current(found)?;
-        let key = self.key_name(found, material);
-        let hsm = self.hsm_of(found)?;
-        let failed = |error| self.failed(found, error);
+        context: &EncryptionContext,
+        plaintext: &Blob,
+    ) -> Result<Encrypted, Exception> {
+        let material = key.current_material()?;
+        let name = key.material_name(material);
+        let hsm = self.hsm_for(&key.core)?;
+
         if algorithm != SYMMETRIC {
-            let sealed = hsm.encrypt(&key.as_class(ObjectClass::PublicKey), &oaep(algorithm), data);
-            return Ok((sealed.map_err(failed)?.to_vec(), None));
+            let ciphertext = hsm
+                .encrypt(&name.as_class(ObjectClass::PublicKey), &oaep_mechanism(algorithm), plaintext)
+                .map_err(|error| hsm_exception(key, error))?;
+            return Ok(Encrypted { ciphertext: ciphertext.to_vec(), material_id: None });
         }
 
-        let content = Content::of(call);
-        let format = Format::Cms(content);
-        let aad = format.additional_data(&material.id, &found.core.id, context);
-        let sealed = hsm.seal(&key, &aad, data).map_err(failed)?;
-        let sealed = match &found.core.external_id {
-            Some(_) => self.seal_by_proxy(call, found, &aad, &sealed)?,
-            None => sealed,
-        };
-        Ok((ciphertext::write(content, &material.id, &sealed), Some(material.id.clone())))
-    }
+        let kind = ContentKind::for_call(call);
+        let aad = Format::Cms(kind).additional_data(&material.id, &key.core.id, context);
+        let mut sealed = hsm.seal(&name, &aad, plaintext).map_err(|error| hsm_exception(key, error))?;
+        if key.core.external_id.is_some() {
+            sealed = self.encrypt_externally(call, key, &aad, &sealed)?;
+        }
 
-    /// Returns the name of key material in its cluster.
-    pub(crate) fn key_name(&self, found: &Found, material: &Material) -> KeyName {
-        name_at(found.place(), &found.core, material)
+        let ciphertext = ciphertext::encode(kind, &material.id, &sealed);
+        Ok(Encrypted { ciphertext, material_id: Some(material.id.clone()) })
     }
 }
 
-/// Returns the material that encrypts.
-pub(crate) fn current(found: &Found) -> Result<&Material, Exception> {
-    found.core.current().ok_or_else(|| errors::invalid_state(format!("{} is pending import.", found.arn())))
-}
-
-/// Returns what a request to encrypt or decrypt says beside the key.
-pub(crate) fn facts(context: &Context) -> Facts<'_> {
-    Facts { context: Some(context), ..Facts::default() }
-}
-
-/// Checks that a key has a usage and supports an algorithm.
-pub(super) fn check_use(
-    call: &ApiCall<'_>,
-    found: &Found,
-    usage: KeyUsage,
+pub(super) fn check_encryption_context(
     algorithm: &str,
+    context: &EncryptionContext,
 ) -> Result<(), Exception> {
-    let core = &found.core;
-    if core.usage != usage {
-        return Err(errors::invalid_key_usage(format!(
-            "{} key usage is {} which is not valid for {}. Use a key with {usage}.",
-            found.arn(),
-            core.usage,
-            call.operation
-        )));
-    }
-    let (_, algorithms) = core.spec.algorithms(usage);
-    if algorithms.contains(&algorithm) {
-        return Ok(());
-    }
-    Err(errors::invalid_key_usage(format!(
-        "Algorithm {algorithm} is incompatible with key spec {}. Use {}.",
-        core.spec,
-        algorithms.join(", ")
-    )))
-}
-
-pub(super) fn check_context(algorithm: &str, context: Option<&Context>) -> Result<(), Exception> {
-    let Some(context) = context else { return Ok(()) };
     if algorithm != SYMMETRIC && !context.is_empty() {
         return Err(errors::validation(
             "EncryptionContext is not supported when encrypting/decrypting with asymmetric CMKs. Leave it \
@@ -254,31 +224,31 @@ pub(super) fn check_context(algorithm: &str, context: Option<&Context>) -> Resul
     }
 
     let len: usize = context.iter().map(|(key, value)| key.len() + value.len()).sum();
-    if len > MAX_CONTEXT {
+    if len > MAX_CONTEXT_LEN {
         return Err(errors::validation(format!(
-            "Invalid EncryptionContext: its keys and values have {len} bytes, and at most {MAX_CONTEXT} are \
-             allowed."
+            "Invalid EncryptionContext: its keys and values have {len} bytes, and at most {MAX_CONTEXT_LEN} \
+             are allowed."
         )));
     }
     Ok(())
 }
 
-/// Checks the length of data to encrypt.
-fn check_len(found: &Found, algorithm: &str, len: usize) -> Result<(), Exception> {
-    let modulus = match found.core.spec {
+/// Checks that a plaintext fits into one RSAES-OAEP block (RFC 8017 section 7.1.1). For symmetric keys, the
+/// model already limits the length.
+fn check_plaintext_len(spec: KeySpec, algorithm: &str, len: usize) -> Result<(), Exception> {
+    let modulus_len = match spec {
         KeySpec::Rsa2048 => 256,
         KeySpec::Rsa3072 => 384,
         KeySpec::Rsa4096 => 512,
         _ => return Ok(()),
     };
-    let hash = if algorithm.ends_with("_SHA_1") { 20 } else { 32 };
-    let most = modulus - 2 * hash - 2;
-    if len <= most {
+    let max_len = modulus_len - 2 * oaep_hash(algorithm).len() - 2;
+    if len <= max_len {
         return Ok(());
     }
+
     Err(errors::validation(format!(
-        "Algorithm {algorithm} and key spec {} cannot encrypt data larger than {most} bytes. Plaintext has \
-         {len}.",
-        found.core.spec
+        "Algorithm {algorithm} and key spec {spec} cannot encrypt data larger than {max_len} bytes. \
+         Plaintext has {len}."
     )))
 }

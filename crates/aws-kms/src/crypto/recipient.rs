@@ -1,164 +1,162 @@
-//! Encryption for a recipient in a Nitro enclave: answers then have the secret for the enclave's public key
-//! only.
+//! Encrypts the secret in a response for a Nitro enclave, if the request names the enclave as its recipient.
 //!
-//! The attestation document says which key that is (AWS Nitro Enclaves User Guide, "Cryptographic
-//! attestation": <https://docs.aws.amazon.com/enclaves/latest/user/verify-root.html>). The answer is a CMS
-//! EnvelopedData (RFC 5652 section 6.1) with RSAES-OAEP and AES-256-CBC. Strongroom doesn't check who signed
-//! the document, because enclaves in tests have no hardware that signs.
+//! The enclave's public key is in its attestation document (AWS Nitro Enclaves User Guide, "Cryptographic
+//! attestation": <https://docs.aws.amazon.com/enclaves/latest/user/verify-root.html>). The encrypted secret
+//! is a CMS EnvelopedData (RFC 5652 section 6.1) with RSAES-OAEP and AES-256-CBC. Strongroom doesn't verify
+//! the document's signature, because enclaves in tests have no hardware that could sign it.
 
 use ciborium::Value as Cbor;
+use der::Tag;
 use rsa::pkcs8::DecodePublicKey;
 use rsa::{Oaep, PublicKey};
 use serde::Deserialize;
 use serde_json::Value;
 use sha2::Sha256;
 use strongroom_aws::Exception;
-use strongroom_model::{Blob, MechanismType, Params, hex, without_leading_zeros};
+use strongroom_crypto::{aes, random};
+use strongroom_model::{Blob, MechanismType, Params, hex};
 
+use super::asn1::{ID_DATA, element, explicit, implicit_octets, octet_string, sequence};
 use crate::errors;
 use crate::values::{Bytes, base64};
 
-/// `Recipient` in a request.
+const AES_KEY_LEN: usize = 32;
+const AES_BLOCK_LEN: usize = 16;
+/// The maximum nesting depth of the CBOR in an attestation document.
+const MAX_CBOR_DEPTH: usize = 16;
+
+// The constant elements of the EnvelopedData, in DER: five object identifiers, and a version number.
+const ID_ENVELOPED_DATA: &[u8] = &[6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 3];
+const ID_RSAES_OAEP: &[u8] = &[6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 7];
+const ID_MGF1: &[u8] = &[6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 8];
+const ID_SHA256: &[u8] = &[6, 9, 0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2, 1];
+const ID_AES256_CBC: &[u8] = &[6, 9, 0x60, 0x86, 0x48, 1, 0x65, 3, 4, 1, 0x2a];
+const VERSION_2: &[u8] = &[2, 1, 2];
+
+/// The `Recipient` member of a request. Its `KeyEncryptionAlgorithm` isn't read, because that member is
+/// optional and has only one valid value.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Recipient {
-    // `KeyEncryptionAlgorithm` has one possible value, and needn't be there.
+pub(super) struct Recipient {
     attestation_document: Option<Bytes>,
 }
 
-/// Adds a secret to an answer as `member`, or encrypted if the request names a recipient. Like AWS's, answers
-/// for recipients don't name the key material.
-pub(crate) fn add_secret(
-    answer: &mut Value,
+/// Adds a secret to a response: in plaintext as `member`, or as `CiphertextForRecipient` if there is a
+/// recipient. As on AWS, a response for a recipient has no `KeyMaterialId`.
+pub(super) fn add_secret(
+    response: &mut Value,
     member: &str,
     secret: &Blob,
     recipient: Option<&Recipient>,
 ) -> Result<(), Exception> {
     let Some(recipient) = recipient else {
-        answer[member] = base64(secret);
+        response[member] = base64(secret);
         return Ok(());
     };
-    answer["CiphertextForRecipient"] = recipient.encrypt(secret)?;
-    if let Some(members) = answer.as_object_mut() {
+
+    response["CiphertextForRecipient"] = base64(&recipient.encrypt(secret)?);
+    if let Some(members) = response.as_object_mut() {
         members.remove("KeyMaterialId");
     }
     Ok(())
 }
 
-/// The length of an AES key and of a block, in bytes.
-const KEY: usize = 32;
-const BLOCK: usize = 16;
-
 impl Recipient {
-    /// Encrypts a secret for the enclave.
-    fn encrypt(&self, secret: &Blob) -> Result<Value, Exception> {
-        let document = self
-            .attestation_document
-            .as_ref()
-            .ok_or_else(|| errors::validation("Recipient must have an AttestationDocument."))?;
-        let public = public_key(&document.0).ok_or_else(|| {
+    /// Encrypts a secret for the enclave, and returns the CMS structure in DER.
+    fn encrypt(&self, secret: &Blob) -> Result<Vec<u8>, Exception> {
+        let public_key = self.public_key()?;
+        let content_key = random::blob(AES_KEY_LEN);
+        let iv: [u8; AES_BLOCK_LEN] = random::bytes();
+
+        let encrypted_key =
+            public_key.encrypt(&mut rand::rng(), Oaep::<Sha256>::new(), &content_key).map_err(|error| {
+                errors::validation(format!("The enclave's public key can't encrypt: {error}."))
+            })?;
+
+        let mechanism = MechanismType::AES_CBC_PAD.spec().ok_or_else(encryption_failed)?;
+        let params = Params::Iv(Blob::from(iv));
+        let encrypted_content =
+            aes::encrypt(&content_key, mechanism, &params, secret).map_err(|_| encryption_failed())?;
+
+        Ok(enveloped_data(&encrypted_key, &iv, &encrypted_content))
+    }
+
+    fn public_key(&self) -> Result<PublicKey, Exception> {
+        let Some(Bytes(document)) = &self.attestation_document else {
+            return Err(errors::validation("Recipient must have an AttestationDocument."));
+        };
+
+        attested_public_key(document).ok_or_else(|| {
             errors::validation(
                 "AttestationDocument must be a COSE_Sign1 of an enclave, with an RSA key as public_key.",
             )
-        })?;
-        let key = strongroom_crypto::random::blob(KEY);
-        let iv: [u8; BLOCK] = strongroom_crypto::random::bytes();
-        let encrypted_key =
-            public.encrypt(&mut rand::rng(), Oaep::<Sha256>::new(), &key).map_err(|error| {
-                errors::validation(format!("The enclave's public key can't encrypt: {error}."))
-            })?;
-        let mechanism = MechanismType::AES_CBC_PAD.spec().ok_or_else(failed)?;
-        let params = Params::Iv(Blob::from(iv));
-        let content =
-            strongroom_crypto::aes::encrypt(&key, mechanism, &params, secret).map_err(|_| failed())?;
-        Ok(base64(&enveloped(&encrypted_key, &iv, &content)))
+        })
     }
 }
 
-fn failed() -> Exception {
+fn encryption_failed() -> Exception {
     errors::internal("The secret can't be encrypted for the recipient.")
 }
 
-/// Returns the public key in an attestation document.
-fn public_key(document: &[u8]) -> Option<PublicKey> {
-    PublicKey::from_public_key_der(member(&content(document)?, "public_key")?.as_bytes()?).ok()
+fn attested_public_key(document: &[u8]) -> Option<PublicKey> {
+    let payload = attestation_payload(document)?;
+    let der = map_entry(&payload, "public_key")?.as_bytes()?;
+    PublicKey::from_public_key_der(der).ok()
 }
 
-/// Returns a register of an attestation document, in hexadecimal digits. `name` is what follows
-/// `kms:RecipientAttestation:` in the condition key, in lower case.
+/// Returns a platform configuration register (PCR) of an attestation document, in hexadecimal. `name` is the
+/// part of a condition key after `kms:RecipientAttestation:`, in lower case.
 pub(crate) fn measurement(document: &[u8], name: &str) -> Option<String> {
-    let (registers, number) = match (name.strip_prefix("pcr"), name.strip_prefix("nitrotpmpcr")) {
-        (Some(number), _) => ("pcrs", number),
-        (_, Some(number)) => ("nitrotpm_pcrs", number),
-        _ => ("pcrs", (name == "imagesha384").then_some("0")?),
+    let (bank, index) = if name == "imagesha384" {
+        // PCR 0 holds the digest of the enclave image.
+        ("pcrs", "0")
+    } else if let Some(index) = name.strip_prefix("pcr") {
+        ("pcrs", index)
+    } else {
+        ("nitrotpm_pcrs", name.strip_prefix("nitrotpmpcr")?)
     };
-    let number = Cbor::from(number.parse::<u8>().ok()?);
-    let content = content(document)?;
-    let registers = member(&content, registers)?.as_map()?;
-    let (_, value) = registers.iter().find(|(register, _)| *register == number)?;
+    let index = Cbor::from(index.parse::<u8>().ok()?);
+
+    let payload = attestation_payload(document)?;
+    let registers = map_entry(&payload, bank)?.as_map()?;
+    let (_, value) = registers.iter().find(|(register, _)| *register == index)?;
     Some(hex(value.as_bytes()?))
 }
 
-/// Returns the signed content of an attestation document.
-fn content(document: &[u8]) -> Option<Cbor> {
-    let read = |bytes: &[u8]| ciborium::de::from_reader_with_recursion_limit::<Cbor, _>(bytes, 16).ok();
-    let signed = match read(document)? {
-        Cbor::Tag(_, signed) => *signed,
-        signed => signed,
+/// Returns the payload of an attestation document, which is a COSE_Sign1 structure with or without its tag.
+fn attestation_payload(document: &[u8]) -> Option<Cbor> {
+    let cose_sign1 = match parse_cbor(document)? {
+        Cbor::Tag(_, untagged) => *untagged,
+        untagged => untagged,
     };
-    // Protected and unprotected headers, payload, signature.
-    read(signed.as_array()?.get(2)?.as_bytes()?)
+
+    // COSE_Sign1 is the array `[protected headers, unprotected headers, payload, signature]`.
+    parse_cbor(cose_sign1.as_array()?.get(2)?.as_bytes()?)
 }
 
-fn member<'a>(content: &'a Cbor, name: &str) -> Option<&'a Cbor> {
-    content.as_map()?.iter().find(|(key, _)| key.as_text() == Some(name)).map(|(_, value)| value)
+fn parse_cbor(bytes: &[u8]) -> Option<Cbor> {
+    ciborium::de::from_reader_with_recursion_limit(bytes, MAX_CBOR_DEPTH).ok()
 }
 
-const SEQUENCE: u8 = 0x30;
-const SET: u8 = 0x31;
-const OCTETS: u8 = 0x04;
-const INTEGER: u8 = 0x02;
-/// id-envelopedData, id-data, id-RSAES-OAEP, id-sha256, id-mgf1 and aes256-CBC, in DER.
-const ENVELOPED_DATA: &[u8] = &[6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 3];
-const DATA: &[u8] = &[6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 1];
-const RSAES_OAEP: &[u8] = &[6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 7];
-const MGF1: &[u8] = &[6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 8];
-const SHA256: &[u8] = &[6, 9, 0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2, 1];
-const AES256_CBC: &[u8] = &[6, 9, 0x60, 0x86, 0x48, 1, 0x65, 3, 4, 1, 0x2a];
-
-/// Returns a ContentInfo with EnvelopedData.
-fn enveloped(encrypted_key: &[u8], iv: &[u8], content: &[u8]) -> Vec<u8> {
-    let sha256 = item(SEQUENCE, &[SHA256]);
-    let mgf = item(SEQUENCE, &[MGF1, &sha256]);
-    let oaep = item(SEQUENCE, &[&item(0xa0, &[&sha256]), &item(0xa1, &[&mgf])]);
-    let recipient = item(
-        SEQUENCE,
-        &[
-            &item(INTEGER, &[&[2]]),
-            // The enclave has one key, so its identifier is empty.
-            &item(0x80, &[]),
-            &item(SEQUENCE, &[RSAES_OAEP, &oaep]),
-            &item(OCTETS, &[encrypted_key]),
-        ],
-    );
-    let algorithm = item(SEQUENCE, &[AES256_CBC, &item(OCTETS, &[iv])]);
-    let content = item(SEQUENCE, &[DATA, &algorithm, &item(0x80, &[content])]);
-    let data = item(SEQUENCE, &[&item(INTEGER, &[&[2]]), &item(SET, &[&recipient]), &content]);
-    item(SEQUENCE, &[ENVELOPED_DATA, &item(0xa0, &[&data])])
+fn map_entry<'a>(map: &'a Cbor, name: &str) -> Option<&'a Cbor> {
+    map.as_map()?.iter().find(|(key, _)| key.as_text() == Some(name)).map(|(_, value)| value)
 }
 
-fn item(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
-    let content = parts.concat();
-    let len = content.len().to_be_bytes();
-    let digits = without_leading_zeros(&len);
-    let mut item = vec![tag];
-    match content.len() {
-        short @ 0..0x80 => item.push(u8::try_from(short).unwrap_or_default()),
-        _ => {
-            item.push(0x80 | u8::try_from(digits.len()).unwrap_or_default());
-            item.extend_from_slice(digits);
-        }
-    }
-    item.extend(content);
-    item
+/// Encodes a CMS ContentInfo that holds an EnvelopedData with one recipient.
+fn enveloped_data(encrypted_key: &[u8], iv: &[u8], encrypted_content: &[u8]) -> Vec<u8> {
+    let sha256 = sequence(&[ID_SHA256]);
+    let mgf1 = sequence(&[ID_MGF1, &sha256]);
+    let oaep_params = sequence(&[&explicit(0, &sha256), &explicit(1, &mgf1)]);
+    let key_algorithm = sequence(&[ID_RSAES_OAEP, &oaep_params]);
+
+    // The enclave has only one key, so the subject key identifier is empty.
+    let key_identifier = implicit_octets(0, &[]);
+    let recipient_info =
+        sequence(&[VERSION_2, &key_identifier, &key_algorithm, &octet_string(encrypted_key)]);
+
+    let content_algorithm = sequence(&[ID_AES256_CBC, &octet_string(iv)]);
+    let content_info = sequence(&[ID_DATA, &content_algorithm, &implicit_octets(0, &[encrypted_content])]);
+
+    let enveloped = sequence(&[VERSION_2, &element(Tag::Set, &[&recipient_info]), &content_info]);
+    sequence(&[ID_ENVELOPED_DATA, &explicit(0, &enveloped)])
 }

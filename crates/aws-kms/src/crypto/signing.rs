@@ -1,19 +1,25 @@
-//! `Sign`, `Verify`, `GenerateMac` and `VerifyMac`.
+//! `Sign` and `Verify` with asymmetric keys, and `GenerateMac` and `VerifyMac` with HMAC keys.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::{Exception, Region};
 use strongroom_crypto::x509::{ecdsa_der, ecdsa_numbers};
-use strongroom_model::{Blob, Error, ObjectClass, ReturnCode, UnusualAnswer};
+use strongroom_model::{
+    Blob, Hash, Mechanism, MechanismType, ObjectClass, Params, ReturnCode, UnusualAnswer,
+};
 use strongroom_wire::{Operation, Request};
 
-use crate::access::Found;
+use crate::access::ResolvedKey;
 use crate::call::ApiCall;
-use crate::crypto::encryption::current;
-use crate::keys::specs::{Family, KeyUsage, Signing, signing};
+use crate::clusters::hsm_exception;
+use crate::keys::specs::{Family, KeyUsage};
 use crate::values::{Bytes, base64};
 use crate::{Kms, errors};
 
+/// The length of ML-DSA's message representative μ, in bytes.
+const EXTERNAL_MU_LEN: usize = 64;
+
+/// The input of `Sign` and `Verify`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct SignInput {
@@ -21,162 +27,224 @@ pub(crate) struct SignInput {
     message: Bytes,
     message_type: Option<String>,
     signing_algorithm: String,
-    /// Only in requests to verify.
+    /// The signature for `Verify`. It's empty for `Sign`.
     #[serde(default)]
     signature: Bytes,
 }
 
+/// The input of `GenerateMac` and `VerifyMac`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct MacInput {
     key_id: String,
     message: Bytes,
     mac_algorithm: String,
-    /// Only in requests to verify.
+    /// The MAC for `VerifyMac`. It's empty for `GenerateMac`.
     #[serde(default)]
     mac: Bytes,
 }
 
+/// A key, and the mechanism with which the cluster signs or verifies the message of a request.
+struct Signer {
+    key: ResolvedKey,
+    mechanism: Mechanism,
+    /// Whether the message is already the digest that the mechanism would compute.
+    is_digested: bool,
+}
+
 impl Kms {
     pub(crate) fn sign(&self, call: &ApiCall<'_>, input: SignInput) -> Result<Value, Exception> {
-        let (found, signing) = self.signer(call, &input)?;
-        let signature = UnusualAnswer::sign(call.caller.chosen_signature, signing.mechanism.kind, || {
-            self.sign_with(&found, &signing, is_digested(&input), &input.message.0)
+        let signer = self.find_signer(call, &input)?;
+
+        // A fault plan can request an unusual but valid signature, which may take several attempts.
+        let signature = UnusualAnswer::sign(call.caller.chosen_signature, signer.mechanism.kind, || {
+            self.sign_message(&signer, &input.message.0)
         })?;
-        let signature = match found.core.spec.family() {
+
+        // The cluster returns an ECDSA signature as `r` and `s`, and the API returns DER.
+        let signature = match signer.key.core.spec.family() {
             Family::Ec => ecdsa_der(&signature)
                 .ok_or_else(|| errors::internal("The cluster returned a malformed signature."))?,
             _ => signature.to_vec(),
         };
         Ok(json!({
-            "KeyId": found.arn(),
+            "KeyId": signer.key.arn(),
             "Signature": base64(&signature),
             "SigningAlgorithm": input.signing_algorithm,
         }))
     }
 
     pub(crate) fn verify(&self, call: &ApiCall<'_>, input: SignInput) -> Result<Value, Exception> {
-        let (found, signing) = self.signer(call, &input)?;
-        let wrong =
-            || errors::invalid_signature("The signature doesn't match this key, message and algorithm.");
-        let signature = match found.core.spec.family() {
-            Family::Ec => {
-                ecdsa_numbers(&input.signature.0, found.core.spec.curve_bits()).ok_or_else(wrong)?
-            }
+        let signer = self.find_signer(call, &input)?;
+
+        let spec = signer.key.core.spec;
+        let signature = match spec.family() {
+            Family::Ec => ecdsa_numbers(&input.signature.0, spec.curve_bits()).ok_or_else(wrong_signature)?,
             _ => input.signature.0.clone(),
         };
-        self.verify_with(&found, &signing, is_digested(&input), &input.message.0, &signature, wrong)?;
-        Ok(json!({"KeyId": found.arn(), "SignatureValid": true, "SigningAlgorithm": input.signing_algorithm}))
-    }
+        if !self.is_valid_signature(&signer, &input.message.0, &signature)? {
+            return Err(wrong_signature());
+        }
 
-    /// Finds the key and the mechanism of a signature.
-    fn signer(&self, call: &ApiCall<'_>, input: &SignInput) -> Result<(Found, Signing), Exception> {
-        let (algorithm, message_type) =
-            (input.signing_algorithm.as_str(), input.message_type.as_deref().unwrap_or("RAW"));
-        let found = self.using(call, &input.key_id, KeyUsage::SignVerify, algorithm)?;
-        let signing = signing(algorithm, message_type)
-            .ok_or_else(|| errors::unsupported(format!("{algorithm} isn't supported.")))?;
-        check_message(&call.caller.region, algorithm, message_type, &signing, input.message.0.len())?;
-        Ok((found, signing))
+        Ok(json!({
+            "KeyId": signer.key.arn(),
+            "SignatureValid": true,
+            "SigningAlgorithm": input.signing_algorithm,
+        }))
     }
 
     pub(crate) fn generate_mac(&self, call: &ApiCall<'_>, input: MacInput) -> Result<Value, Exception> {
-        let (found, signing) = self.mac_key(call, &input)?;
-        let mac = self.sign_with(&found, &signing, false, &input.message.0)?;
-        Ok(json!({"KeyId": found.arn(), "Mac": base64(&mac), "MacAlgorithm": input.mac_algorithm}))
+        let signer = self.find_mac_signer(call, &input)?;
+        let mac = self.sign_message(&signer, &input.message.0)?;
+        Ok(json!({"KeyId": signer.key.arn(), "Mac": base64(&mac), "MacAlgorithm": input.mac_algorithm}))
     }
 
     pub(crate) fn verify_mac(&self, call: &ApiCall<'_>, input: MacInput) -> Result<Value, Exception> {
-        let (found, signing) = self.mac_key(call, &input)?;
-        let wrong = || errors::invalid_mac("The MAC doesn't match this key and message.");
-        self.verify_with(&found, &signing, false, &input.message.0, &input.mac.0, wrong)?;
-        Ok(json!({"KeyId": found.arn(), "MacValid": true, "MacAlgorithm": input.mac_algorithm}))
+        let signer = self.find_mac_signer(call, &input)?;
+        if !self.is_valid_signature(&signer, &input.message.0, &input.mac.0)? {
+            return Err(errors::invalid_mac("The MAC doesn't match this key and message."));
+        }
+        Ok(json!({"KeyId": signer.key.arn(), "MacValid": true, "MacAlgorithm": input.mac_algorithm}))
     }
 
-    fn mac_key(&self, call: &ApiCall<'_>, input: &MacInput) -> Result<(Found, Signing), Exception> {
+    /// Finds the key for `Sign` or `Verify`, and validates the request's algorithm and message.
+    fn find_signer(&self, call: &ApiCall<'_>, input: &SignInput) -> Result<Signer, Exception> {
+        let algorithm = input.signing_algorithm.as_str();
+        let message_type = input.message_type.as_deref().unwrap_or("RAW");
+        let key = self.find_for_usage(call, &input.key_id, KeyUsage::SignVerify, algorithm)?;
+
+        let mechanism = mechanism_for(algorithm, message_type)?;
+        check_message_type(&call.caller.region, algorithm, message_type)?;
+        check_digest_len(algorithm, message_type, input.message.0.len())?;
+
+        Ok(Signer { key, mechanism, is_digested: is_digested(algorithm, message_type) })
+    }
+
+    fn find_mac_signer(&self, call: &ApiCall<'_>, input: &MacInput) -> Result<Signer, Exception> {
         let algorithm = input.mac_algorithm.as_str();
-        let found = self.using(call, &input.key_id, KeyUsage::GenerateVerifyMac, algorithm)?;
-        let signing = signing(algorithm, "RAW")
-            .ok_or_else(|| errors::unsupported(format!("{algorithm} isn't supported.")))?;
-        Ok((found, signing))
+        let key = self.find_for_usage(call, &input.key_id, KeyUsage::GenerateVerifyMac, algorithm)?;
+        Ok(Signer { key, mechanism: mechanism_for(algorithm, "RAW")?, is_digested: false })
     }
 
-    fn sign_with(
-        &self,
-        found: &Found,
-        signing: &Signing,
-        digested: bool,
-        message: &Blob,
-    ) -> Result<Blob, Exception> {
-        let key = self.key_name(found, current(found)?);
-        let signed = self.hsm_of(found)?.sign(&key, &signing.mechanism, message, digested);
-        signed.map_err(|error| self.failed(found, error))
+    fn sign_message(&self, signer: &Signer, message: &Blob) -> Result<Blob, Exception> {
+        let name = signer.key.current_material_name()?;
+        let hsm = self.hsm_for(&signer.key.core)?;
+        hsm.sign(&name, &signer.mechanism, message, signer.is_digested)
+            .map_err(|error| hsm_exception(&signer.key, error))
     }
 
-    fn verify_with(
+    /// Has the cluster verify a signature or a MAC.
+    fn is_valid_signature(
         &self,
-        found: &Found,
-        signing: &Signing,
-        digested: bool,
+        signer: &Signer,
         message: &Blob,
         signature: &Blob,
-        wrong: impl Fn() -> Exception,
-    ) -> Result<(), Exception> {
-        let mut key = self.key_name(found, current(found)?);
-        if found.core.spec.is_asymmetric() {
-            key = key.as_class(ObjectClass::PublicKey);
+    ) -> Result<bool, Exception> {
+        let mut name = signer.key.current_material_name()?;
+        if signer.key.core.spec.is_asymmetric() {
+            name = name.as_class(ObjectClass::PublicKey);
         }
-        let make = |key| Request::Verify {
-            operation: Operation { key, mechanism: signing.mechanism.clone(), data: message.clone() },
-            digested,
+
+        let result = self.hsm_for(&signer.key.core)?.with_key(&name, |key| Request::Verify {
+            operation: Operation { key, mechanism: signer.mechanism.clone(), data: message.clone() },
+            digested: signer.is_digested,
             signature: signature.clone(),
-        };
-        let failed = |error: Error| match error.code {
-            ReturnCode::SIGNATURE_INVALID | ReturnCode::SIGNATURE_LEN_RANGE => wrong(),
-            _ => self.failed(found, error),
-        };
-        self.hsm_of(found)?.with_key(&key, make).map(drop).map_err(failed)
+        });
+
+        let Err(error) = result else { return Ok(true) };
+        match error.code {
+            ReturnCode::SIGNATURE_INVALID | ReturnCode::SIGNATURE_LEN_RANGE => Ok(false),
+            _ => Err(hsm_exception(&signer.key, error)),
+        }
     }
 }
 
-/// Returns whether the message takes the place of the digest that the algorithm computes. Ed25519ph hashes a
-/// `DIGEST` again, but not a `PRE_HASH` (AWS KMS API Reference, "Sign",
-/// `MessageType`: <https://docs.aws.amazon.com/kms/latest/APIReference/API_Sign.html>).
-fn is_digested(input: &SignInput) -> bool {
-    let digested = if input.signing_algorithm == "ED25519_PH_SHA_512" { "PRE_HASH" } else { "DIGEST" };
-    input.message_type.as_deref() == Some(digested)
+/// Returns the PKCS#11 mechanism for a signing algorithm or a MAC algorithm of the API.
+fn mechanism_for(algorithm: &str, message_type: &str) -> Result<Mechanism, Exception> {
+    use MechanismType as M;
+
+    Ok(match algorithm {
+        "RSASSA_PKCS1_V1_5_SHA_256" => Mechanism::plain(M::SHA256_RSA_PKCS),
+        "RSASSA_PKCS1_V1_5_SHA_384" => Mechanism::plain(M::SHA384_RSA_PKCS),
+        "RSASSA_PKCS1_V1_5_SHA_512" => Mechanism::plain(M::SHA512_RSA_PKCS),
+        "RSASSA_PSS_SHA_256" => pss_mechanism(M::SHA256_RSA_PKCS_PSS, Hash::Sha256),
+        "RSASSA_PSS_SHA_384" => pss_mechanism(M::SHA384_RSA_PKCS_PSS, Hash::Sha384),
+        "RSASSA_PSS_SHA_512" => pss_mechanism(M::SHA512_RSA_PKCS_PSS, Hash::Sha512),
+        "ECDSA_SHA_256" => Mechanism::plain(M::ECDSA_SHA256),
+        "ECDSA_SHA_384" => Mechanism::plain(M::ECDSA_SHA384),
+        "ECDSA_SHA_512" => Mechanism::plain(M::ECDSA_SHA512),
+        "ED25519_SHA_512" => Mechanism::plain(M::EDDSA),
+        "ED25519_PH_SHA_512" => {
+            Mechanism { kind: M::EDDSA, params: Params::Eddsa { prehash: true, context: Vec::new().into() } }
+        }
+        "ML_DSA_SHAKE_256" if message_type == "EXTERNAL_MU" => {
+            Mechanism::plain(M::STRONGROOM_ML_DSA_EXTERNAL_MU)
+        }
+        "ML_DSA_SHAKE_256" => Mechanism::plain(M::ML_DSA),
+        "HMAC_SHA_224" => Mechanism::plain(M::SHA224_HMAC),
+        "HMAC_SHA_256" => Mechanism::plain(M::SHA256_HMAC),
+        "HMAC_SHA_384" => Mechanism::plain(M::SHA384_HMAC),
+        "HMAC_SHA_512" => Mechanism::plain(M::SHA512_HMAC),
+        _ => return Err(errors::unsupported(format!("{algorithm} isn't supported."))),
+    })
 }
 
-/// Checks whether an algorithm accepts the type and the length of a message.
-fn check_message(
-    region: &Region,
-    algorithm: &str,
-    message_type: &str,
-    signing: &Signing,
-    len: usize,
-) -> Result<(), Exception> {
-    let types: &[&str] = match algorithm {
+/// Returns an RSASSA-PSS mechanism whose salt is as long as the digest.
+fn pss_mechanism(kind: MechanismType, hash: Hash) -> Mechanism {
+    let salt = u32::try_from(hash.len()).unwrap_or_default();
+    Mechanism { kind, params: Params::Pss { hash, mgf: hash, salt } }
+}
+
+/// Returns whether the message replaces the digest that the algorithm would compute.
+///
+/// Ed25519ph is the special case: it hashes a `DIGEST` again, and skips hashing only for a `PRE_HASH` (AWS
+/// KMS API Reference, "Sign", `MessageType`:
+/// <https://docs.aws.amazon.com/kms/latest/APIReference/API_Sign.html>).
+fn is_digested(algorithm: &str, message_type: &str) -> bool {
+    match algorithm {
+        "ED25519_PH_SHA_512" => message_type == "PRE_HASH",
+        _ => message_type == "DIGEST",
+    }
+}
+
+fn check_message_type(region: &Region, algorithm: &str, message_type: &str) -> Result<(), Exception> {
+    let allowed: &[&str] = match algorithm {
         "ED25519_SHA_512" => &["RAW"],
         "ED25519_PH_SHA_512" if region.partition() == "aws-cn" => &["DIGEST"],
         "ED25519_PH_SHA_512" => &["RAW", "PRE_HASH", "DIGEST"],
         "ML_DSA_SHAKE_256" => &["RAW", "EXTERNAL_MU"],
         _ => &["RAW", "DIGEST"],
     };
-    if !types.contains(&message_type) {
-        return Err(errors::validation(format!(
-            "Message type {message_type} is incompatible with algorithm {algorithm}. Use {}.",
-            types.join(" or ")
-        )));
-    }
-    let wanted = match (message_type, signing.hash) {
-        ("DIGEST" | "PRE_HASH", Some(hash)) => hash.len(),
-        ("EXTERNAL_MU", _) => 64,
-        _ => return Ok(()),
-    };
-    if len == wanted {
+    if allowed.contains(&message_type) {
         return Ok(());
     }
+
     Err(errors::validation(format!(
-        "Digest is invalid length for algorithm {algorithm}. It must have {wanted} bytes, and has {len}."
+        "Message type {message_type} is incompatible with algorithm {algorithm}. Use {}.",
+        allowed.join(" or ")
     )))
+}
+
+/// Checks the length of a message that the caller has already hashed. The message type must have passed
+/// [`check_message_type`].
+fn check_digest_len(algorithm: &str, message_type: &str, len: usize) -> Result<(), Exception> {
+    let expected_len = match message_type {
+        "RAW" => return Ok(()),
+        "EXTERNAL_MU" => EXTERNAL_MU_LEN,
+        _ if algorithm.ends_with("_SHA_512") => Hash::Sha512.len(),
+        _ if algorithm.ends_with("_SHA_384") => Hash::Sha384.len(),
+        _ => Hash::Sha256.len(),
+    };
+    if len == expected_len {
+        return Ok(());
+    }
+
+    Err(errors::validation(format!(
+        "Digest is invalid length for algorithm {algorithm}. It must have {expected_len} bytes, and has \
+         {len}."
+    )))
+}
+
+fn wrong_signature() -> Exception {
+    errors::invalid_signature("The signature doesn't match this key, message and algorithm.")
 }

@@ -1,4 +1,4 @@
-//! Key material that a test supplies as plaintext.
+//! Key material that a test supplies in plaintext, in a seed file or in a tag.
 
 use strongroom_aws::hsm::Hsm;
 use strongroom_client::Route;
@@ -6,11 +6,12 @@ use strongroom_crypto::{Encoded, parse_pkcs8};
 use strongroom_model::{AttributeType as A, Attributes, Blob, ObjectInfo, Result as HsmResult};
 use strongroom_wire::Request;
 
-use crate::keys::import::{fingerprint, store, template};
+use super::error::ValueError;
 use crate::keys::specs::KeySpec;
-use crate::records::Core;
+use crate::keys::{material_id, material_template, store_material};
+use crate::records::KeyCore;
 
-/// A secret or private key. Errors follow the name of its member, and repeat nothing of it.
+/// A validated secret key or private key, as the PKCS#11 attributes that create it in a cluster.
 #[derive(PartialEq)]
 pub(crate) struct PlainMaterial {
     pub(super) spec: KeySpec,
@@ -18,49 +19,52 @@ pub(crate) struct PlainMaterial {
 }
 
 impl PlainMaterial {
-    pub(super) fn secret(spec: KeySpec, value: Blob) -> Result<Self, String> {
+    /// Accepts the raw bytes of an AES key or an HMAC key, if their length is right for `spec`.
+    pub(super) fn secret(spec: KeySpec, value: Blob) -> Result<Self, ValueError> {
         if value.len() as u64 != spec.secret_len() {
-            return Err(format!("has {} bytes, and {spec} needs {}", value.len(), spec.secret_len()));
+            return Err(ValueError::WrongSecretLength { len: value.len(), spec });
         }
         Ok(Self { spec, attributes: Attributes::new().with(A::VALUE, value) })
     }
 
-    /// Parses a key in PKCS#8, PKCS#1 or SEC 1, which must have the `wanted` spec.
-    pub(super) fn private(wanted: Option<KeySpec>, der: &[u8]) -> Result<Self, String> {
+    /// Parses a private key in PKCS#8, PKCS#1 or SEC 1. If `expected` is given, the key must have that spec.
+    pub(super) fn private(expected: Option<KeySpec>, der: &[u8]) -> Result<Self, ValueError> {
         let Encoded::PrivateKey(pkcs8) = Encoded::of(der) else {
-            return Err("is no unencrypted private key".to_owned());
+            return Err(ValueError::NotPrivateKey);
         };
-        let damaged = |_| "is damaged, or of an algorithm that KMS lacks".to_owned();
-        let (key_type, attributes, key) = parse_pkcs8(&pkcs8).map_err(damaged)?;
+        let (key_type, attributes, key) =
+            parse_pkcs8(&pkcs8).map_err(|_| ValueError::UnreadablePrivateKey)?;
+
         let size = key.size();
+        let curve = attributes.bytes(A::EC_PARAMS);
+        let spec = *KeySpec::ALL
+            .iter()
+            .find(|spec| spec.key_type() == key_type && spec.matches_key(size, curve))
+            .ok_or(ValueError::UnsupportedSizeOrCurve)?;
 
-        let fits =
-            |spec: &KeySpec| spec.key_type() == key_type && spec.fits(size, attributes.bytes(A::EC_PARAMS));
-        let spec = KeySpec::TEXTS.iter().filter_map(|name| name.parse().ok()).find(fits);
-
-        match (spec, wanted) {
-            (None, _) => Err("has a size or a curve that KMS lacks".to_owned()),
-            (Some(spec), Some(wanted)) if spec != wanted => {
-                Err(format!("is a key of {spec}, not of {wanted}"))
-            }
-            (Some(spec), _) => Ok(Self { spec, attributes }),
+        if let Some(expected) = expected
+            && spec != expected
+        {
+            return Err(ValueError::WrongSpec { actual: spec, expected });
         }
+        Ok(Self { spec, attributes })
     }
 
-    /// Stores it in the cluster, and returns its ID. That's the same in every installation.
-    pub(super) fn store(&self, hsm: &Hsm, core: &Core) -> HsmResult<String> {
-        store(hsm, core, |template| self.create(hsm, template))
+    /// Stores the material in the cluster, and returns its ID. The ID is the same in every installation, so
+    /// ciphertexts from one run of the tests can be decrypted in another.
+    pub(super) fn store(&self, hsm: &Hsm, core: &KeyCore) -> HsmResult<String> {
+        store_material(hsm, core, |template| self.create_object(hsm, template))
     }
 
-    /// Returns the ID that [`Self::store`] would return.
-    pub(super) fn id(&self, hsm: &Hsm, core: &Core) -> HsmResult<String> {
-        let object = self.create(hsm, template(core).with(A::TOKEN, false))?;
-        let id = fingerprint(hsm, core, object.handle);
+    /// Returns the ID that [`Self::store`] would return. Computes it with a temporary session object.
+    pub(super) fn id(&self, hsm: &Hsm, core: &KeyCore) -> HsmResult<String> {
+        let object = self.create_object(hsm, material_template(core).with(A::TOKEN, false))?;
+        let id = material_id(hsm, core, object.handle);
         hsm.discard(object.handle);
         id
     }
 
-    fn create(&self, hsm: &Hsm, mut template: Attributes) -> HsmResult<ObjectInfo> {
+    fn create_object(&self, hsm: &Hsm, mut template: Attributes) -> HsmResult<ObjectInfo> {
         for (attribute, value) in self.attributes.clone() {
             template.set(attribute, value);
         }

@@ -1,186 +1,196 @@
-//! Keys whose IDs and material a test chooses, by a seed file or by tags. Once created, they are ordinary
-//! keys.
+//! Declared keys: keys whose IDs and material a test chooses, so that they are the same in every run.
+//!
+//! A test declares keys in a [seed file](seed_file), or with [special tags](custom_tags) in `CreateKey`. Once
+//! they are created, declared keys behave like all other keys.
 
 mod custom_tags;
+mod error;
 mod material;
 mod seed_file;
 mod yaml;
 
+use serde_json::Value;
 use strongroom_aws::{Caller, Exception, Text, Timestamp, texts};
 
 use crate::Kms;
-use crate::access::lookup;
+use crate::access::lookup_key;
+use crate::access::policies::default_policy;
 use crate::call::ApiCall;
-use crate::keys::lifecycle::{check_new, default_policy};
-use crate::keys::rotation::ROTATION_DAYS;
+use crate::clusters::own_cluster_exception;
+use crate::keys::lifecycle::check_new_key;
+use crate::keys::rotation::DEFAULT_ROTATION_DAYS;
 use crate::keys::specs::KeyOrigin;
 use crate::records::{
-    Alias, AliasPlace, Core, Import, KeyPlace, KeyRecord, MULTI_REGION_PREFIX, Material, Rotation,
+    Alias, AliasPlace, Import, KeyCore, KeyPlace, KeyRecord, MULTI_REGION_PREFIX, Material, Rotation,
     RotationType,
 };
 use crate::state::Entry;
 pub(crate) use custom_tags::without_material;
+pub use error::SeedError;
+use error::ValueError;
 pub(crate) use material::PlainMaterial;
 pub use seed_file::Seed;
 use seed_file::SeedKey;
 
 texts! {
-    /// Existing seed files have IDs that are no UUIDs.
-    CHOSEN_ID = Text::new(1, 128, Some("[a-zA-Z0-9._-]+"), "letters, digits and the characters . _ - only");
-}
-
-/// Why a seed file can't be used. Nothing of it was created.
-#[derive(Debug, thiserror::Error)]
-pub enum SeedError {
-    /// The file has a mistake, or contradicts an existing key.
-    #[error("line {line}: {problem}")]
-    Invalid {
-        /// The line, from 1.
-        line: usize,
-        /// What is wrong there.
-        problem: String,
-    },
-    /// KMS failed.
-    #[error(transparent)]
-    Kms(#[from] Exception),
-}
-
-impl SeedError {
-    fn at(line: usize, problem: impl Into<String>) -> Self {
-        Self::Invalid { line, problem: problem.into() }
-    }
+    /// The form of a declared key's ID. It needn't be a UUID, because existing seed files use other IDs.
+    DECLARED_ID = Text::new(1, 128, Some("[a-zA-Z0-9._-]+"), "letters, digits and the characters . _ - only");
 }
 
 impl Kms {
-    /// Creates the keys and aliases of a seed that `owner` lacks, all or none. Returns the aliases that exist
-    /// with another target, and keep it.
+    /// Creates the keys and aliases of `seed` that are missing in the account and region of `owner`. Either
+    /// all of them are created, or none.
+    ///
+    /// Returns the names of the aliases that already point to another key. Those aliases are left unchanged.
     ///
     /// # Errors
     ///
-    /// [`SeedError`].
+    /// [`SeedError::Invalid`] if a different key already has one of the IDs, and [`SeedError::Kms`] if the
+    /// keys can't be stored.
     pub fn seed(&self, owner: &Caller, seed: &Seed) -> Result<Vec<String>, SeedError> {
         self.check_current()?;
         self.check_region(&owner.region)?;
-        let _imports = self.imports.lock();
+        let _import_guard = self.import_lock.lock();
 
         let mut missing = Vec::new();
         for key in &seed.keys {
-            if !self.has_seed_key(owner, key)? {
+            if !self.seed_key_exists(owner, key)? {
                 missing.push(key);
             }
         }
 
-        let call = ApiCall::new(owner, "CreateKey", &serde_json::Value::Null, self.clock.now());
-        let mut keys: Vec<_> = missing.iter().map(|key| key.records(owner, call.now)).collect();
-        let outcome = (keys.iter_mut().zip(missing))
-            .try_for_each(|((record, core), key)| {
-                self.add_material(&call, &record.place, core, &key.materials)
-            })
-            .and_then(|()| self.commit_seed(&call, &keys, seed));
+        let call = ApiCall::new(owner, "CreateKey", &Value::Null, self.clock.now());
+        let mut new_keys: Vec<_> = missing.iter().map(|key| key.to_records(owner, call.now)).collect();
+        let created = new_keys.iter_mut().zip(missing).try_for_each(|((record, core), key)| {
+            self.create_material(&call, &record.place, core, &key.materials)
+        });
+        let outcome = created.and_then(|()| self.commit_seed(&call, &new_keys, seed));
 
         if outcome.is_err() {
-            for (record, core) in keys {
-                self.forget_unrecorded(&record.place, core);
+            for (record, core) in new_keys {
+                self.delete_unrecorded_material(&record.place, core);
             }
         }
         Ok(outcome?)
     }
 
-    /// Returns whether the key exists. Fails if a different key has its ID.
-    fn has_seed_key(&self, owner: &Caller, key: &SeedKey) -> Result<bool, SeedError> {
-        let conflict = |difference: &str| {
-            let advice = "give this key another KeyId, or use a new home directory";
-            Err(SeedError::at(key.line, format!("a key with this KeyId exists {difference}: {advice}")))
-        };
+    /// Returns whether a key of the seed already exists. Fails if a different key has the same ID.
+    fn seed_key_exists(&self, owner: &Caller, key: &SeedKey) -> Result<bool, SeedError> {
         if !self.records.read().cores.contains_key(&key.id) {
             return Ok(false);
         }
 
-        let Some(found) = lookup(&self.records.read(), &KeyPlace::of(owner, &key.id)) else {
-            return conflict(&format!("outside of account {} and region {}", owner.account, owner.region));
+        let Some(existing) = lookup_key(&self.records.read(), &KeyPlace::for_caller(owner, &key.id)) else {
+            let difference = format!("outside of account {} and region {}", owner.account, owner.region);
+            return Err(key.conflict(&difference));
         };
-        let core = found.core;
-        if (core.spec, core.usage, core.origin) != (key.spec, key.usage, key.origin) {
-            return conflict(&format!("as {}, {}, {}", core.spec, core.usage, core.origin));
+        let core = existing.core;
+        if core.spec != key.spec || core.usage != key.usage || core.origin != key.origin {
+            return Err(key.conflict(&format!("as {}, {}, {}", core.spec, core.usage, core.origin)));
         }
 
         for material in &key.materials {
-            let id = material.id(&*self.own_hsm()?, &core).map_err(|error| self.own_failed(error))?;
-            if !core.materials.iter().any(|known| known.id == id) {
-                return conflict("with other key material");
+            let id = material.id(&*self.own_hsm()?, &core).map_err(own_cluster_exception)?;
+            if !core.materials.iter().any(|stored| stored.id == id) {
+                return Err(key.conflict("with other key material"));
             }
         }
         Ok(true)
     }
 
+    /// Commits the new keys and the missing aliases. Returns the aliases that already point to another key.
     fn commit_seed(
         &self,
         call: &ApiCall<'_>,
-        keys: &[(KeyRecord, Core)],
+        new_keys: &[(KeyRecord, KeyCore)],
         seed: &Seed,
     ) -> Result<Vec<String>, Exception> {
         self.change(|state| {
             let mut entries = Vec::new();
-            for (record, core) in keys {
-                check_new(state, &record.place)?;
+            for (record, core) in new_keys {
+                check_new_key(state, &record.place)?;
                 entries.extend([Entry::Core(core.clone()), Entry::Key(Box::new(record.clone()))]);
             }
 
-            let mut moved = Vec::new();
+            let mut moved_aliases = Vec::new();
             for alias in &seed.aliases {
-                let place = AliasPlace::new(&call.caller.account, &call.caller.region, &alias.name);
+                let place = AliasPlace::for_caller(call.caller, &alias.name);
                 match state.aliases.get(&place) {
                     None => entries.push(Entry::Alias(place, Alias::new(&alias.target, call.now))),
-                    Some(known) if known.target != alias.target => moved.push(place.name),
+                    Some(existing) if existing.target != alias.target => moved_aliases.push(place.name),
                     Some(_) => {}
                 }
             }
-            Ok((entries, moved))
+            Ok((entries, moved_aliases))
         })
     }
 
-    /// Stores a version of a new key's material. The caller holds [`Self::imports`].
+    /// Stores one version of a new key's declared material in the cluster, and adds it to `core`. The caller
+    /// must hold [`Self::import_lock`].
     pub(crate) fn add_plain_material(
         &self,
-        core: &mut Core,
-        material: &PlainMaterial,
+        core: &mut KeyCore,
+        plain: &PlainMaterial,
         now: Timestamp,
     ) -> Result<(), Exception> {
-        let id = material.store(&*self.own_hsm()?, core).map_err(|error| self.own_failed(error))?;
-        let import = Import { is_there: true, valid_to: None, description: String::new() };
-        core.materials.push(Material {
-            id,
-            since: Some(now),
-            rotated_by: (!core.materials.is_empty()).then_some(RotationType::Automatic),
-            import: (core.origin == KeyOrigin::External).then_some(import),
-        });
+        let id = plain.store(&*self.own_hsm()?, core).map_err(own_cluster_exception)?;
+
+        let mut material = Material { id, since: Some(now), rotated_by: None, import: None };
+        if !core.materials.is_empty() {
+            material.rotated_by = Some(RotationType::Automatic);
+        }
+        if core.origin == KeyOrigin::External {
+            material.import = Some(Import { is_there: true, valid_to: None, description: String::new() });
+        }
+        core.materials.push(material);
         Ok(())
     }
 }
 
 impl SeedKey {
-    fn records(&self, owner: &Caller, now: Timestamp) -> (KeyRecord, Core) {
-        // A rotation at each start would give new ciphertexts random material, which the next start lacks.
-        let schedule = |next| {
-            if next > now {
-                Rotation { days: ROTATION_DAYS, next }
-            } else {
-                Rotation::every(ROTATION_DAYS, now)
-            }
-        };
-
-        let place = KeyPlace::of(owner, &self.id);
-        let core = Core {
+    /// Returns the records for this key, without material.
+    fn to_records(&self, owner: &Caller, now: Timestamp) -> (KeyRecord, KeyCore) {
+        let place = KeyPlace::for_caller(owner, &self.id);
+        let mut core = KeyCore {
             origin: self.origin,
-            primary: self.id.starts_with(MULTI_REGION_PREFIX).then(|| owner.region.clone()),
-            rotation: self.next_rotation.map(schedule),
-            ..Core::new(&place, self.spec, self.usage)
+            rotation: self.next_rotation.map(|next| rotation_schedule(next, now)),
+            ..KeyCore::new(&place, self.spec, self.usage)
         };
+        if self.id.starts_with(MULTI_REGION_PREFIX) {
+            core.primary = Some(owner.region.clone());
+        }
+
         let record = KeyRecord {
             description: self.description.clone(),
             is_enabled: self.is_enabled,
             ..KeyRecord::new(place.clone(), default_policy(&place), now)
         };
         (record, core)
+    }
+
+    /// Returns the error for an existing key that has this key's ID, but differs from it.
+    fn conflict(&self, difference: &str) -> SeedError {
+        let advice = "give this key another KeyId, or use a new home directory";
+        SeedError::at(self.line, format!("a key with this KeyId exists {difference}: {advice}"))
+    }
+}
+
+/// Returns the rotation schedule for a seed file's `NextKeyRotation`.
+///
+/// A date in the past is replaced by one that is a full period away. Otherwise the key would rotate at every
+/// start, and encrypt with random material that the next run of the tests doesn't have.
+fn rotation_schedule(next: Timestamp, now: Timestamp) -> Rotation {
+    if next > now {
+        Rotation { days: DEFAULT_ROTATION_DAYS, next }
+    } else {
+        Rotation::every(DEFAULT_ROTATION_DAYS, now)
+    }
+}
+
+/// Checks a declared value against the limits that the API's model has for it.
+fn check_text(limits: &Text, value: &str) -> Result<(), ValueError> {
+    match limits.violation(value) {
+        Some(violation) => Err(ValueError::ModelViolation(violation)),
+        None => Ok(()),
     }
 }

@@ -1,4 +1,5 @@
-//! Reads a seed file in the format of local-kms (<https://github.com/nsmithuk/local-kms>).
+//! Parses a seed file, which lists keys and aliases in the YAML format of local-kms
+//! (<https://github.com/nsmithuk/local-kms>).
 
 use std::collections::{HashMap, HashSet};
 use std::str::FromStr;
@@ -6,28 +7,30 @@ use std::str::FromStr;
 use strongroom_aws::{Text, Timestamp};
 use strongroom_model::parse_hex;
 
+use super::error::{SeedError, ValueError};
 use super::material::PlainMaterial;
 use super::yaml::{self, Members, Node, Warnings};
-use super::{CHOSEN_ID, SeedError};
+use super::{DECLARED_ID, check_text};
 use crate::keys::aliases::MAX_ALIASES;
 use crate::keys::specs::{Family, KeyOrigin, KeySpec, KeyUsage};
 use crate::model::{ALIAS, DESCRIPTION};
 
-/// The longest file, in bytes.
-const MAX_FILE: usize = 512 * 1024;
-/// The most keys in a file.
+/// The maximum length of a seed file, in bytes.
+const MAX_FILE_LEN: usize = 512 * 1024;
+/// The maximum number of keys in a seed file.
 const MAX_KEYS: usize = 1000;
-/// The most versions of a key's material.
+/// The maximum number of versions of one key's material.
 const MAX_BACKING_KEYS: usize = 100;
 
-/// The lists of keys below `Keys`.
-const SECTIONS: [(&str, [(&str, Family); 2]); 2] = [
+/// The two levels below `Keys`: each group with its lists, and the family of the keys in each list.
+const KEY_GROUPS: [(&str, [(&str, Family); 2]); 2] = [
     ("Symmetric", [("Aes", Family::Aes), ("Hmac", Family::Hmac)]),
     ("Asymmetric", [("Rsa", Family::Rsa), ("Ecc", Family::Ec)]),
 ];
-const METADATA: &[&str] = &["KeyId", "Description", "KeySpec", "KeyUsage", "Origin", "Enabled"];
+/// The members of a key's `Metadata`.
+const METADATA_MEMBERS: &[&str] = &["KeyId", "Description", "KeySpec", "KeyUsage", "Origin", "Enabled"];
 
-/// The keys and aliases of a seed file.
+/// A parsed seed file, whose keys and aliases [`crate::Kms::seed`] creates.
 pub struct Seed {
     pub(super) keys: Vec<SeedKey>,
     pub(super) aliases: Vec<SeedAlias>,
@@ -35,6 +38,7 @@ pub struct Seed {
 }
 
 pub(super) struct SeedKey {
+    /// The line at which the key's entry starts, for error messages.
     pub(super) line: usize,
     pub(super) id: String,
     pub(super) description: String,
@@ -43,204 +47,153 @@ pub(super) struct SeedKey {
     pub(super) origin: KeyOrigin,
     pub(super) is_enabled: bool,
     pub(super) next_rotation: Option<Timestamp>,
-    /// The oldest first. Without any, KMS generates some or waits for an import.
+    /// The versions of the key's material, oldest first. If the list is empty, KMS generates the material, or
+    /// waits for an import if the origin is `EXTERNAL`.
     pub(super) materials: Vec<PlainMaterial>,
 }
 
 pub(super) struct SeedAlias {
     pub(super) name: String,
+    /// The ID of a key in the same file.
     pub(super) target: String,
 }
 
 impl Seed {
-    /// Reads a seed file.
+    /// Parses the content of a seed file.
     ///
     /// # Errors
     ///
-    /// The first mistake, with its line.
+    /// Returns the first mistake in the file, with its line number.
     pub fn parse(file: &[u8]) -> Result<Self, SeedError> {
-        if file.len() > MAX_FILE {
-            return Err(SeedError::at(
-                1,
-                format!("the file has {} bytes, and {MAX_FILE} are allowed", file.len()),
-            ));
+        if file.len() > MAX_FILE_LEN {
+            let problem = format!("the file has {} bytes, and {MAX_FILE_LEN} are allowed", file.len());
+            return Err(SeedError::at(1, problem));
         }
+
         let text =
-            strongroom_text::decode(file).map_err(|why| SeedError::at(1, format!("the file {why}")))?;
-        Self::from_yaml(&text).map_err(|error| with_invisible_cause(error, &text))
+            strongroom_text::decode(file).map_err(|error| SeedError::at(1, format!("the file {error}")))?;
+        Self::from_yaml(&text).map_err(|error| with_no_break_space_hint(error, &text))
     }
 
-    /// Returns what the file has that is ignored or corrected, each with its line.
+    /// Returns a message, with a line number, for each part of the file that was ignored or corrected.
     pub fn warnings(&self) -> Vec<String> {
-        self.warnings.lines()
+        self.warnings.messages()
     }
 
     fn from_yaml(text: &str) -> Result<Self, SeedError> {
         let document = yaml::parse(text)?;
         let mut seed = Self { keys: Vec::new(), aliases: Vec::new(), warnings: Warnings::default() };
-        let top = document.members(&["Keys", "Aliases"], &mut seed.warnings)?;
+        let root = document.members(&["Keys", "Aliases"], &mut seed.warnings)?;
 
-        for (family, entries) in sections(&top, &mut seed.warnings)? {
+        for (family, entries) in key_lists(&root, &mut seed.warnings)? {
             for entry in entries {
                 seed.add_key(entry, family)?;
             }
         }
-        seed.aliases = read_aliases(top.list("Aliases")?, &seed.keys, &mut seed.warnings)?;
+        seed.aliases = read_aliases(root.list("Aliases")?, &seed.keys, &mut seed.warnings)?;
         Ok(seed)
     }
 
+    /// Adds the key in `entry`. A second entry with the same ID is ignored if it also has the same material.
     fn add_key(&mut self, entry: &Node, family: Family) -> Result<(), SeedError> {
         if self.keys.len() == MAX_KEYS {
             return Err(entry.error(format!("a file has at most {MAX_KEYS} keys")));
         }
 
         let key = read_key(entry, family, &mut self.warnings)?;
-        match self.keys.iter().find(|other| other.id == key.id) {
+        match self.keys.iter().find(|earlier| earlier.id == key.id) {
             None => self.keys.push(key),
-            Some(other) if !key.materials.is_empty() && other.materials == key.materials => {
-                self.warnings
-                    .add(entry, format!("the key is ignored, because it repeats line {}", other.line));
+            Some(earlier) if !key.materials.is_empty() && earlier.materials == key.materials => {
+                let message = format!("the key is ignored, because it repeats line {}", earlier.line);
+                self.warnings.add(entry, message);
             }
-            Some(other) => {
-                return Err(entry.error(format!("the key in line {} has the same KeyId", other.line)));
+            Some(earlier) => {
+                return Err(entry.error(format!("the key in line {} has the same KeyId", earlier.line)));
             }
         }
         Ok(())
     }
 }
 
-fn read_aliases(
-    entries: &[Node],
-    keys: &[SeedKey],
-    warnings: &mut Warnings,
-) -> Result<Vec<SeedAlias>, SeedError> {
-    let mut names = HashSet::new();
-    let mut counts: HashMap<_, _> = keys.iter().map(|key| (key.id.as_str(), 0)).collect();
-
-    let mut aliases = Vec::new();
-    for entry in entries {
-        let alias = entry.members(&["AliasName", "TargetKeyId"], warnings)?;
-        let name = alias_name(alias.required("AliasName")?, warnings)?;
-        let target = alias.required("TargetKeyId")?;
-        let id = target.value("TargetKeyId", |id| Ok(id.rsplit(":key/").next().unwrap_or(id).to_owned()))?;
-
-        let Some(count) = counts.get_mut(id.as_str()) else {
-            warnings
-                .add(target, format!("{name} is ignored, because no key in this file has its TargetKeyId"));
-            continue;
-        };
-        if !names.insert(name.clone()) {
-            warnings.add(entry, format!("{name} is ignored here, because an earlier alias has that name"));
-            continue;
-        }
-        if *count == MAX_ALIASES {
-            return Err(
-                target.error(format!("TargetKeyId has {MAX_ALIASES} aliases already, which is the maximum"))
-            );
-        }
-
-        *count += 1;
-        aliases.push(SeedAlias { name, target: id });
-    }
-    Ok(aliases)
-}
-
-fn alias_name(node: &Node, warnings: &mut Warnings) -> Result<String, SeedError> {
-    node.value("AliasName", |given| {
-        let rest = given.strip_prefix("alias/").unwrap_or(given);
-        if rest.is_empty() || rest.contains(':') {
-            return Err("must be alias/ and a name without a colon".to_owned());
-        }
-        if rest == given {
-            warnings.add(node, "AliasName lacks alias/ at its start, which is added".to_owned());
-        }
-        checked(&ALIAS, &format!("alias/{rest}"))
-    })
-}
-
-/// Names a no-break space near a mistake. Text from a web page has them, and YAML takes them for letters.
-fn with_invisible_cause(mut error: SeedError, text: &str) -> SeedError {
+/// Adds a hint to an error if its line, or the line before, has a no-break space. Text that is copied from a
+/// web page often has these invisible characters, and YAML doesn't treat them as white space.
+fn with_no_break_space_hint(mut error: SeedError, text: &str) -> SeedError {
     if let SeedError::Invalid { line, problem } = &mut error {
-        let mut near = text.lines().zip(1..).skip(line.saturating_sub(2)).take(2);
-        if let Some((_, number)) = near.find(|(text, _)| text.contains('\u{a0}')) {
+        let mut nearby_lines = text.lines().zip(1..).skip(line.saturating_sub(2)).take(2);
+        if let Some((_, number)) = nearby_lines.find(|(text, _)| text.contains('\u{a0}')) {
             *problem += &format!(". Line {number} has a no-break space (U+00A0): replace it with a space");
         }
     }
     error
 }
 
-/// Returns the entries of each list of keys.
-fn sections<'a>(top: &Members<'a>, warnings: &mut Warnings) -> Result<Vec<(Family, &'a [Node])>, SeedError> {
-    let keys = top.required("Keys")?;
-    // The first format of local-kms has only AES keys.
+/// Returns each list of keys in the file, with the family that its keys must have.
+fn key_lists<'a>(
+    root: &Members<'a>,
+    warnings: &mut Warnings,
+) -> Result<Vec<(Family, &'a [Node])>, SeedError> {
+    let keys = root.required("Keys")?;
+    // In the first version of the format, `Keys` is a plain list of AES keys.
     if keys.is_list() {
-        return Ok(vec![(Family::Aes, top.list("Keys")?)]);
+        return Ok(vec![(Family::Aes, root.list("Keys")?)]);
     }
 
-    let groups = keys.members(&SECTIONS.map(|(name, _)| name), warnings)?;
-    let mut sections = Vec::new();
-    for (group, lists) in SECTIONS {
-        let Some(group) = groups.get(group) else { continue };
+    let groups = keys.members(&KEY_GROUPS.map(|(name, _)| name), warnings)?;
+    let mut key_lists = Vec::new();
+    for (group_name, lists) in KEY_GROUPS {
+        let Some(group) = groups.get(group_name) else { continue };
         let group = group.members(&lists.map(|(name, _)| name), warnings)?;
-        for (name, family) in lists {
-            sections.push((family, group.list(name)?));
+        for (list_name, family) in lists {
+            key_lists.push((family, group.list(list_name)?));
         }
     }
-    Ok(sections)
+    Ok(key_lists)
 }
 
 fn read_key(entry: &Node, family: Family, warnings: &mut Warnings) -> Result<SeedKey, SeedError> {
-    let known: &[&str] = match family {
-        Family::Aes => &["Metadata", "BackingKeys", "NextKeyRotation"],
-        Family::Hmac => &["Metadata", "BackingKeys"],
-        _ => &["Metadata", "PrivateKeyPem"],
+    let (material_member, known): (_, &[_]) = match family {
+        Family::Aes => ("BackingKeys", &["Metadata", "BackingKeys", "NextKeyRotation"]),
+        Family::Hmac => ("BackingKeys", &["Metadata", "BackingKeys"]),
+        _ => ("PrivateKeyPem", &["Metadata", "PrivateKeyPem"]),
     };
     let key = entry.members(known, warnings)?;
-    let metadata = key.required("Metadata")?.members(METADATA, warnings)?;
-    let origin =
-        metadata.lenient("Origin", warnings, one_of(&["AWS_KMS", "EXTERNAL"]))?.unwrap_or(KeyOrigin::AwsKms);
+    let metadata = key.required("Metadata")?.members(METADATA_MEMBERS, warnings)?;
+    let origin = metadata.lenient("Origin", warnings, one_of(&["AWS_KMS", "EXTERNAL"]))?;
+    let origin = origin.unwrap_or(KeyOrigin::AwsKms);
 
-    // A misspelled name must not give a random key.
-    let material = known[1];
-    if key.has_unknown && key.get(material).is_none() && origin != KeyOrigin::External {
-        return Err(
-            entry.error(format!("the key has an unknown member, and no {material}: check the spelling"))
-        );
+    // If the member with the material is misspelled, the key must not silently get random material.
+    if key.has_unknown && key.get(material_member).is_none() && origin != KeyOrigin::External {
+        let problem = format!("the key has an unknown member, and no {material_member}: check the spelling");
+        return Err(entry.error(problem));
     }
-    let (spec, materials) = spec_and_materials(entry, &key, &metadata, family, origin, warnings)?;
+    let (spec, materials) = read_spec_and_materials(entry, &key, &metadata, family, origin, warnings)?;
+    let usage = read_usage(entry, &metadata, spec, warnings)?;
 
-    let usages: Vec<_> = spec.usages().iter().map(|usage| usage.as_str()).collect();
-    let usage = match spec.usages() {
-        [only] => metadata.lenient("KeyUsage", warnings, one_of(&usages))?.unwrap_or(*only),
-        _ => metadata
-            .optional("KeyUsage", one_of(&usages))?
-            .ok_or_else(|| entry.error(format!("KeyUsage is missing: give {}", usages.join(" or "))))?,
-    };
     let next_rotation = if origin == KeyOrigin::External {
-        key.lenient("NextKeyRotation", warnings, |_| {
-            Err("is only for keys with the Origin AWS_KMS".to_owned())
-        })?
+        key.lenient("NextKeyRotation", warnings, |_| Err(ValueError::RotationOfImportedKey))?
     } else {
-        key.optional("NextKeyRotation", rotation_day)?
+        key.optional("NextKeyRotation", parse_date)?
     };
+    let id = metadata.required("KeyId")?.scalar("KeyId", |id| parse_text(&DECLARED_ID, id))?;
+    let description = metadata.optional("Description", |text| parse_text(&DESCRIPTION, text))?;
+    let is_enabled = metadata.optional("Enabled", parse_enabled)?;
 
     Ok(SeedKey {
         line: entry.line,
-        id: metadata.required("KeyId")?.value("KeyId", |id| checked(&CHOSEN_ID, id))?,
-        description: metadata
-            .optional("Description", |text| checked(&DESCRIPTION, text))?
-            .unwrap_or_default(),
+        id,
+        description: description.unwrap_or_default(),
         spec,
         usage,
         origin,
-        is_enabled: metadata.optional("Enabled", boolean)?.unwrap_or(true),
+        is_enabled: is_enabled.unwrap_or(true),
         next_rotation,
         materials,
     })
 }
 
-/// Reads the material of a key. As in local-kms, the material decides the spec if `KeySpec` contradicts it.
-fn spec_and_materials(
+/// Reads the spec and the material of a key. If `KeySpec` contradicts the material, the material decides, as
+/// in local-kms.
+fn read_spec_and_materials(
     entry: &Node,
     key: &Members<'_>,
     metadata: &Members<'_>,
@@ -248,46 +201,68 @@ fn spec_and_materials(
     origin: KeyOrigin,
     warnings: &mut Warnings,
 ) -> Result<(KeySpec, Vec<PlainMaterial>), SeedError> {
-    let private = key.optional("PrivateKeyPem", private_key)?;
-    let implied = match &private {
-        Some(private) => Some(private.spec),
+    let private_key = key.optional("PrivateKeyPem", parse_private_key)?;
+    let implied_spec = match &private_key {
+        Some(private_key) => Some(private_key.spec),
         None if family == Family::Aes && key.get("BackingKeys").is_some() => Some(KeySpec::SymmetricDefault),
         None => None,
     };
 
-    let stated = match implied {
+    let stated_spec = match implied_spec {
         Some(spec) => metadata.lenient("KeySpec", warnings, one_of(&[spec.as_str()]))?,
         None => metadata.optional("KeySpec", one_of(KeySpec::TEXTS))?,
     };
-    let spec = choose_spec(implied.or(stated), family).map_err(|problem| entry.error(problem))?;
+    let spec = spec_in_list(entry, implied_spec.or(stated_spec), family)?;
 
-    match private {
-        Some(private) => Ok((spec, vec![private])),
-        None => Ok((spec, backing_keys(key, spec, origin, warnings)?)),
+    match private_key {
+        Some(private_key) => Ok((spec, vec![private_key])),
+        None => Ok((spec, read_backing_keys(key, spec, origin, warnings)?)),
     }
 }
 
-/// Returns the spec of a key in the list for a family. `known` is from `KeySpec`, or from the private key.
-fn choose_spec(known: Option<KeySpec>, list: Family) -> Result<KeySpec, String> {
-    match known {
-        Some(spec) if spec.family() == list || (spec.family(), list) == (Family::Edwards, Family::Ec) => {
-            Ok(spec)
-        }
-        Some(spec) => Err(format!("a key of {spec} doesn't belong in this list")),
-        None if list == Family::Aes => Ok(KeySpec::SymmetricDefault),
-        None if list == Family::Hmac => Ok(KeySpec::Hmac256),
-        None => Err("the key needs PrivateKeyPem, or KeySpec in its Metadata".to_owned()),
+/// Checks that `spec` belongs in the list for `family`. Without a spec, returns the list's default.
+fn spec_in_list(entry: &Node, spec: Option<KeySpec>, family: Family) -> Result<KeySpec, SeedError> {
+    let Some(spec) = spec else {
+        return match family {
+            Family::Aes => Ok(KeySpec::SymmetricDefault),
+            Family::Hmac => Ok(KeySpec::Hmac256),
+            _ => Err(entry.error("the key needs PrivateKeyPem, or KeySpec in its Metadata")),
+        };
+    };
+
+    // The list `Ecc` also holds Ed25519 keys.
+    if spec.family() == family || (spec.family() == Family::Edwards && family == Family::Ec) {
+        return Ok(spec);
     }
+    Err(entry.error(format!("a key of {spec} doesn't belong in this list")))
 }
 
-fn backing_keys(
+/// Reads `KeyUsage`, which is required only if `spec` allows more than one usage.
+fn read_usage(
+    entry: &Node,
+    metadata: &Members<'_>,
+    spec: KeySpec,
+    warnings: &mut Warnings,
+) -> Result<KeyUsage, SeedError> {
+    let names: Vec<_> = spec.usages().iter().map(|usage| usage.as_str()).collect();
+    if let [only_usage] = spec.usages() {
+        return Ok(metadata.lenient("KeyUsage", warnings, one_of(&names))?.unwrap_or(*only_usage));
+    }
+
+    let usage = metadata.optional("KeyUsage", one_of(&names))?;
+    usage.ok_or_else(|| entry.error(format!("KeyUsage is missing: give {}", names.join(" or "))))
+}
+
+/// Reads `BackingKeys`: the versions of a secret key's material, in hexadecimal.
+fn read_backing_keys(
     key: &Members<'_>,
     spec: KeySpec,
     origin: KeyOrigin,
     warnings: &mut Warnings,
 ) -> Result<Vec<PlainMaterial>, SeedError> {
     let entries = key.list("BackingKeys")?;
-    // A template with an unset variable must not give a random key.
+    // A file that is generated from a template has an empty list if a variable is unset. The key must not
+    // silently get random material then.
     if let Some(list) = key.get("BackingKeys")
         && entries.is_empty()
         && origin != KeyOrigin::External
@@ -295,20 +270,21 @@ fn backing_keys(
         return Err(list.error("BackingKeys is empty: add a key, or remove the line for a random one"));
     }
 
-    let most = if spec == KeySpec::SymmetricDefault { MAX_BACKING_KEYS } else { 1 };
-    if let Some(surplus) = entries.get(most) {
-        return Err(surplus.error(format!("BackingKeys is too long: the limit for {spec} is {most}")));
+    let limit = if spec == KeySpec::SymmetricDefault { MAX_BACKING_KEYS } else { 1 };
+    if let Some(surplus) = entries.get(limit) {
+        return Err(surplus.error(format!("BackingKeys is too long: the limit for {spec} is {limit}")));
     }
 
     let mut materials = Vec::new();
     for entry in entries {
-        let material = entry.value("the backing key", |digits| {
-            let advice = || format!("must be hexadecimal, as from `openssl rand -hex {}`", spec.secret_len());
-            PlainMaterial::secret(spec, parse_hex(digits).ok_or_else(advice)?.into())
+        let material = entry.scalar("the backing key", |digits| {
+            let bytes = parse_hex(digits).ok_or(ValueError::NotHex(spec))?;
+            PlainMaterial::secret(spec, bytes.into())
         })?;
+
         if materials.contains(&material) {
-            warnings
-                .add(entry, "a backing key is in its list twice, and only the last one counts".to_owned());
+            let message = "a backing key is in its list twice, and only the last one counts";
+            warnings.add(entry, message.to_owned());
             materials.retain(|earlier| *earlier != material);
         }
         materials.push(material);
@@ -316,41 +292,95 @@ fn backing_keys(
     Ok(materials)
 }
 
-fn private_key(pem: &str) -> Result<PlainMaterial, String> {
+/// Reads the list `Aliases`. Skips, with a warning, a duplicate alias and an alias whose key isn't in the
+/// file.
+fn read_aliases(
+    entries: &[Node],
+    keys: &[SeedKey],
+    warnings: &mut Warnings,
+) -> Result<Vec<SeedAlias>, SeedError> {
+    let mut seen_names = HashSet::new();
+    let mut alias_counts: HashMap<_, _> = keys.iter().map(|key| (key.id.as_str(), 0)).collect();
+
+    let mut aliases = Vec::new();
+    for entry in entries {
+        let alias = entry.members(&["AliasName", "TargetKeyId"], warnings)?;
+        let name = read_alias_name(alias.required("AliasName")?, warnings)?;
+        let target = alias.required("TargetKeyId")?;
+        let key_id = target.scalar("TargetKeyId", |id_or_arn| Ok(key_id_in(id_or_arn).to_owned()))?;
+
+        let Some(count) = alias_counts.get_mut(key_id.as_str()) else {
+            let message = format!("{name} is ignored, because no key in this file has its TargetKeyId");
+            warnings.add(target, message);
+            continue;
+        };
+        if !seen_names.insert(name.clone()) {
+            warnings.add(entry, format!("{name} is ignored here, because an earlier alias has that name"));
+            continue;
+        }
+        if *count == MAX_ALIASES {
+            let problem = format!("TargetKeyId has {MAX_ALIASES} aliases already, which is the maximum");
+            return Err(target.error(problem));
+        }
+
+        *count += 1;
+        aliases.push(SeedAlias { name, target: key_id });
+    }
+    Ok(aliases)
+}
+
+/// Reads `AliasName`, and adds the prefix `alias/` if it's missing.
+fn read_alias_name(node: &Node, warnings: &mut Warnings) -> Result<String, SeedError> {
+    node.scalar("AliasName", |written| {
+        let suffix = written.strip_prefix("alias/").unwrap_or(written);
+        if suffix.is_empty() || suffix.contains(':') {
+            return Err(ValueError::InvalidAliasName);
+        }
+
+        if suffix == written {
+            warnings.add(node, "AliasName lacks alias/ at its start, which is added".to_owned());
+        }
+        parse_text(&ALIAS, &format!("alias/{suffix}"))
+    })
+}
+
+fn key_id_in(id_or_arn: &str) -> &str {
+    id_or_arn.rsplit_once(":key/").map_or(id_or_arn, |(_, id)| id)
+}
+
+fn parse_private_key(pem: &str) -> Result<PlainMaterial, ValueError> {
     let keys = strongroom_text::objects(pem.as_bytes(), |block| block.label().ends_with("PRIVATE KEY"));
     match keys.as_deref() {
         Ok([der]) => PlainMaterial::private(None, der),
-        _ => Err("must be one private key in PEM, without a passphrase".to_owned()),
+        _ => Err(ValueError::NotPem),
     }
 }
 
-/// Reads the day of a time in ISO 8601.
-fn rotation_day(text: &str) -> Result<Timestamp, String> {
-    text.split(['T', ' '])
-        .next()
-        .and_then(Timestamp::read)
-        .ok_or_else(|| "must be a date, such as 2030-01-31".to_owned())
+/// Parses the date of an ISO 8601 timestamp, and ignores the time of day.
+fn parse_date(text: &str) -> Result<Timestamp, ValueError> {
+    text.split(['T', ' ']).next().and_then(Timestamp::read).ok_or(ValueError::NotDate)
 }
 
-/// Reads a boolean of YAML 1.1, which local-kms follows. An empty value is the default.
-fn boolean(text: &str) -> Result<bool, String> {
+/// Parses `Enabled` as a boolean of YAML 1.1, the version that local-kms follows. An empty value means
+/// `true`.
+fn parse_enabled(text: &str) -> Result<bool, ValueError> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "yes" | "y" | "on" | "" => Ok(true),
         "false" | "no" | "n" | "off" => Ok(false),
-        _ => Err("must be one of true, false".to_owned()),
+        _ => Err(ValueError::NotOneOf(vec!["true", "false"])),
     }
 }
 
-fn checked(constraint: &Text, text: &str) -> Result<String, String> {
-    constraint.violation(text).map_or_else(|| Ok(text.to_owned()), Err)
+fn parse_text(limits: &Text, text: &str) -> Result<String, ValueError> {
+    check_text(limits, text)?;
+    Ok(text.to_owned())
 }
 
-fn one_of<T: FromStr>(choices: &[&str]) -> impl FnOnce(&str) -> Result<T, String> {
+/// Returns a parser that accepts one of `choices`, ignoring case.
+fn one_of<T: FromStr>(choices: &[&'static str]) -> impl FnOnce(&str) -> Result<T, ValueError> {
     move |text| {
-        let chosen = choices.iter().find(|choice| choice.eq_ignore_ascii_case(text));
-        chosen
-            .and_then(|choice| choice.parse().ok())
-            .ok_or_else(|| format!("must be one of {}", choices.join(", ")))
+        let choice = choices.iter().find(|choice| choice.eq_ignore_ascii_case(text));
+        choice.and_then(|choice| choice.parse().ok()).ok_or_else(|| ValueError::NotOneOf(choices.to_vec()))
     }
 }
 

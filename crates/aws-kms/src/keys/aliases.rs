@@ -1,4 +1,4 @@
-//! Aliases: names that can move from one key to another.
+//! The operations on aliases. An alias is a name for a key, and can be moved to another key.
 
 use std::ops::Bound;
 
@@ -6,19 +6,21 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::{Exception, shown};
 
-use crate::access::identifiers::aliases_of;
-use crate::access::{Found, alias_in};
+use super::aws_managed::{AWS_ALIAS_PREFIX, predefined_aliases};
+use super::key_state::StateRule;
+use crate::access::ResolvedKey;
+use crate::access::identifiers::alias_in;
 use crate::call::ApiCall;
-use crate::keys::aws_managed::{AWS_PREFIX, predefined_aliases};
-use crate::keys::key_state::StateRule;
-use crate::records::{Alias, AliasPlace, Core};
+use crate::records::{Alias, AliasPlace, KeyCore};
 use crate::state::{Entry, State};
-use crate::values::{Paging, time};
+use crate::values::{Paging, epoch_seconds};
 use crate::{Kms, errors};
 
-/// The greatest number of a key's aliases.
+/// The maximum number of aliases for one key.
 pub(crate) const MAX_ALIASES: usize = 50;
+const DEFAULT_PAGE_SIZE: usize = 50;
 
+/// The input of `CreateAlias` and `UpdateAlias`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct AliasInput {
@@ -42,8 +44,9 @@ pub(crate) struct ListAliasesInput {
 
 impl Kms {
     pub(crate) fn create_alias(&self, call: &ApiCall<'_>, input: AliasInput) -> Result<Value, Exception> {
-        let place = alias_place(call, &input.alias_name)?;
-        let found = self.target(call, &input)?;
+        let place = parse_alias_name(call, &input.alias_name)?;
+        let target = self.find_alias_target(call, &input.target_key_id)?;
+
         self.change(|state| {
             if state.aliases.contains_key(&place) {
                 return Err(errors::already_exists(format!(
@@ -51,29 +54,30 @@ impl Kms {
                     place.arn()
                 )));
             }
-            check_room(state, &found)?;
-            let alias = Alias::new(&found.core.id, call.now);
+            check_alias_quota(state, &target)?;
+
+            let alias = Alias::new(&target.core.id, call.now);
             Ok((vec![Entry::Alias(place.clone(), alias)], json!({})))
         })
     }
 
     pub(crate) fn update_alias(&self, call: &ApiCall<'_>, input: AliasInput) -> Result<Value, Exception> {
-        let place = alias_place(call, &input.alias_name)?;
-        let found = self.target(call, &input)?;
-        // The caller also needs the permission for the key that loses the alias.
-        let old = self.records.read().aliases.get(&place).cloned().ok_or_else(|| not_found(&place))?;
-        self.managed(call, &old.target, StateRule::Any)?;
+        let place = parse_alias_name(call, &input.alias_name)?;
+        let target = self.find_alias_target(call, &input.target_key_id)?;
+        self.authorize_current_target(call, &place)?;
+
         self.change(|state| {
-            let alias = state.aliases.get(&place).ok_or_else(|| not_found(&place))?;
-            if let Some(old) = state.cores.get(&alias.target)
-                && !can_replace(old, &found.core)
+            let alias = state.alias(&place)?;
+            if let Some(previous) = state.cores.get(&alias.target)
+                && !can_move_alias(previous, &target.core)
             {
-                return Err(cannot_replace(&place.name, old, &found.core));
+                return Err(incompatible_target(&place.name, previous, &target.core));
             }
-            if alias.target != found.core.id {
-                check_room(state, &found)?;
+            if alias.target != target.core.id {
+                check_alias_quota(state, &target)?;
             }
-            let alias = Alias { target: found.core.id.clone(), created: alias.created, updated: call.now };
+
+            let alias = Alias { target: target.core.id.clone(), created: alias.created, updated: call.now };
             Ok((vec![Entry::Alias(place.clone(), alias)], json!({})))
         })
     }
@@ -83,10 +87,10 @@ impl Kms {
         call: &ApiCall<'_>,
         input: DeleteAliasInput,
     ) -> Result<Value, Exception> {
-        let place = alias_place(call, &input.alias_name)?;
-        let alias = self.records.read().aliases.get(&place).cloned().ok_or_else(|| not_found(&place))?;
-        self.managed(call, &alias.target, StateRule::Any)?;
-        self.change(|_| Ok((vec![Entry::NoAlias(place.clone())], json!({}))))
+        let place = parse_alias_name(call, &input.alias_name)?;
+        self.authorize_current_target(call, &place)?;
+
+        self.change(|_| Ok((vec![Entry::DeleteAlias(place.clone())], json!({}))))
     }
 
     pub(crate) fn list_aliases(
@@ -95,67 +99,81 @@ impl Kms {
         input: ListAliasesInput,
     ) -> Result<Value, Exception> {
         let target = match &input.key_id {
-            Some(key) => Some(self.managed(call, key, StateRule::Any)?.core.id.clone()),
+            Some(key_id) => Some(self.find_by_id(call, key_id, StateRule::Any)?.core.id.clone()),
             None => None,
         };
-        let (account, region) = (&call.caller.account, &call.caller.region);
-        let list = format!("aliases {account} {region} {target:?}");
+        let account = &call.caller.account;
+        let region = &call.caller.region;
+        let list_id = format!("aliases {account} {region} {target:?}");
+
         let state = self.records.read();
-        input.paging.answer(&list, "Aliases", 50, |after| {
+        input.paging.respond(&list_id, "Aliases", DEFAULT_PAGE_SIZE, |after| {
             let start = AliasPlace::new(account, region, after.unwrap_or_default());
-            let mut own = state
+            let mut stored = state
                 .aliases
                 .range((Bound::Excluded(&start), Bound::Unbounded))
                 .take_while(|(place, _)| place.account == *account && place.region == *region)
                 .filter(|(_, alias)| target.as_ref().is_none_or(|target| alias.target == *target))
-                .map(|(place, alias)| (place.name.clone(), entry(place, alias)))
+                .map(|(place, alias)| (place.name.clone(), list_entry(place, alias)))
                 .peekable();
-            let mut keyless = predefined_aliases(call.caller)
+
+            // The aliases of AWS managed keys are listed even before their keys exist.
+            let mut without_key = predefined_aliases(call.caller)
                 .skip_while(move |place| *place <= start)
                 .filter(|place| target.is_none() && !state.aliases.contains_key(place))
                 .map(|place| (place.name.clone(), json!({"AliasName": place.name, "AliasArn": place.arn()})))
                 .peekable();
 
-            // Both are sorted by name, as markers require of the result.
+            // Markers need a list that is sorted by name, so the two sorted sequences are merged.
             std::iter::from_fn(move || {
-                keyless
-                    .next_if(|(name, _)| own.peek().is_none_or(|(next, _)| name < next))
-                    .or_else(|| own.next())
+                without_key
+                    .next_if(|(name, _)| stored.peek().is_none_or(|(next_stored, _)| name < next_stored))
+                    .or_else(|| stored.next())
             })
         })
     }
 
-    /// Finds the key that an alias is to name.
-    fn target(&self, call: &ApiCall<'_>, input: &AliasInput) -> Result<Found, Exception> {
-        if alias_in(&input.target_key_id).is_some() {
+    /// Finds the key to which a new or updated alias will point.
+    fn find_alias_target(&self, call: &ApiCall<'_>, key_id: &str) -> Result<ResolvedKey, Exception> {
+        if alias_in(key_id).is_some() {
             return Err(errors::validation(
                 "Aliases must refer to keys. Not aliases. Use the key's ID as TargetKeyId.",
             ));
         }
-        self.managed(call, &input.target_key_id, StateRule::Edit)
+        self.find_by_id(call, key_id, StateRule::Edit)
+    }
+
+    /// Checks that an alias exists, and that the caller has permission on the key that will lose the alias.
+    fn authorize_current_target(&self, call: &ApiCall<'_>, place: &AliasPlace) -> Result<(), Exception> {
+        let target_id = self.records.read().alias(place)?.target.clone();
+        self.find_by_id(call, &target_id, StateRule::Any)?;
+        Ok(())
     }
 }
 
-fn entry(place: &AliasPlace, alias: &Alias) -> Value {
+/// Returns the `AliasListEntry` for an alias.
+fn list_entry(place: &AliasPlace, alias: &Alias) -> Value {
     json!({
         "AliasName": place.name,
         "AliasArn": place.arn(),
         "TargetKeyId": alias.target,
-        "CreationDate": time(alias.created),
-        "LastUpdatedDate": time(alias.updated),
+        "CreationDate": epoch_seconds(alias.created),
+        "LastUpdatedDate": epoch_seconds(alias.updated),
     })
 }
 
-/// Returns whether an alias can move from one key to another: both are symmetric, asymmetric or for HMAC, and
-/// have the same usage.
-fn can_replace(old: &Core, new: &Core) -> bool {
-    // The usage of keys for HMAC is theirs alone.
-    (old.spec.is_asymmetric(), old.usage) == (new.spec.is_asymmetric(), new.usage)
+/// Returns whether `UpdateAlias` may move an alias between two keys. Both keys must be symmetric, asymmetric
+/// or HMAC keys, and have the same usage.
+fn can_move_alias(old: &KeyCore, new: &KeyCore) -> bool {
+    // Only HMAC keys have the usage `GENERATE_VERIFY_MAC`, so comparing usages also separates HMAC keys from
+    // symmetric encryption keys.
+    old.spec.is_asymmetric() == new.spec.is_asymmetric() && old.usage == new.usage
 }
 
-fn cannot_replace(alias: &str, old: &Core, new: &Core) -> Exception {
+fn incompatible_target(alias: &str, old: &KeyCore, new: &KeyCore) -> Exception {
     const ADVICE: &str = "The new key must have the same type and key usage as the current one: delete the \
                           alias, and create it for the new key.";
+
     if old.usage == new.usage {
         return errors::validation(ADVICE);
     }
@@ -166,44 +184,43 @@ fn cannot_replace(alias: &str, old: &Core, new: &Core) -> Exception {
     ))
 }
 
-fn not_found(place: &AliasPlace) -> Exception {
-    errors::not_found(format!("Alias {} is not found.", place.arn()))
-}
-
-fn alias_place(call: &ApiCall<'_>, name: &str) -> Result<AliasPlace, Exception> {
-    let Some(rest) = name.strip_prefix("alias/") else {
+/// Validates the name of an alias that the caller wants to create, update or delete.
+fn parse_alias_name(call: &ApiCall<'_>, name: &str) -> Result<AliasPlace, Exception> {
+    let Some(suffix) = name.strip_prefix("alias/") else {
         return Err(errors::validation(format!(
-            "Alias must start with the prefix \"alias/\". Please see https://docs.aws.amazon.com/kms/latest/developerguide/kms-alias.html; \
-             this one is {}.",
+            "Alias must start with the prefix \"alias/\". Please see \
+             https://docs.aws.amazon.com/kms/latest/developerguide/kms-alias.html; this one is {}.",
             shown(name)
         )));
     };
-    if rest.is_empty() {
+
+    if suffix.is_empty() {
         return Err(errors::validation(
             "The alias has no name after \"alias/\": add one, such as alias/orders.",
         ));
     }
-    if name.starts_with(AWS_PREFIX) {
+    if name.starts_with(AWS_ALIAS_PREFIX) {
         return Err(errors::not_authorized(
             "The alias name for a customer managed CMK cannot begin with alias/aws/. These names belong to \
              AWS.",
         ));
     }
-    if rest.contains(':') {
+    if suffix.contains(':') {
         return Err(errors::invalid_alias_name(format!(
             "{} isn't possible: aliases have no colon.",
             shown(name)
         )));
     }
-    Ok(AliasPlace::new(&call.caller.account, &call.caller.region, name))
+
+    Ok(AliasPlace::for_caller(call.caller, name))
 }
 
-/// Checks that a key can have another alias.
-fn check_room(state: &State, found: &Found) -> Result<(), Exception> {
-    if aliases_of(state, found.place()).count() < MAX_ALIASES {
+/// Checks that a key can have one more alias.
+fn check_alias_quota(state: &State, key: &ResolvedKey) -> Result<(), Exception> {
+    if state.aliases_of(key.place()).count() < MAX_ALIASES {
         return Ok(());
     }
-    Err(errors::limit_exceeded(format!("{} has {MAX_ALIASES} aliases: delete one first.", found.arn())))
+    Err(errors::limit_exceeded(format!("{} has {MAX_ALIASES} aliases: delete one first.", key.arn())))
 }
 
 #[cfg(test)]
@@ -227,8 +244,8 @@ mod tests {
             ((S::SymmetricDefault, U::EncryptDecrypt), (S::Rsa2048, U::EncryptDecrypt), false),
             ((S::SymmetricDefault, U::EncryptDecrypt), (S::Hmac256, U::GenerateVerifyMac), false),
         ] {
-            assert_eq!(can_replace(&key(old), &key(new)), can_move, "{old:?} {new:?}");
-            assert_eq!(can_replace(&key(new), &key(old)), can_move, "{new:?} {old:?}");
+            assert_eq!(can_move_alias(&key(old), &key(new)), can_move, "{old:?} {new:?}");
+            assert_eq!(can_move_alias(&key(new), &key(old)), can_move, "{new:?} {old:?}");
         }
     }
 
@@ -243,9 +260,9 @@ mod tests {
             ("alias/aws/s3", "NotAuthorizedException", "belong to AWS"),
             ("alias/a:b", "InvalidAliasNameException", "no colon"),
         ] {
-            let error = alias_place(&call, name).unwrap_err();
+            let error = parse_alias_name(&call, name).unwrap_err();
             assert!(error.name == exception && error.message.contains(part), "{name}: {error}");
         }
-        assert_eq!(alias_place(&call, "alias/a/b").unwrap().name, "alias/a/b");
+        assert_eq!(parse_alias_name(&call, "alias/a/b").unwrap().name, "alias/a/b");
     }
 }

@@ -1,23 +1,24 @@
-//! AWS managed keys, which have the aliases `alias/aws/SERVICE`.
+//! AWS managed keys, which have aliases of the form `alias/aws/SERVICE`.
 //!
-//! They are ordinary keys. Their policy lets the account read them, and lets only their service use them.
+//! `DescribeKey` creates such a key when it's first called with the alias. The key is stored like any other.
+//! Its policy lets the account read its metadata, and lets only its AWS service use it.
 
 use serde_json::{Value, json};
 use strongroom_aws::{Caller, Exception, request_id};
 
+use super::rotation::DEFAULT_ROTATION_DAYS;
+use super::specs::{KeySpec, KeyUsage};
 use crate::Kms;
-use crate::access::alias_in;
+use crate::access::identifiers::alias_in;
 use crate::call::ApiCall;
-use crate::keys::rotation::ROTATION_DAYS;
-use crate::keys::specs::{KeySpec, KeyUsage};
-use crate::records::{Alias, AliasPlace, Core, KeyPlace, KeyRecord, Rotation};
+use crate::records::{Alias, AliasPlace, KeyCore, KeyPlace, KeyRecord, Rotation};
 use crate::state::{Entry, State};
 
-/// The start of the aliases that no call can create, change or delete.
-pub(crate) const AWS_PREFIX: &str = "alias/aws/";
+/// The prefix of the aliases of AWS managed keys. Callers can't create, update or delete these aliases.
+pub(crate) const AWS_ALIAS_PREFIX: &str = "alias/aws/";
 
-/// The services with a predefined alias, in alphabetical order, and what the key's description says that it
-/// protects.
+/// The services that have a predefined alias, each with the data that the key's description says it protects.
+/// `ListAliases` relies on the alphabetical order.
 const SERVICES: &[(&str, &str)] = &[
     ("acm", "ACM private keys"),
     ("backup", "Backup data"),
@@ -45,31 +46,32 @@ const SERVICES: &[(&str, &str)] = &[
 ];
 
 impl Kms {
-    /// Creates the key of a predefined alias, if `name` is one of the caller's that has none yet.
-    pub(crate) fn provide_aws_managed_key(&self, call: &ApiCall<'_>, name: &str) -> Result<(), Exception> {
-        let named = alias_in(name).and_then(|alias| alias.strip_prefix(AWS_PREFIX));
-        let Some((service, data)) = SERVICES.iter().find(|(service, _)| named == Some(service)) else {
+    /// Creates an AWS managed key if `key_id` is a predefined alias in the caller's account and region, and
+    /// the alias has no key yet.
+    pub(super) fn ensure_aws_managed_key(&self, call: &ApiCall<'_>, key_id: &str) -> Result<(), Exception> {
+        let requested = alias_in(key_id).and_then(|alias| alias.strip_prefix(AWS_ALIAS_PREFIX));
+        let Some((service, data)) = SERVICES.iter().find(|(service, _)| requested == Some(service)) else {
             return Ok(());
         };
-        let alias = alias_of(call.caller, service);
-        let is_own = name == alias.name || name == alias.arn();
-        if !is_own || self.records.read().aliases.contains_key(&alias) {
+        let alias = service_alias(call.caller, service);
+        let is_callers_alias = key_id == alias.name || key_id == alias.arn();
+        if !is_callers_alias || self.records.read().aliases.contains_key(&alias) {
             return Ok(());
         }
 
-        let place = KeyPlace::of(call.caller, &request_id());
+        let place = KeyPlace::for_caller(call.caller, &request_id());
         let record = KeyRecord {
             description: format!("Default key that protects my {data} when no other key is defined"),
-            ..KeyRecord::new(place.clone(), policy(&place, service).to_string(), call.now)
+            ..KeyRecord::new(place.clone(), service_policy(&place, service).to_string(), call.now)
         };
-        let mut core = Core {
-            rotation: Some(Rotation::every(ROTATION_DAYS, call.now)),
-            ..Core::new(&place, KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt)
+        let mut core = KeyCore {
+            rotation: Some(Rotation::every(DEFAULT_ROTATION_DAYS, call.now)),
+            ..KeyCore::new(&place, KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt)
         };
-        self.add_material(call, &place, &mut core, &[])?;
+        self.create_material(call, &place, &mut core, &[])?;
 
         let is_stored = self.change(|state| {
-            // Another call may have been faster.
+            // A concurrent call may have created the key while this call generated its material.
             if state.aliases.contains_key(&alias) {
                 return Ok((Vec::new(), false));
             }
@@ -77,29 +79,33 @@ impl Kms {
             Ok((vec![Entry::Core(core.clone()), Entry::Key(Box::new(record.clone())), alias], true))
         });
         if is_stored != Ok(true) {
-            self.forget_material(&place, &core);
+            self.delete_material(&place, &core);
         }
         is_stored.map(drop)
     }
 }
 
-/// Returns the caller's predefined aliases in alphabetical order, with or without a key.
-pub(crate) fn predefined_aliases(caller: &Caller) -> impl Iterator<Item = AliasPlace> {
-    SERVICES.iter().map(|(service, _)| alias_of(caller, service))
+/// Returns the caller's predefined aliases in alphabetical order, whether or not their keys exist.
+pub(super) fn predefined_aliases(caller: &Caller) -> impl Iterator<Item = AliasPlace> {
+    SERVICES.iter().map(|(service, _)| service_alias(caller, service))
 }
 
+/// Returns whether one of the aliases `alias/aws/…` points to a key.
 pub(crate) fn is_aws_managed(state: &State, key: &KeyPlace) -> bool {
-    let bound = |name: &str| AliasPlace::new(&key.account, &key.region, name);
-    let mut aliases = state.aliases.range(bound(AWS_PREFIX)..bound(&format!("{AWS_PREFIX}{}", char::MAX)));
-    aliases.any(|(_, alias)| alias.target == key.id)
+    let start = AliasPlace::new(&key.account, &key.region, AWS_ALIAS_PREFIX);
+    let end = AliasPlace::new(&key.account, &key.region, &format!("{AWS_ALIAS_PREFIX}{}", char::MAX));
+    state.aliases.range(start..end).any(|(_, alias)| alias.target == key.id)
 }
 
-fn alias_of(caller: &Caller, service: &str) -> AliasPlace {
-    AliasPlace::new(&caller.account, &caller.region, &format!("{AWS_PREFIX}{service}"))
+fn service_alias(caller: &Caller, service: &str) -> AliasPlace {
+    AliasPlace::for_caller(caller, &format!("{AWS_ALIAS_PREFIX}{service}"))
 }
 
-fn policy(KeyPlace { account, region, .. }: &KeyPlace, service: &str) -> Value {
+/// Returns the key policy of a service's AWS managed key.
+fn service_policy(place: &KeyPlace, service: &str) -> Value {
+    let KeyPlace { account, region, .. } = place;
     let endpoint = if service == "ebs" { "ec2" } else { service };
+
     json!({
         "Version": "2012-10-17",
         "Id": format!("auto-{service}-1"),
@@ -107,7 +113,9 @@ fn policy(KeyPlace { account, region, .. }: &KeyPlace, service: &str) -> Value {
             "Sid": format!("Allow access through {service}"),
             "Effect": "Allow",
             "Principal": {"AWS": "*"},
-            "Action": ["kms:Encrypt", "kms:Decrypt", "kms:ReEncrypt*", "kms:GenerateDataKey*", "kms:DescribeKey"],
+            "Action": [
+                "kms:Encrypt", "kms:Decrypt", "kms:ReEncrypt*", "kms:GenerateDataKey*", "kms:DescribeKey",
+            ],
             "Resource": "*",
             "Condition": {"StringEquals": {
                 "kms:CallerAccount": account,

@@ -1,54 +1,56 @@
-//! The states of keys, and what each state allows (AWS KMS Developer Guide, "Key states of AWS KMS keys":
-//! <https://docs.aws.amazon.com/kms/latest/developerguide/key-state.html>). Unlike that table, AWS gives the
-//! public key of a disabled key.
+//! The states of a key, and the operations that each state allows (AWS KMS Developer Guide, "Key states of
+//! AWS KMS keys": <https://docs.aws.amazon.com/kms/latest/developerguide/key-state.html>).
+//!
+//! The rules follow AWS's actual behavior in one case where the guide differs: `GetPublicKey` works on a
+//! disabled key.
 
 use strongroom_aws::{Exception, Timestamp, choices, lasts};
 
 use crate::errors;
-use crate::records::{ConnectionState, Core, KeyRecord, PassingState};
+use crate::records::{ConnectionState, KeyCore, KeyRecord, TransientState};
 
 choices! {
-    /// The state of a key.
+    /// The state of a key, as `DescribeKey` reports it.
     KeyState {
-        /// It's a replica that is being created.
+        /// The key is a replica that is still being created.
         Creating = "Creating",
-        /// It can be used.
+        /// The key can be used.
         Enabled = "Enabled",
-        /// It can't be used until it's enabled.
+        /// The key can't be used until `EnableKey` is called.
         Disabled = "Disabled",
-        /// It will be deleted.
+        /// The key will be deleted at the end of its waiting period.
         PendingDeletion = "PendingDeletion",
-        /// Its key material is missing.
+        /// The key's imported material is missing or has expired.
         PendingImport = "PendingImport",
-        /// It will be deleted when its replicas are.
+        /// The key is a primary key whose waiting period starts when its last replica has been deleted.
         PendingReplicaDeletion = "PendingReplicaDeletion",
-        /// Its custom key store isn't connected.
+        /// The key's custom key store isn't connected.
         Unavailable = "Unavailable",
-        /// It becomes the primary key, or a replica.
+        /// The key is changing from primary key to replica, or from replica to primary key.
         Updating = "Updating",
     }
 }
 
-/// What a call does, which a state may not allow.
+/// A group of operations that the same key states allow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StateRule {
-    /// Every state allows it.
+    /// Operations that work in every state.
     Any,
-    /// Uses the key material.
+    /// Operations that use the key material, such as `Encrypt` and `Sign`.
     Cryptographic,
     /// `CreateGrant`.
     Grant,
     /// `GetPublicKey`.
     PublicKey,
     /// `EnableKey` and `DisableKey`.
-    Switch,
+    SetEnabled,
     /// `ScheduleKeyDeletion`.
     Deletion,
-    /// Changes tags, the description, or an alias.
+    /// Operations that change the key's tags, description or aliases.
     Edit,
     /// `ReplicateKey` and `UpdatePrimaryRegion`.
-    Regions,
-    /// Changes the rotation.
+    MultiRegion,
+    /// `EnableKeyRotation`, `DisableKeyRotation` and `RotateKeyOnDemand`.
     Rotation,
     /// `GetParametersForImport`.
     ImportParameters,
@@ -59,66 +61,82 @@ pub(crate) enum StateRule {
 }
 
 impl StateRule {
-    fn is_about_import(self) -> bool {
+    fn manages_imported_material(self) -> bool {
         matches!(self, Self::ImportParameters | Self::Import | Self::ImportDeletion)
     }
 }
 
 impl KeyState {
-    /// Returns the state of a key. `store` is the state of its custom key store, and `delay` the seconds that
-    /// passing states last.
-    pub(crate) fn of(
-        key: &KeyRecord,
-        core: &Core,
-        store: Option<ConnectionState>,
-        delay: i64,
+    /// Derives the state of a key from its records.
+    ///
+    /// `store_state` is the state of the key's custom key store, if it has one. `transition_seconds` is how
+    /// long the states `Creating` and `Updating` last.
+    pub(crate) fn derive(
+        record: &KeyRecord,
+        core: &KeyCore,
+        store_state: Option<ConnectionState>,
+        transition_seconds: i64,
         now: Timestamp,
     ) -> Self {
-        if let Some(deletion) = &key.deletion {
-            return if deletion.date.is_some() {
-                Self::PendingDeletion
-            } else {
-                Self::PendingReplicaDeletion
+        if let Some(deletion) = &record.deletion {
+            return match deletion.date {
+                Some(_) => Self::PendingDeletion,
+                None => Self::PendingReplicaDeletion,
             };
         }
-        match key.passing {
-            Some((PassingState::Creating, end)) if lasts(delay, end, now) => return Self::Creating,
-            Some((PassingState::Updating, end)) if lasts(delay, end, now) => return Self::Updating,
-            _ => {}
+
+        if let Some((transient, end)) = record.passing
+            && lasts(transition_seconds, end, now)
+        {
+            return match transient {
+                TransientState::Creating => Self::Creating,
+                TransientState::Updating => Self::Updating,
+            };
         }
-        if !core.is_complete(now) {
+
+        if !core.has_all_material(now) {
             Self::PendingImport
-        } else if store.is_some_and(|state| state != ConnectionState::Connected) {
+        } else if store_state.is_some_and(|state| state != ConnectionState::Connected) {
             Self::Unavailable
-        } else if key.is_enabled {
+        } else if record.is_enabled {
             Self::Enabled
         } else {
             Self::Disabled
         }
     }
 
-    /// Returns an error if the state doesn't allow a call.
-    pub(crate) fn check(self, rule: StateRule, arn: &str) -> Result<(), Exception> {
+    pub(crate) fn allows(self, rule: StateRule) -> bool {
         use StateRule as R;
-        let is_allowed = match self {
-            _ if rule == R::Any => true,
+
+        if rule == R::Any {
+            return true;
+        }
+        match self {
             Self::Enabled => true,
             Self::Disabled => {
-                matches!(rule, R::PublicKey | R::Switch | R::Deletion | R::Edit) || rule.is_about_import()
+                matches!(rule, R::PublicKey | R::SetEnabled | R::Deletion | R::Edit)
+                    || rule.manages_imported_material()
             }
             Self::PendingDeletion | Self::PendingReplicaDeletion => rule == R::ImportDeletion,
             Self::PendingImport => {
-                matches!(rule, R::Deletion | R::Edit | R::Rotation) || rule.is_about_import()
+                matches!(rule, R::Deletion | R::Edit | R::Rotation) || rule.manages_imported_material()
             }
             Self::Unavailable => !matches!(rule, R::Cryptographic | R::PublicKey),
             Self::Creating => matches!(rule, R::Deletion | R::Edit),
             Self::Updating => !matches!(
                 rule,
-                R::Switch | R::Deletion | R::Regions | R::ImportParameters | R::ImportDeletion
+                R::SetEnabled | R::Deletion | R::MultiRegion | R::ImportParameters | R::ImportDeletion
             ),
-        };
-        let what = match self {
-            _ if is_allowed => return Ok(()),
+        }
+    }
+
+    /// Fails with an exception that names the key `arn` if this state doesn't allow the operations of `rule`.
+    pub(crate) fn check(self, rule: StateRule, arn: &str) -> Result<(), Exception> {
+        if self.allows(rule) {
+            return Ok(());
+        }
+
+        let description = match self {
             Self::Disabled => return Err(errors::disabled(format!("{arn} is disabled."))),
             Self::PendingDeletion | Self::PendingReplicaDeletion => "pending deletion",
             Self::PendingImport => "pending import",
@@ -127,7 +145,7 @@ impl KeyState {
             Self::Updating => "updating",
             Self::Enabled => "enabled",
         };
-        Err(errors::invalid_state(format!("{arn} is {what}.")))
+        Err(errors::invalid_state(format!("{arn} is {description}.")))
     }
 }
 
@@ -135,8 +153,8 @@ impl KeyState {
 mod tests {
     use super::*;
 
-    /// The table's rows about imported key material. AWS's has no entry for `Unavailable`, which no such key
-    /// can be.
+    /// The rows about imported key material in AWS's table of key states. The table has no entry for
+    /// `Unavailable`, because a key with imported material is never in that state.
     #[test]
     fn states_allow_imports_as_on_aws() {
         use KeyState as S;

@@ -1,29 +1,27 @@
-//! `KeyMetadata` in answers.
+//! Builds the `KeyMetadata` structure that `CreateKey`, `DescribeKey` and `ReplicateKey` return.
 
 use serde_json::{Value, json};
 use strongroom_aws::Timestamp;
 
+use super::aws_managed::is_aws_managed;
+use super::key_state::KeyState;
 use crate::Kms;
-use crate::access::Found;
-use crate::keys::aws_managed::is_aws_managed;
-use crate::keys::key_state::KeyState;
-use crate::keys::lifecycle::{is_primary, replicas};
-use crate::keys::specs::KeySpec;
-use crate::records::{Deletion, KeyPlace, Material};
+use crate::access::ResolvedKey;
+use crate::records::{Deletion, KeyCore, KeyPlace, Material};
 use crate::state::State;
-use crate::values::time;
+use crate::values::epoch_seconds;
 
 impl Kms {
-    /// Returns `KeyMetadata`.
-    pub(crate) fn metadata(&self, state: &State, found: &Found, now: Timestamp) -> Value {
-        let (record, core) = (&found.key.record, &found.core);
-        let key_state = self.key_state(state, found, now);
-        let (name, algorithms) = core.spec.algorithms(core.usage);
+    pub(super) fn key_metadata(&self, state: &State, key: &ResolvedKey, now: Timestamp) -> Value {
+        let record = key.record();
+        let core = &key.core;
+        let key_state = self.key_state(state, key, now);
+
         let mut metadata = json!({
             "AWSAccountId": record.place.account,
             "KeyId": record.place.id,
             "Arn": record.place.arn(),
-            "CreationDate": time(record.created),
+            "CreationDate": epoch_seconds(record.created),
             "Enabled": key_state == KeyState::Enabled,
             "Description": record.description,
             "KeyUsage": core.usage,
@@ -32,66 +30,92 @@ impl Kms {
             "KeyManager": if is_aws_managed(state, &record.place) { "AWS" } else { "CUSTOMER" },
             "CustomerMasterKeySpec": core.spec,
             "KeySpec": core.spec,
-            name: algorithms,
+            core.usage.algorithms_member(): core.spec.algorithms(core.usage),
             "MultiRegion": core.primary.is_some(),
         });
-        if let Some(configuration) = regions(state, found) {
+
+        if let Some(configuration) = multi_region_configuration(state, key) {
             metadata["MultiRegionConfiguration"] = configuration;
         }
         match &record.deletion {
-            Some(Deletion { date: Some(date), .. }) => metadata["DeletionDate"] = time(*date),
+            Some(Deletion { date: Some(date), .. }) => metadata["DeletionDate"] = epoch_seconds(*date),
             Some(Deletion { days, date: None }) => metadata["PendingDeletionWindowInDays"] = (*days).into(),
             None => {}
         }
-        let current = core.current();
-        // A replica has no material while it's being created.
-        let shows_material =
-            core.spec == KeySpec::SymmetricDefault && core.store.is_none() && key_state != KeyState::Creating;
-        if let Some(material) = current.filter(|_| shows_material) {
+
+        // AWS shows no material ID while a replica is being created.
+        if core.supports_material_versions()
+            && key_state != KeyState::Creating
+            && let Some(material) = core.current_material()
+        {
             metadata["CurrentKeyMaterialId"] = material.id.as_str().into();
         }
-        match first_end(&core.materials, now) {
-            Some(Some(end)) => {
-                metadata["ExpirationModel"] = "KEY_MATERIAL_EXPIRES".into();
-                metadata["ValidTo"] = time(end);
-            }
-            Some(None) => metadata["ExpirationModel"] = "KEY_MATERIAL_DOES_NOT_EXPIRE".into(),
-            None => {}
+        if let Some(valid_to) = earliest_expiry(&core.materials, now) {
+            add_expiration(&mut metadata, valid_to);
         }
-        if let Some(store) = &core.store {
-            metadata["CustomKeyStoreId"] = store.as_str().into();
-            if let Some(cluster) = state.stores.get(store).and_then(|store| store.cluster()) {
-                metadata["CloudHsmClusterId"] = cluster.into();
-            }
-        }
-        if let Some(id) = &core.external_id {
-            metadata["XksKeyConfiguration"] = json!({"Id": id});
-        }
+
+        add_key_store(&mut metadata, state, core);
         metadata
     }
 }
 
-/// Returns when the first imported key material of a key expires, because the key needs all of it (AWS KMS
-/// API Reference, "KeyMetadata", `ValidTo`:
-/// <https://docs.aws.amazon.com/kms/latest/APIReference/API_KeyMetadata.html>). It's `Some(None)` if none
-/// expires, and `None` if the key has no imported key material.
-fn first_end(materials: &[Material], now: Timestamp) -> Option<Option<Timestamp>> {
-    let used = materials.iter().filter(|material| material.since.is_some() && material.is_there(now));
-    let ends = used.filter_map(|material| material.import.as_ref()).map(|import| import.valid_to);
-    ends.reduce(|one, other| one.into_iter().chain(other).min())
+/// Adds the members `ExpirationModel` and `ValidTo`, which describe imported key material.
+pub(super) fn add_expiration(structure: &mut Value, valid_to: Option<Timestamp>) {
+    match valid_to {
+        Some(valid_to) => {
+            structure["ExpirationModel"] = "KEY_MATERIAL_EXPIRES".into();
+            structure["ValidTo"] = epoch_seconds(valid_to);
+        }
+        None => structure["ExpirationModel"] = "KEY_MATERIAL_DOES_NOT_EXPIRE".into(),
+    }
 }
 
-/// Returns `MultiRegionConfiguration`.
-fn regions(state: &State, found: &Found) -> Option<Value> {
-    let primary = found.core.primary.as_ref()?;
-    let entry = |place: &KeyPlace| json!({"Arn": place.arn(), "Region": place.region});
-    let all = replicas(state, found.place()).chain([found.place()]);
-    let (primary, replicas): (Vec<_>, Vec<_>) = all.partition(|place| place.region == *primary);
+/// Adds the members that describe a key in a custom key store.
+fn add_key_store(metadata: &mut Value, state: &State, core: &KeyCore) {
+    if let Some(store_id) = &core.store {
+        metadata["CustomKeyStoreId"] = store_id.as_str().into();
+        if let Some(cluster_id) = state.stores.get(store_id).and_then(|store| store.cluster_id()) {
+            metadata["CloudHsmClusterId"] = cluster_id.into();
+        }
+    }
+
+    if let Some(external_id) = &core.external_id {
+        metadata["XksKeyConfiguration"] = json!({"Id": external_id});
+    }
+}
+
+/// Returns the earliest expiry of a key's imported material, which is when the key becomes unusable (AWS KMS
+/// API Reference, "KeyMetadata", `ValidTo`:
+/// <https://docs.aws.amazon.com/kms/latest/APIReference/API_KeyMetadata.html>).
+///
+/// Returns `None` if the key has no imported material, and `Some(None)` if none of that material expires.
+fn earliest_expiry(materials: &[Material], now: Timestamp) -> Option<Option<Timestamp>> {
+    let mut imports = materials
+        .iter()
+        .filter(|material| !material.is_pending() && material.is_present(now))
+        .filter_map(|material| material.import.as_ref())
+        .peekable();
+
+    imports.peek()?;
+    Some(imports.filter_map(|import| import.valid_to).min())
+}
+
+/// Returns the `MultiRegionConfiguration` of a key, or `None` for a single-region key.
+fn multi_region_configuration(state: &State, key: &ResolvedKey) -> Option<Value> {
+    let primary_region = key.core.primary.as_ref()?;
+    let all_keys = state.related_keys(key.place()).chain([key.place()]);
+    let (primary, replicas): (Vec<_>, Vec<_>) = all_keys.partition(|place| place.region == *primary_region);
+
     Some(json!({
-        "MultiRegionKeyType": if is_primary(found) { "PRIMARY" } else { "REPLICA" },
-        "PrimaryKey": primary.first().map(|place| entry(place)),
-        "ReplicaKeys": replicas.into_iter().map(entry).collect::<Vec<_>>(),
+        "MultiRegionKeyType": if key.is_primary() { "PRIMARY" } else { "REPLICA" },
+        "PrimaryKey": primary.first().copied().map(multi_region_key),
+        "ReplicaKeys": replicas.into_iter().map(multi_region_key).collect::<Vec<_>>(),
     }))
+}
+
+/// Returns the `MultiRegionKey` structure for a primary key or a replica.
+fn multi_region_key(place: &KeyPlace) -> Value {
+    json!({"Arn": place.arn(), "Region": place.region})
 }
 
 #[cfg(test)]
@@ -119,12 +143,12 @@ mod tests {
             (vec![soon.clone(), late.clone()], Some(Some(at(5)))),
             (vec![late.clone(), soon.clone()], Some(Some(at(5)))),
             (vec![soon, endless.clone()], Some(Some(at(5)))),
-            // It isn't used until the next rotation.
+            // Pending material doesn't count until the next rotation.
             (vec![endless, material(false, true, Some(5))], Some(None)),
             (vec![material(true, false, Some(5)), late], Some(Some(at(105)))),
             (vec![material(true, false, None)], None),
         ] {
-            assert_eq!(first_end(&materials, at(1)), end, "{materials:?}");
+            assert_eq!(earliest_expiry(&materials, at(1)), end, "{materials:?}");
         }
     }
 }

@@ -1,18 +1,19 @@
-//! Multi-region keys: keys in several regions with the same id and key material.
+//! `ReplicateKey` and `UpdatePrimaryRegion`. A multi-region key consists of a primary key and replicas in
+//! other regions, which all have the same key ID and key material.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::policy::formatted;
-use strongroom_aws::{Caller, Exception, Region};
+use strongroom_aws::{Caller, Exception, Region, Timestamp};
 
-use crate::access::{Facts, Found, lookup};
+use super::key_state::StateRule;
+use super::tags::{TagInput, merge_tags, tag_json};
+use crate::access::policies::default_policy;
+use crate::access::{RequestContext, ResolvedKey, lookup_key};
 use crate::call::ApiCall;
-use crate::keys::key_state::StateRule;
-use crate::keys::lifecycle::{core_of, default_policy, is_primary, record_of};
-use crate::keys::tags::{TagInput, read_tags};
-use crate::records::{Core, KeyPlace, KeyRecord, PassingState};
+use crate::records::{KeyCore, KeyPlace, KeyRecord, TransientState};
 use crate::state::Entry;
 use crate::{Kms, errors};
 
@@ -43,40 +44,52 @@ impl Kms {
         call: &ApiCall<'_>,
         input: ReplicateInput,
     ) -> Result<Value, Exception> {
-        let found = self.primary(call, &input.key_id)?;
-        let region = self.region(&input.replica_region)?;
-        check_partition(&found, &region)?;
-        let place = KeyPlace { region, ..found.place().clone() };
+        let primary = self.find_primary(call, &input.key_id)?;
+        let region = self.parse_region(&input.replica_region)?;
+        check_same_partition(&primary, &region)?;
+        let place = KeyPlace { region, ..primary.place().clone() };
+
         let policy = input.policy.unwrap_or_else(|| default_policy(&place));
-        let caller = Caller { region: place.region.clone(), ..call.caller.clone() };
-        self.check_policy(&caller, &place, &policy, input.bypass_policy_lockout_safety_check)?;
+        let remote_caller = Caller { region: place.region.clone(), ..call.caller.clone() };
+        let core = self.records.read().clone_core(&place.id)?;
+        self.check_policy(&remote_caller, &place, &core, &policy, input.bypass_policy_lockout_safety_check)?;
+
         let record = KeyRecord {
             description: input.description,
-            tags: read_tags(&BTreeMap::new(), &input.tags)?,
-            passing: Some((PassingState::Creating, self.end_of(call.now))),
-            ..KeyRecord::new(place.clone(), policy, call.now)
+            tags: merge_tags(&BTreeMap::new(), &input.tags)?,
+            passing: Some((TransientState::Creating, self.transition_end(call.now))),
+            ..KeyRecord::new(place, policy, call.now)
         };
         self.change(|state| {
-            if state.keys.contains_key(&place) {
-                return Err(errors::already_exists(format!("Key {} already exists.", place.arn())));
+            if state.keys.contains_key(&record.place) {
+                return Err(errors::already_exists(format!("Key {} already exists.", record.place.arn())));
             }
             Ok((vec![Entry::Key(Box::new(record.clone()))], ()))
         })?;
+
+        self.replica_response(&record, call.now)
+    }
+
+    fn replica_response(&self, record: &KeyRecord, now: Timestamp) -> Result<Value, Exception> {
         let state = self.records.read();
-        let replica = lookup(&state, &place).ok_or_else(|| errors::internal("The replica is gone."))?;
-        let mut metadata = self.metadata(&state, &replica, call.now);
-        // AWS always answers before the replica can be used, or has key material.
+        let replica =
+            lookup_key(&state, &record.place).ok_or_else(|| errors::internal("The replica is gone."))?;
+
+        // AWS always responds before the replica is usable or has key material. The response imitates that
+        // even if the transition delay is zero.
+        let mut metadata = self.key_metadata(&state, &replica, now);
         metadata["KeyState"] = "Creating".into();
         metadata["Enabled"] = false.into();
         if let Some(members) = metadata.as_object_mut() {
             members.remove("CurrentKeyMaterialId");
         }
-        let mut answer = json!({"ReplicaKeyMetadata": metadata, "ReplicaPolicy": formatted(&record.policy)});
+
+        let mut response =
+            json!({"ReplicaKeyMetadata": metadata, "ReplicaPolicy": formatted(&record.policy)});
         if !record.tags.is_empty() {
-            let tag = |(key, value)| json!({"TagKey": key, "TagValue": value});
-            answer["ReplicaTags"] = record.tags.iter().map(tag).collect();
+            response["ReplicaTags"] = record.tags.iter().map(|(key, value)| tag_json(key, value)).collect();
         }
-        Ok(answer)
+        Ok(response)
     }
 
     pub(crate) fn update_primary_region(
@@ -84,42 +97,50 @@ impl Kms {
         call: &ApiCall<'_>,
         input: PrimaryRegionInput,
     ) -> Result<Value, Exception> {
-        let found = self.primary(call, &input.key_id)?;
-        let region = self.region(&input.primary_region)?;
-        let place = KeyPlace { region: region.clone(), ..found.place().clone() };
-        let end = self.end_of(call.now);
-        let there = Caller { region: region.clone(), ..call.caller.clone() };
+        let primary = self.find_primary(call, &input.key_id)?;
+        let region = self.parse_region(&input.primary_region)?;
+
+        let replica = KeyPlace { region: region.clone(), ..primary.place().clone() };
+        let remote_caller = Caller { region: region.clone(), ..call.caller.clone() };
+        let updating = Some((TransientState::Updating, self.transition_end(call.now)));
+
         self.change(|state| {
-            if !state.keys.contains_key(&place) {
+            if !state.keys.contains_key(&replica) {
                 return Err(errors::not_found(format!(
                     "{} has no replica in {region}: call ReplicateKey first.",
-                    found.arn()
+                    primary.arn()
                 )));
             }
-            // The replica's own policy must allow the call, too.
-            let call_there = ApiCall::new(&there, call.operation, call.input, call.now);
-            self.admit(&call_there, state, &place, call.operation, StateRule::Regions, &Facts::default())?;
-            let updating = |place: &KeyPlace| -> Result<Entry, Exception> {
-                let record = record_of(state, place)?;
-                Ok(Entry::Key(Box::new(KeyRecord { passing: Some((PassingState::Updating, end)), ..record })))
-            };
-            let core = Core { primary: Some(region.clone()), ..core_of(state, &place.id)? };
-            Ok((vec![Entry::Core(core), updating(&place)?, updating(found.place())?], json!({})))
+
+            // The replica has its own policy, which must allow the operation too.
+            let remote_call = ApiCall::new(&remote_caller, call.operation, call.input, call.now);
+            let request = RequestContext::default();
+            self.authorize(&remote_call, state, &replica, call.operation, StateRule::MultiRegion, &request)?;
+
+            let core = KeyCore { primary: Some(region.clone()), ..state.clone_core(&replica.id)? };
+            let mut entries = vec![Entry::Core(core)];
+            for place in [&replica, primary.place()] {
+                let record = KeyRecord { passing: updating, ..state.clone_record(place)? };
+                entries.push(Entry::Key(Box::new(record)));
+            }
+            Ok((entries, json!({})))
         })
     }
 
-    /// Finds a primary key. That it isn't one counts before its state.
-    fn primary(&self, call: &ApiCall<'_>, name: &str) -> Result<Found, Exception> {
-        let found = self.managed(call, name, StateRule::Any)?;
-        if !is_primary(&found) {
-            return Err(errors::unsupported(format!("{} is not a multi-region primary key.", found.arn())));
+    /// Finds a multi-region primary key. The exception for a key that isn't a primary key takes precedence
+    /// over the exception for a wrong key state.
+    fn find_primary(&self, call: &ApiCall<'_>, key_id: &str) -> Result<ResolvedKey, Exception> {
+        let key = self.find_by_id(call, key_id, StateRule::Any)?;
+        if !key.is_primary() {
+            return Err(errors::unsupported(format!("{} is not a multi-region primary key.", key.arn())));
         }
-        self.key_state(&self.records.read(), &found, call.now).check(StateRule::Regions, &found.arn())?;
-        Ok(found)
+
+        self.key_state(&self.records.read(), &key, call.now).check(StateRule::MultiRegion, &key.arn())?;
+        Ok(key)
     }
 
-    /// Returns a region that the configuration allows.
-    fn region(&self, name: &str) -> Result<Region, Exception> {
+    /// Parses the name of a region, and checks that this KMS serves the region.
+    fn parse_region(&self, name: &str) -> Result<Region, Exception> {
         let region = name
             .parse::<Region>()
             .map_err(|violation| errors::validation(format!("The region {violation}.")))?;
@@ -128,14 +149,16 @@ impl Kms {
     }
 }
 
-/// Checks that a replica would be in the same partition of AWS as its primary key.
-fn check_partition(primary: &Found, region: &Region) -> Result<(), Exception> {
-    let own = primary.place().region.partition();
-    if region.partition() == own {
+/// Checks that a replica in `region` would be in the same AWS partition as its primary key.
+fn check_same_partition(primary: &ResolvedKey, region: &Region) -> Result<(), Exception> {
+    let partition = primary.place().region.partition();
+    if region.partition() == partition {
         return Ok(());
     }
+
     Err(errors::validation(format!(
-        "The region {region} is in the partition {}. Replicas of {} can only be in the partition {own}.",
+        "The region {region} is in the partition {}. Replicas of {} can only be in the partition \
+         {partition}.",
         region.partition(),
         primary.arn()
     )))

@@ -1,24 +1,27 @@
-//! Rotation: new key material encrypts, and the old still decrypts.
+//! Automatic and on-demand key rotation. After a rotation, new key material encrypts, and the previous
+//! material remains for decryption.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::{DAY, Exception, Timestamp};
+use strongroom_aws::{Exception, Timestamp};
 
-use crate::access::identifiers::Names;
-use crate::access::{Facts, Found};
+use super::KeyInput;
+use super::key_state::StateRule;
+use super::material::random_material_id;
+use super::metadata::add_expiration;
+use super::specs::{KeyOrigin, KeySpec};
+use crate::access::ResolvedKey;
 use crate::call::ApiCall;
-use crate::keys::key_state::StateRule;
-use crate::keys::lifecycle::{OneKey, core_of, is_primary};
-use crate::keys::specs::{KeyOrigin, KeySpec};
-use crate::records::{Core, Material, Rotation, RotationType};
+use crate::records::{KeyCore, Material, Rotation, RotationType};
 use crate::state::Entry;
-use crate::values::{Paging, random_hex, time};
+use crate::values::{Paging, epoch_seconds};
 use crate::{Kms, errors};
 
-/// The usual time between rotations, in days.
-pub(crate) const ROTATION_DAYS: u32 = 365;
-/// The greatest number of a key's rotations on demand.
-const MAX_ON_DEMAND: u32 = 25;
+/// The default period of automatic rotation, in days.
+pub(crate) const DEFAULT_ROTATION_DAYS: u32 = 365;
+/// The maximum number of on-demand rotations of one key.
+const MAX_ON_DEMAND_ROTATIONS: u32 = 25;
+const DEFAULT_PAGE_SIZE: usize = 100;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -36,46 +39,45 @@ pub(crate) struct ListRotationsInput {
     paging: Paging,
 }
 
-impl Rotation {
-    /// Returns a schedule that begins now.
-    pub(crate) fn every(days: u32, now: Timestamp) -> Self {
-        Self { days, next: now.plus_seconds(i64::from(days) * DAY) }
-    }
-}
-
 impl Kms {
     pub(crate) fn enable_key_rotation(
         &self,
         call: &ApiCall<'_>,
         input: EnableRotationInput,
     ) -> Result<Value, Exception> {
-        let days = input.rotation_period_in_days.unwrap_or(ROTATION_DAYS);
+        let days = input.rotation_period_in_days.unwrap_or(DEFAULT_ROTATION_DAYS);
         self.set_rotation(call, &input.key_id, Some(Rotation::every(days, call.now)))
     }
 
-    pub(crate) fn disable_key_rotation(&self, call: &ApiCall<'_>, input: OneKey) -> Result<Value, Exception> {
+    pub(crate) fn disable_key_rotation(
+        &self,
+        call: &ApiCall<'_>,
+        input: KeyInput,
+    ) -> Result<Value, Exception> {
         self.set_rotation(call, &input.key_id, None)
     }
 
     fn set_rotation(
         &self,
         call: &ApiCall<'_>,
-        key: &str,
+        key_id: &str,
         rotation: Option<Rotation>,
     ) -> Result<Value, Exception> {
-        let found = self.managed(call, key, StateRule::Any)?;
-        found.check_origin(KeyOrigin::AwsKms)?;
-        self.key_state(&self.records.read(), &found, call.now).check(StateRule::Rotation, &found.arn())?;
-        if rotation.is_some() && found.core.spec != KeySpec::SymmetricDefault {
+        // The exception for a wrong origin takes precedence over the exception for a wrong key state.
+        let key = self.find_by_id(call, key_id, StateRule::Any)?;
+        key.check_origin(KeyOrigin::AwsKms)?;
+        self.key_state(&self.records.read(), &key, call.now).check(StateRule::Rotation, &key.arn())?;
+
+        if rotation.is_some() && key.core.spec != KeySpec::SymmetricDefault {
             return Err(errors::unsupported(format!(
                 "{} can't be rotated automatically: only symmetric keys with origin AWS_KMS can.",
-                found.arn()
+                key.arn()
             )));
         }
-        check_primary(call, &found)?;
+        check_not_replica(call, &key)?;
 
         self.change(|state| {
-            let core = Core { rotation: rotation.clone(), ..core_of(state, &found.core.id)? };
+            let core = KeyCore { rotation: rotation.clone(), ..state.clone_core(&key.core.id)? };
             Ok((vec![Entry::Core(core)], json!({})))
         })
     }
@@ -83,88 +85,82 @@ impl Kms {
     pub(crate) fn get_key_rotation_status(
         &self,
         call: &ApiCall<'_>,
-        input: OneKey,
+        input: KeyInput,
     ) -> Result<Value, Exception> {
-        let rule = StateRule::Any;
-        let found = self.find(call, &input.key_id, Names::Keys, call.operation, rule, &Facts::default())?;
-        if found.core.store.is_some() {
+        let key = self.find_by_id(call, &input.key_id, StateRule::Any)?;
+        if key.core.store.is_some() {
             return Err(errors::unsupported(format!(
                 "{} is in a custom key store, whose keys can't be rotated.",
-                found.arn()
+                key.arn()
             )));
         }
-        let is_pending_deletion = found.key.record.deletion.is_some();
-        let mut status = json!({"KeyRotationEnabled": false, "KeyId": found.arn()});
-        if let Some(rotation) = found.core.rotation.as_ref().filter(|_| !is_pending_deletion) {
+
+        let mut status = json!({"KeyRotationEnabled": false, "KeyId": key.arn()});
+        if key.record().deletion.is_none()
+            && let Some(rotation) = &key.core.rotation
+        {
             status["KeyRotationEnabled"] = true.into();
             status["RotationPeriodInDays"] = rotation.days.into();
-            status["NextRotationDate"] = time(rotation.next);
+            status["NextRotationDate"] = epoch_seconds(rotation.next);
         }
         Ok(status)
     }
 
-    pub(crate) fn rotate_key_on_demand(&self, call: &ApiCall<'_>, input: OneKey) -> Result<Value, Exception> {
-        let found = self.managed(call, &input.key_id, StateRule::Rotation)?;
-        let core = &found.core;
-        if !core.is_complete(call.now) && core.pending().is_none() {
-            return Err(errors::invalid_state(format!("{} is pending import.", found.arn())));
-        }
-        if core.spec != KeySpec::SymmetricDefault || core.store.is_some() {
-            return Err(errors::unsupported(format!(
-                "{} can't be rotated: only symmetric keys outside of custom key stores can.",
-                found.arn()
-            )));
-        }
-        check_primary(call, &found)?;
-        if core.on_demand >= MAX_ON_DEMAND {
-            return Err(errors::limit_exceeded(format!(
-                "The on-demand rotations limit has been reached for the given keyId. No more on-demand \
-                 rotations can be performed for this key: {}. It has been rotated on demand {MAX_ON_DEMAND} \
-                 times.",
-                found.arn()
-            )));
-        }
-        if core.origin == KeyOrigin::External && core.pending().is_none() {
-            return Err(nothing_pending(&found));
-        }
-        self.rotate(&found, RotationType::OnDemand, call.now)?;
-        Ok(json!({"KeyId": found.arn()}))
+    pub(crate) fn rotate_key_on_demand(
+        &self,
+        call: &ApiCall<'_>,
+        input: KeyInput,
+    ) -> Result<Value, Exception> {
+        let key = self.find_by_id(call, &input.key_id, StateRule::Rotation)?;
+        check_on_demand_rotation(call, &key)?;
+
+        self.rotate(&key, RotationType::OnDemand, call.now)?;
+        Ok(json!({"KeyId": key.arn()}))
     }
 
-    /// Makes new key material current. Returns false if another machine has carried out a scheduled rotation.
-    pub(crate) fn rotate(&self, found: &Found, by: RotationType, now: Timestamp) -> Result<bool, Exception> {
-        let is_imported = found.core.origin == KeyOrigin::External;
-        let new = Material { id: random_hex(64), since: Some(now), rotated_by: Some(by), import: None };
-        let generated = Core { materials: vec![new.clone()], ..(*found.core).clone() };
+    /// Makes new key material current: the pending material of an imported key, or else newly generated
+    /// material.
+    ///
+    /// Returns `false` if an automatic rotation is no longer needed, for example because another machine has
+    /// performed it.
+    pub(crate) fn rotate(
+        &self,
+        key: &ResolvedKey,
+        kind: RotationType,
+        now: Timestamp,
+    ) -> Result<bool, Exception> {
+        let is_imported = key.core.origin == KeyOrigin::External;
+        let material =
+            Material { id: random_material_id(), since: Some(now), rotated_by: Some(kind), import: None };
+        // With this copy of the key, generation and cleanup affect only the new material.
+        let new_material_only = KeyCore { materials: vec![material.clone()], ..KeyCore::clone(&key.core) };
         if !is_imported {
-            self.generate(found.place(), &generated)?;
+            self.generate_material(key.place(), &new_material_only)?;
         }
-        let rotated = self.change(|state| {
-            let mut core = core_of(state, &found.core.id)?;
-            let is_due = core.rotation.as_ref().is_some_and(|rotation| rotation.next <= now);
-            if by == RotationType::Automatic && !is_due {
+
+        let is_rotated = self.change(|state| {
+            let mut core = state.clone_core(&key.core.id)?;
+            if kind == RotationType::Automatic && !core.is_rotation_due(now) {
                 return Ok((Vec::new(), false));
             }
-            match core.materials.iter_mut().find(|material| material.since.is_none()) {
-                Some(pending) => (pending.since, pending.rotated_by) = (Some(now), Some(by)),
-                // Another call has used or deleted it since.
-                None if is_imported => return Err(nothing_pending(found)),
-                None => core.materials.push(new.clone()),
-            }
-            match by {
-                RotationType::OnDemand => core.on_demand += 1,
-                RotationType::Automatic => {
-                    if let Some(rotation) = &mut core.rotation {
-                        *rotation = Rotation::every(rotation.days, now);
-                    }
+
+            match core.materials.iter_mut().find(|material| material.is_pending()) {
+                Some(pending) => {
+                    pending.since = Some(now);
+                    pending.rotated_by = Some(kind);
                 }
+                // A concurrent call has activated or deleted the pending material.
+                None if is_imported => return Err(no_pending_material(key)),
+                None => core.materials.push(material.clone()),
             }
+            count_rotation(&mut core, kind, now);
             Ok((vec![Entry::Core(core)], true))
         });
-        if !matches!(rotated, Ok(true)) && !is_imported {
-            self.forget_material(found.place(), &generated);
+
+        if !is_imported && is_rotated != Ok(true) {
+            self.delete_material(key.place(), &new_material_only);
         }
-        rotated
+        is_rotated
     }
 
     pub(crate) fn list_key_rotations(
@@ -172,64 +168,113 @@ impl Kms {
         call: &ApiCall<'_>,
         input: ListRotationsInput,
     ) -> Result<Value, Exception> {
-        let found = self.managed(call, &input.key_id, StateRule::Any)?;
-        let core = &found.core;
-        if core.spec != KeySpec::SymmetricDefault || core.store.is_some() {
-            return Err(errors::unsupported(format!("{} can't be rotated.", found.arn())));
+        let key = self.find_by_id(call, &input.key_id, StateRule::Any)?;
+        if !key.core.supports_material_versions() {
+            return Err(errors::unsupported(format!("{} can't be rotated.", key.arn())));
         }
-        let is_all = input.include_key_material.as_deref() == Some("ALL_KEY_MATERIAL");
-        let current = core.current().map(|material| material.id.as_str());
-        let list = format!("rotations {} {is_all}", found.arn());
-        input.paging.answer(&list, "Rotations", 100, |after| {
-            // The position of each version is its key in the list.
+
+        let includes_all = input.include_key_material.as_deref() == Some("ALL_KEY_MATERIAL");
+        let current_id = key.core.current_material().map(|material| material.id.as_str());
+        let list_id = format!("rotations {} {includes_all}", key.arn());
+
+        input.paging.respond(&list_id, "Rotations", DEFAULT_PAGE_SIZE, |after| {
+            // The marker holds the index of the last material on the previous page.
             let start = after.and_then(|after| after.parse::<usize>().ok()).map_or(0, |last| last + 1);
-            let all = core.materials.iter().enumerate().skip(start);
-            let chosen = all.filter(move |(_, material)| is_all || material.rotated_by.is_some());
-            chosen.map(|(at, material)| (at.to_string(), entry(&found, material, current, call.now)))
+            let materials = key.core.materials.iter().enumerate().skip(start);
+            let listed = materials.filter(move |(_, material)| includes_all || material.rotated_by.is_some());
+            listed.map(|(index, material)| {
+                (index.to_string(), list_entry(&key, material, current_id, call.now))
+            })
         })
     }
 }
 
-fn nothing_pending(found: &Found) -> Exception {
-    errors::invalid_state(format!(
-        "No available key material pending rotation for the key: {}. Import some with ImportType \
-         NEW_KEY_MATERIAL.",
-        found.arn()
-    ))
+fn check_on_demand_rotation(call: &ApiCall<'_>, key: &ResolvedKey) -> Result<(), Exception> {
+    let core = &key.core;
+    let has_pending_material = core.pending_material().is_some();
+    if !core.has_all_material(call.now) && !has_pending_material {
+        return Err(errors::pending_import(&key.arn()));
+    }
+
+    if !core.supports_material_versions() {
+        return Err(errors::unsupported(format!(
+            "{} can't be rotated: only symmetric keys outside of custom key stores can.",
+            key.arn()
+        )));
+    }
+    check_not_replica(call, key)?;
+
+    if core.on_demand >= MAX_ON_DEMAND_ROTATIONS {
+        return Err(errors::limit_exceeded(format!(
+            "The on-demand rotations limit has been reached for the given keyId. No more on-demand rotations \
+             can be performed for this key: {}. It has been rotated on demand {MAX_ON_DEMAND_ROTATIONS} \
+             times.",
+            key.arn()
+        )));
+    }
+    if core.origin == KeyOrigin::External && !has_pending_material {
+        return Err(no_pending_material(key));
+    }
+    Ok(())
 }
 
-fn entry(found: &Found, material: &Material, current: Option<&str>, now: Timestamp) -> Value {
-    let state = match material.since {
-        None => "PENDING_ROTATION",
-        Some(_) if current == Some(material.id.as_str()) => "CURRENT",
-        Some(_) => "NON_CURRENT",
-    };
-    let mut entry = json!({"KeyId": found.arn(), "KeyMaterialId": material.id, "KeyMaterialState": state});
-    if let (Some(since), Some(by)) = (material.since, material.rotated_by) {
-        entry["RotationDate"] = time(since);
-        entry["RotationType"] = by.as_str().into();
+/// Rejects a replica, whose rotation follows its primary key.
+fn check_not_replica(call: &ApiCall<'_>, key: &ResolvedKey) -> Result<(), Exception> {
+    if let Some(primary_region) = &key.core.primary
+        && !key.is_primary()
+    {
+        return Err(errors::unsupported(format!(
+            "{} is a multi-region replica key which is not valid for {}. Change the rotation of the primary \
+             key, in {primary_region}.",
+            key.arn(),
+            call.operation
+        )));
     }
-    if let Some(import) = &material.import {
-        entry["ImportState"] = if material.is_there(now) { "IMPORTED" } else { "PENDING_IMPORT" }.into();
-        entry["KeyMaterialDescription"] = import.description.as_str().into();
-        let model =
-            if import.valid_to.is_some() { "KEY_MATERIAL_EXPIRES" } else { "KEY_MATERIAL_DOES_NOT_EXPIRE" };
-        entry["ExpirationModel"] = model.into();
-        if let Some(end) = import.valid_to {
-            entry["ValidTo"] = time(end);
+    Ok(())
+}
+
+/// Counts an on-demand rotation against its quota, or schedules the next automatic rotation.
+fn count_rotation(core: &mut KeyCore, kind: RotationType, now: Timestamp) {
+    match kind {
+        RotationType::OnDemand => core.on_demand += 1,
+        RotationType::Automatic => {
+            if let Some(rotation) = &mut core.rotation {
+                *rotation = Rotation::every(rotation.days, now);
+            }
         }
+    }
+}
+
+/// Returns the `RotationsListEntry` for one version of a key's material.
+fn list_entry(key: &ResolvedKey, material: &Material, current_id: Option<&str>, now: Timestamp) -> Value {
+    let state = if material.is_pending() {
+        "PENDING_ROTATION"
+    } else if current_id == Some(&material.id) {
+        "CURRENT"
+    } else {
+        "NON_CURRENT"
+    };
+    let mut entry = json!({"KeyId": key.arn(), "KeyMaterialId": material.id, "KeyMaterialState": state});
+
+    if let Some(date) = material.since
+        && let Some(kind) = material.rotated_by
+    {
+        entry["RotationDate"] = epoch_seconds(date);
+        entry["RotationType"] = kind.as_str().into();
+    }
+
+    if let Some(import) = &material.import {
+        entry["ImportState"] = if material.is_present(now) { "IMPORTED" } else { "PENDING_IMPORT" }.into();
+        entry["KeyMaterialDescription"] = import.description.as_str().into();
+        add_expiration(&mut entry, import.valid_to);
     }
     entry
 }
 
-fn check_primary(call: &ApiCall<'_>, found: &Found) -> Result<(), Exception> {
-    match &found.core.primary {
-        Some(primary) if !is_primary(found) => Err(errors::unsupported(format!(
-            "{} is a multi-region replica key which is not valid for {}. Change the rotation of the primary \
-             key, in {primary}.",
-            found.arn(),
-            call.operation
-        ))),
-        _ => Ok(()),
-    }
+fn no_pending_material(key: &ResolvedKey) -> Exception {
+    errors::invalid_state(format!(
+        "No available key material pending rotation for the key: {}. Import some with ImportType \
+         NEW_KEY_MATERIAL.",
+        key.arn()
+    ))
 }

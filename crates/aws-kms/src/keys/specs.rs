@@ -1,13 +1,29 @@
-//! Key specs, and what keys of each spec can do.
+//! Key specs, key usages and origins, and their translation to the algorithms of the API and to PKCS#11.
 
 use strongroom_aws::choices;
 use strongroom_aws::key_generation::{P256, P384, P521, ec, ml_dsa, ml_kem, rsa};
 use strongroom_model::{AttributeType as A, Attributes, Hash, KeyType, Mechanism, MechanismType, Params};
 
+/// The name of both the key spec and the encryption algorithm of symmetric encryption keys.
+pub(crate) const SYMMETRIC: &str = "SYMMETRIC_DEFAULT";
+
+// The object identifiers of secp256k1 (1.3.132.0.10) and Ed25519 (1.3.101.112), in DER.
+const SECP256K1: &[u8] = &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x0a];
+const ED25519: &[u8] = &[0x06, 0x03, 0x2b, 0x65, 0x70];
+
+const RSA_SIGNING_ALGORITHMS: &[&str] = &[
+    "RSASSA_PKCS1_V1_5_SHA_256",
+    "RSASSA_PKCS1_V1_5_SHA_384",
+    "RSASSA_PKCS1_V1_5_SHA_512",
+    "RSASSA_PSS_SHA_256",
+    "RSASSA_PSS_SHA_384",
+    "RSASSA_PSS_SHA_512",
+];
+
 choices! {
-    /// The type of a key. SM2, which AWS has in its Chinese regions only, isn't supported.
+    /// The algorithm and size of a key. SM2, which AWS offers only in its China regions, isn't supported.
     KeySpec {
-        /// AES-256.
+        /// A 256-bit AES key, used with GCM.
         SymmetricDefault = "SYMMETRIC_DEFAULT",
         /// RSA with 2,048 bits.
         Rsa2048 = "RSA_2048",
@@ -15,15 +31,15 @@ choices! {
         Rsa3072 = "RSA_3072",
         /// RSA with 4,096 bits.
         Rsa4096 = "RSA_4096",
-        /// P-256.
+        /// An elliptic curve key on NIST P-256.
         P256 = "ECC_NIST_P256",
-        /// P-384.
+        /// An elliptic curve key on NIST P-384.
         P384 = "ECC_NIST_P384",
-        /// P-521.
+        /// An elliptic curve key on NIST P-521.
         P521 = "ECC_NIST_P521",
-        /// secp256k1.
+        /// An elliptic curve key on secp256k1.
         Secp256k1 = "ECC_SECG_P256K1",
-        /// Ed25519.
+        /// An Ed25519 signing key.
         Ed25519 = "ECC_NIST_EDWARDS25519",
         /// A secret for HMAC with SHA-224.
         Hmac224 = "HMAC_224",
@@ -33,20 +49,20 @@ choices! {
         Hmac384 = "HMAC_384",
         /// A secret for HMAC with SHA-512.
         Hmac512 = "HMAC_512",
-        /// ML-DSA-44.
+        /// A post-quantum signing key with the parameter set ML-DSA-44.
         MlDsa44 = "ML_DSA_44",
-        /// ML-DSA-65.
+        /// A post-quantum signing key with the parameter set ML-DSA-65.
         MlDsa65 = "ML_DSA_65",
-        /// ML-DSA-87.
+        /// A post-quantum signing key with the parameter set ML-DSA-87.
         MlDsa87 = "ML_DSA_87",
-        /// ML-KEM-512.
+        /// A post-quantum encapsulation key with the parameter set ML-KEM-512.
         MlKem512 = "ML_KEM_512",
-        /// ML-KEM-768.
+        /// A post-quantum encapsulation key with the parameter set ML-KEM-768.
         MlKem768 = "ML_KEM_768",
-        /// ML-KEM-1024.
+        /// A post-quantum encapsulation key with the parameter set ML-KEM-1024.
         MlKem1024 = "ML_KEM_1024",
     }
-    /// What a key is for.
+    /// The group of cryptographic operations that a key can perform.
     KeyUsage {
         /// `Encrypt`, `Decrypt`, and data keys.
         EncryptDecrypt = "ENCRYPT_DECRYPT",
@@ -59,20 +75,20 @@ choices! {
         /// `Encapsulate` and `Decapsulate`.
         EncapsulateDecapsulate = "ENCAPSULATE_DECAPSULATE",
     }
-    /// Where the key material comes from.
+    /// The source of a key's material.
     KeyOrigin {
-        /// KMS generates it in its own cluster.
+        /// KMS generates the material in its own cluster.
         AwsKms = "AWS_KMS",
-        /// The customer imports it.
+        /// The customer imports the material.
         External = "EXTERNAL",
-        /// KMS generates it in the customer's cluster.
+        /// KMS generates the material in the customer's CloudHSM cluster.
         AwsCloudHsm = "AWS_CLOUDHSM",
-        /// It's in a key manager behind a proxy.
+        /// The material is in the customer's external key manager, behind an XKS proxy.
         ExternalKeyStore = "EXTERNAL_KEY_STORE",
     }
 }
 
-/// The family of a key spec.
+/// The algorithm of a key spec, without its size or curve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Family {
     Aes,
@@ -82,6 +98,27 @@ pub(crate) enum Family {
     Hmac,
     MlDsa,
     MlKem,
+}
+
+/// The PKCS#11 attributes that must be true for the objects of a key, given its usage.
+pub(crate) struct UsageAttributes {
+    /// The attributes of the public key. The list is empty for a symmetric key.
+    pub(crate) public: &'static [A],
+    /// The attributes of the private key or the secret key.
+    pub(crate) secret: &'static [A],
+}
+
+impl KeyUsage {
+    /// Returns the name of the response member that lists the algorithms of a key with this usage.
+    pub(crate) fn algorithms_member(self) -> &'static str {
+        match self {
+            Self::EncryptDecrypt => "EncryptionAlgorithms",
+            Self::SignVerify => "SigningAlgorithms",
+            Self::GenerateVerifyMac => "MacAlgorithms",
+            Self::KeyAgreement => "KeyAgreementAlgorithms",
+            Self::EncapsulateDecapsulate => "EncapsulationAlgorithms",
+        }
+    }
 }
 
 impl KeySpec {
@@ -97,12 +134,11 @@ impl KeySpec {
         }
     }
 
-    /// Returns whether it has a public key.
     pub(crate) fn is_asymmetric(self) -> bool {
         !matches!(self.family(), Family::Aes | Family::Hmac)
     }
 
-    /// Returns the usages that a key can have; it has one of them.
+    /// Returns the usages from which the creator of a key must choose one.
     pub(crate) fn usages(self) -> &'static [KeyUsage] {
         match self {
             Self::SymmetricDefault => &[KeyUsage::EncryptDecrypt],
@@ -118,43 +154,30 @@ impl KeySpec {
         }
     }
 
-    /// Returns the name of the list of algorithms in the API's answers, and the algorithms, in AWS's order.
-    pub(crate) fn algorithms(self, usage: KeyUsage) -> (&'static str, &'static [&'static str]) {
-        const RSA: &[&str] = &[
-            "RSASSA_PKCS1_V1_5_SHA_256",
-            "RSASSA_PKCS1_V1_5_SHA_384",
-            "RSASSA_PKCS1_V1_5_SHA_512",
-            "RSASSA_PSS_SHA_256",
-            "RSASSA_PSS_SHA_384",
-            "RSASSA_PSS_SHA_512",
-        ];
+    /// Returns the algorithms that a key supports, in the order in which AWS lists them. `usage` must be one
+    /// of [`Self::usages`].
+    pub(crate) fn algorithms(self, usage: KeyUsage) -> &'static [&'static str] {
         match usage {
             KeyUsage::EncryptDecrypt => match self {
-                Self::SymmetricDefault => ("EncryptionAlgorithms", &["SYMMETRIC_DEFAULT"]),
-                _ => ("EncryptionAlgorithms", &["RSAES_OAEP_SHA_1", "RSAES_OAEP_SHA_256"]),
+                Self::SymmetricDefault => &[SYMMETRIC],
+                _ => &["RSAES_OAEP_SHA_1", "RSAES_OAEP_SHA_256"],
             },
-            KeyUsage::SignVerify => {
-                let algorithms: &[&str] = match self {
-                    Self::P256 | Self::Secp256k1 => &["ECDSA_SHA_256"],
-                    Self::P384 => &["ECDSA_SHA_384"],
-                    Self::P521 => &["ECDSA_SHA_512"],
-                    Self::Ed25519 => &["ED25519_SHA_512", "ED25519_PH_SHA_512"],
-                    Self::MlDsa44 | Self::MlDsa65 | Self::MlDsa87 => &["ML_DSA_SHAKE_256"],
-                    _ => RSA,
-                };
-                ("SigningAlgorithms", algorithms)
-            }
-            KeyUsage::GenerateVerifyMac => {
-                let algorithms: &[&str] = match self {
-                    Self::Hmac224 => &["HMAC_SHA_224"],
-                    Self::Hmac256 => &["HMAC_SHA_256"],
-                    Self::Hmac384 => &["HMAC_SHA_384"],
-                    _ => &["HMAC_SHA_512"],
-                };
-                ("MacAlgorithms", algorithms)
-            }
-            KeyUsage::KeyAgreement => ("KeyAgreementAlgorithms", &["ECDH"]),
-            KeyUsage::EncapsulateDecapsulate => ("EncapsulationAlgorithms", &["ML_KEM"]),
+            KeyUsage::SignVerify => match self {
+                Self::P256 | Self::Secp256k1 => &["ECDSA_SHA_256"],
+                Self::P384 => &["ECDSA_SHA_384"],
+                Self::P521 => &["ECDSA_SHA_512"],
+                Self::Ed25519 => &["ED25519_SHA_512", "ED25519_PH_SHA_512"],
+                Self::MlDsa44 | Self::MlDsa65 | Self::MlDsa87 => &["ML_DSA_SHAKE_256"],
+                _ => RSA_SIGNING_ALGORITHMS,
+            },
+            KeyUsage::GenerateVerifyMac => match self {
+                Self::Hmac224 => &["HMAC_SHA_224"],
+                Self::Hmac256 => &["HMAC_SHA_256"],
+                Self::Hmac384 => &["HMAC_SHA_384"],
+                _ => &["HMAC_SHA_512"],
+            },
+            KeyUsage::KeyAgreement => &["ECDH"],
+            KeyUsage::EncapsulateDecapsulate => &["ML_KEM"],
         }
     }
 
@@ -170,7 +193,7 @@ impl KeySpec {
         }
     }
 
-    /// Returns the length of a secret key in bytes.
+    /// Returns the length of an AES key or an HMAC key, in bytes.
     pub(crate) fn secret_len(self) -> u64 {
         match self {
             Self::Hmac224 => 28,
@@ -180,9 +203,9 @@ impl KeySpec {
         }
     }
 
-    /// Returns the mechanism that generates keys, and the attributes that it needs: in the public key if
-    /// there is one.
-    pub(crate) fn generation(self) -> (Mechanism, Attributes) {
+    /// Returns the PKCS#11 mechanism that generates a key, and the attributes that select its size or curve.
+    /// For a key pair, the attributes belong in the public key's template.
+    pub(crate) fn generation_parameters(self) -> (Mechanism, Attributes) {
         let (mechanism, attributes) = match self {
             Self::SymmetricDefault => (MechanismType::AES_KEY_GEN, Attributes::new().with(A::VALUE_LEN, 32)),
             Self::Rsa2048 => rsa(2048),
@@ -196,6 +219,7 @@ impl KeySpec {
                 MechanismType::GENERIC_SECRET_KEY_GEN,
                 Attributes::new().with(A::VALUE_LEN, self.secret_len()),
             ),
+            // The numbers are PKCS#11's values of `CKA_PARAMETER_SET`.
             Self::MlDsa44 => ml_dsa(1),
             Self::MlDsa65 => ml_dsa(2),
             Self::MlDsa87 => ml_dsa(3),
@@ -206,26 +230,28 @@ impl KeySpec {
         (Mechanism::plain(mechanism), attributes)
     }
 
-    /// Returns whether a key of this spec's type fits it. `size` is in the HSM's unit for that type.
-    pub(crate) fn fits(self, size: u32, curve: Option<&[u8]>) -> bool {
+    /// Returns whether a key object that has this spec's key type also has its size or curve. `size` is in
+    /// bytes for a secret key, in bits for RSA, and is the parameter set for ML-DSA and ML-KEM.
+    pub(crate) fn matches_key(self, size: u32, curve: Option<&[u8]>) -> bool {
         let attribute = match self.family() {
             Family::Ec | Family::Edwards => return curve == Some(self.curve()),
             Family::Aes | Family::Hmac => A::VALUE_LEN,
             Family::Rsa => A::MODULUS_BITS,
             Family::MlDsa | Family::MlKem => A::PARAMETER_SET,
         };
-        let (_, needed) = self.generation();
-        needed.ulong(attribute) == Some(size.into())
+
+        let (_, expected) = self.generation_parameters();
+        expected.ulong(attribute) == Some(size.into())
     }
 
-    /// Returns the object identifier of the curve, in DER.
+    /// Returns the object identifier of the curve, in DER. Meaningful only for elliptic curve specs.
     pub(crate) fn curve(self) -> &'static [u8] {
         match self {
             Self::P256 => P256,
             Self::P384 => P384,
             Self::P521 => P521,
-            Self::Secp256k1 => &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x0a],
-            _ => &[0x06, 0x03, 0x2b, 0x65, 0x70],
+            Self::Secp256k1 => SECP256K1,
+            _ => ED25519,
         }
     }
 
@@ -238,77 +264,27 @@ impl KeySpec {
         }
     }
 
-    /// Returns the attributes for the usages of a key's halves: of the public or only key, and of the private
-    /// key.
-    pub(crate) fn usage_attributes(self, usage: KeyUsage) -> (&'static [A], &'static [A]) {
-        match (usage, self.is_asymmetric()) {
-            (KeyUsage::EncryptDecrypt, true) => (&[A::ENCRYPT], &[A::DECRYPT]),
-            (KeyUsage::EncryptDecrypt, false) => (&[A::ENCRYPT, A::DECRYPT], &[]),
-            (KeyUsage::SignVerify, _) => (&[A::VERIFY], &[A::SIGN]),
-            (KeyUsage::GenerateVerifyMac, _) => (&[A::SIGN, A::VERIFY], &[]),
-            (KeyUsage::KeyAgreement, _) => (&[], &[A::DERIVE]),
-            (KeyUsage::EncapsulateDecapsulate, _) => (&[A::ENCAPSULATE], &[A::DECAPSULATE]),
-        }
+    pub(crate) fn usage_attributes(self, usage: KeyUsage) -> UsageAttributes {
+        let (public, secret): (&[A], &[A]) = match usage {
+            KeyUsage::EncryptDecrypt if self.is_asymmetric() => (&[A::ENCRYPT], &[A::DECRYPT]),
+            KeyUsage::EncryptDecrypt => (&[], &[A::ENCRYPT, A::DECRYPT]),
+            KeyUsage::SignVerify => (&[A::VERIFY], &[A::SIGN]),
+            KeyUsage::GenerateVerifyMac => (&[], &[A::SIGN, A::VERIFY]),
+            KeyUsage::KeyAgreement => (&[], &[A::DERIVE]),
+            KeyUsage::EncapsulateDecapsulate => (&[A::ENCAPSULATE], &[A::DECAPSULATE]),
+        };
+        UsageAttributes { public, secret }
     }
 }
 
-/// A signature algorithm.
-#[derive(Debug, Clone)]
-pub(crate) struct Signing {
-    pub(crate) mechanism: Mechanism,
-    /// The hash of the message, if the caller may give the digest instead.
-    pub(crate) hash: Option<Hash>,
+/// Returns the hash function that an RSA encryption algorithm or wrapping algorithm uses for OAEP.
+pub(crate) fn oaep_hash(algorithm: &str) -> Hash {
+    if algorithm.ends_with("_SHA_1") { Hash::Sha1 } else { Hash::Sha256 }
 }
 
-/// Returns the mechanism of a signature or MAC algorithm.
-pub(crate) fn signing(algorithm: &str, message_type: &str) -> Option<Signing> {
-    let hash = match algorithm.rsplit_once('_')?.1 {
-        "224" => Hash::Sha224,
-        "384" => Hash::Sha384,
-        "512" => Hash::Sha512,
-        _ => Hash::Sha256,
-    };
-    let pss = |kind| {
-        let salt = u32::try_from(hash.len()).unwrap_or_default();
-        Mechanism { kind, params: Params::Pss { hash, mgf: hash, salt } }
-    };
-    let by_hash = |mechanisms: [MechanismType; 3]| match hash {
-        Hash::Sha384 => mechanisms[1],
-        Hash::Sha512 => mechanisms[2],
-        _ => mechanisms[0],
-    };
-    use MechanismType as M;
-    let (mechanism, hash) = match (algorithm, message_type) {
-        (pkcs1, _) if pkcs1.starts_with("RSASSA_PKCS1_") => (
-            Mechanism::plain(by_hash([M::SHA256_RSA_PKCS, M::SHA384_RSA_PKCS, M::SHA512_RSA_PKCS])),
-            Some(hash),
-        ),
-        (name, _) if name.starts_with("RSASSA_PSS_") => (
-            pss(by_hash([M::SHA256_RSA_PKCS_PSS, M::SHA384_RSA_PKCS_PSS, M::SHA512_RSA_PKCS_PSS])),
-            Some(hash),
-        ),
-        (name, _) if name.starts_with("ECDSA_") => {
-            (Mechanism::plain(by_hash([M::ECDSA_SHA256, M::ECDSA_SHA384, M::ECDSA_SHA512])), Some(hash))
-        }
-        ("HMAC_SHA_224", _) => (Mechanism::plain(M::SHA224_HMAC), None),
-        (name, _) if name.starts_with("HMAC_") => {
-            (Mechanism::plain(by_hash([M::SHA256_HMAC, M::SHA384_HMAC, M::SHA512_HMAC])), None)
-        }
-        ("ED25519_SHA_512", _) => (Mechanism::plain(M::EDDSA), None),
-        ("ED25519_PH_SHA_512", _) => {
-            let params = Params::Eddsa { prehash: true, context: Vec::new().into() };
-            (Mechanism { kind: M::EDDSA, params }, Some(hash))
-        }
-        ("ML_DSA_SHAKE_256", "EXTERNAL_MU") => (Mechanism::plain(M::STRONGROOM_ML_DSA_EXTERNAL_MU), None),
-        ("ML_DSA_SHAKE_256", _) => (Mechanism::plain(M::ML_DSA), None),
-        _ => return None,
-    };
-    Some(Signing { mechanism, hash })
-}
-
-/// Returns the mechanism of an RSA encryption algorithm.
-pub(crate) fn oaep(algorithm: &str) -> Mechanism {
-    let hash = if algorithm.ends_with("_SHA_1") { Hash::Sha1 } else { Hash::Sha256 };
+/// Returns the PKCS#11 mechanism for `RSAES_OAEP_SHA_1` or `RSAES_OAEP_SHA_256`.
+pub(crate) fn oaep_mechanism(algorithm: &str) -> Mechanism {
+    let hash = oaep_hash(algorithm);
     Mechanism {
         kind: MechanismType::RSA_PKCS_OAEP,
         params: Params::Oaep { hash, mgf: hash, label: Vec::new().into() },
@@ -327,8 +303,8 @@ mod tests {
             (KeySpec::MlDsa65, 2, 1),
             (KeySpec::MlKem1024, 3, 2),
         ] {
-            assert!(spec.fits(right, None), "{spec}");
-            assert!(!spec.fits(wrong, None), "{spec}");
+            assert!(spec.matches_key(right, None), "{spec}");
+            assert!(!spec.matches_key(wrong, None), "{spec}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Tags of keys.
+//! The operations that add, remove and list the tags of a key.
 
 use std::collections::BTreeMap;
 
@@ -7,18 +7,19 @@ use serde_json::{Value, json};
 use strongroom_aws::tags::{MAX_TAGS, TAG_CHARACTERS, TAG_PATTERN, TagError, merge};
 use strongroom_aws::{Exception, Text, shown, texts};
 
+use super::KeyPageInput;
+use super::key_state::StateRule;
 use crate::call::ApiCall;
-use crate::keys::key_state::StateRule;
-use crate::keys::lifecycle::record_of;
 use crate::state::Entry;
-use crate::values::Paging;
 use crate::{Kms, errors};
 
 texts! {
-    /// AWS demands this of keys and values, although its model for KMS doesn't.
+    /// The characters that AWS allows in the keys and values of tags. AWS enforces this pattern although the
+    /// published model of KMS doesn't have it.
     TAG_TEXT = Text::like(TAG_PATTERN, TAG_CHARACTERS);
 }
 
+/// A tag in a request.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct TagInput {
@@ -40,25 +41,17 @@ pub(crate) struct UntagResourceInput {
     tag_keys: Vec<String>,
 }
 
-/// The input of operations that list something of a key.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct PageOfKey {
-    pub(crate) key_id: String,
-    #[serde(flatten)]
-    pub(crate) paging: Paging,
-}
-
 impl Kms {
     pub(crate) fn tag_resource(
         &self,
         call: &ApiCall<'_>,
         input: TagResourceInput,
     ) -> Result<Value, Exception> {
-        let found = self.managed(call, &input.key_id, StateRule::Edit)?;
+        let key = self.find_by_id(call, &input.key_id, StateRule::Edit)?;
+
         self.change(|state| {
-            let mut record = record_of(state, found.place())?;
-            record.tags = read_tags(&record.tags, &input.tags)?;
+            let mut record = state.clone_record(key.place())?;
+            record.tags = merge_tags(&record.tags, &input.tags)?;
             Ok((vec![Entry::Key(Box::new(record))], json!({})))
         })
     }
@@ -68,35 +61,45 @@ impl Kms {
         call: &ApiCall<'_>,
         input: UntagResourceInput,
     ) -> Result<Value, Exception> {
-        let found = self.managed(call, &input.key_id, StateRule::Edit)?;
-        self.edit(found.place(), |record| record.tags.retain(|key, _| !input.tag_keys.contains(key)))?;
+        let key = self.find_by_id(call, &input.key_id, StateRule::Edit)?;
+
+        self.edit_key(key.place(), |record| {
+            record.tags.retain(|tag_key, _| !input.tag_keys.contains(tag_key));
+        })?;
         Ok(json!({}))
     }
 
     pub(crate) fn list_resource_tags(
         &self,
         call: &ApiCall<'_>,
-        input: PageOfKey,
+        input: KeyPageInput,
     ) -> Result<Value, Exception> {
-        let found = self.managed(call, &input.key_id, StateRule::Any)?;
-        let tags = &found.key.record.tags;
-        input.paging.answer(&format!("tags {}", found.arn()), "Tags", MAX_TAGS, |after| {
+        let key = self.find_by_id(call, &input.key_id, StateRule::Any)?;
+        let tags = &key.record().tags;
+
+        input.paging.respond(&format!("tags {}", key.arn()), "Tags", MAX_TAGS, |after| {
             let after = after.map(str::to_owned);
-            let rest = tags.iter().filter(move |(key, _)| after.as_ref().is_none_or(|after| *key > after));
-            rest.map(|(key, value)| (key.clone(), json!({"TagKey": key, "TagValue": value})))
+            tags.iter()
+                .filter(move |(tag_key, _)| after.as_ref().is_none_or(|after| *tag_key > after))
+                .map(|(tag_key, value)| (tag_key.clone(), tag_json(tag_key, value)))
         })
     }
 }
 
-/// Adds tags to those that a key has.
-pub(crate) fn read_tags(
-    known: &BTreeMap<String, String>,
+/// Returns the `Tag` structure of a response.
+pub(super) fn tag_json(key: &str, value: &str) -> Value {
+    json!({"TagKey": key, "TagValue": value})
+}
+
+/// Validates the `new` tags of a request, and returns the `existing` tags with the new ones added. A new tag
+/// replaces an existing tag with the same key.
+pub(super) fn merge_tags(
+    existing: &BTreeMap<String, String>,
     new: &[TagInput],
 ) -> Result<BTreeMap<String, String>, Exception> {
     for tag in new {
-        if let Some(violation) =
-            TAG_TEXT.violation(&tag.tag_key).or_else(|| TAG_TEXT.violation(&tag.tag_value))
-        {
+        let violation = TAG_TEXT.violation(&tag.tag_key).or_else(|| TAG_TEXT.violation(&tag.tag_value));
+        if let Some(violation) = violation {
             return Err(errors::tag(format!(
                 "Invalid tag {}: its key and its value {violation}.",
                 shown(&tag.tag_key)
@@ -104,7 +107,8 @@ pub(crate) fn read_tags(
         }
     }
 
-    merge(known, new.iter().map(|tag| (tag.tag_key.clone(), tag.tag_value.clone()))).map_err(|error| {
+    let pairs = new.iter().map(|tag| (tag.tag_key.clone(), tag.tag_value.clone()));
+    merge(existing, pairs).map_err(|error| {
         errors::tag(match error {
             TagError::Reserved(_) => "Tags beginning with aws: are reserved",
             TagError::Duplicate(_) => "Duplicate tag keys",

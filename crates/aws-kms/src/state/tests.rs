@@ -7,9 +7,29 @@ use strongroom_store::etcd::MemoryEtcd;
 use strongroom_store::{MemoryStore, Records, StoreFollower};
 
 use super::*;
-use crate::keys::lifecycle::default_policy;
+use crate::access::policies::default_policy;
 use crate::keys::specs::{KeySpec, KeyUsage};
 use crate::records::{Backing, ConnectionState, Material};
+
+/// Returns a CloudHSM key store in the account and region of a key.
+fn key_store(place: &KeyPlace, now: Timestamp) -> KeyStore {
+    let backing = Backing::Cluster {
+        id: "cluster".to_owned(),
+        anchor: String::new(),
+        password: Vec::new(),
+        next_password: None,
+    };
+    KeyStore {
+        id: "cks-1".to_owned(),
+        account: place.account.clone(),
+        region: place.region.clone(),
+        name: "store".to_owned(),
+        created: now,
+        state: ConnectionState::Disconnected,
+        error: None,
+        backing,
+    }
+}
 
 /// Returns records of all kinds with their deletions, in an order in which they can be written.
 fn entries() -> Vec<(Entry, Entry)> {
@@ -17,7 +37,7 @@ fn entries() -> Vec<(Entry, Entry)> {
     let place = KeyPlace::new(&account, &region, "mrk-1");
     let now = Timestamp::from_millis(0);
     let material = Material { id: "material".to_owned(), since: Some(now), rotated_by: None, import: None };
-    let core = Core {
+    let core = KeyCore {
         id: place.id.clone(),
         primary: Some(region.clone()),
         materials: vec![material],
@@ -52,34 +72,19 @@ fn entries() -> Vec<(Entry, Entry)> {
         algorithm: String::new(),
         valid_to: now,
     };
-    let backing = Backing::Cluster {
-        id: "cluster".to_owned(),
-        anchor: String::new(),
-        password: Vec::new(),
-        next_password: None,
-    };
-    let store = KeyStore {
-        id: "cks-1".to_owned(),
-        account: account.clone(),
-        region: region.clone(),
-        name: "store".to_owned(),
-        created: now,
-        state: ConnectionState::Disconnected,
-        error: None,
-        backing,
-    };
+    let store = key_store(&place, now);
     // The name of the second is too long for a key of the store.
     let aliases = ["alias/short".to_owned(), format!("alias/{}", "long".repeat(62))].map(|name| {
         let of = AliasPlace { account: account.clone(), region: region.clone(), name };
         let alias = Alias { target: place.id.clone(), created: now, updated: now };
-        (Entry::Alias(of.clone(), alias), Entry::NoAlias(of))
+        (Entry::Alias(of.clone(), alias), Entry::DeleteAlias(of))
     });
     let mut all = vec![
-        (Entry::Core(core.clone()), Entry::NoCore(core.id)),
-        (Entry::Key(Box::new(record)), Entry::NoKey(place.clone())),
-        (Entry::Grant(grant.clone()), Entry::NoGrant(place, grant.id)),
-        (Entry::WrappingKey(wrapping.clone()), Entry::NoWrappingKey(wrapping.id)),
-        (Entry::Store(Box::new(store.clone())), Entry::NoStore(store.id)),
+        (Entry::Core(core.clone()), Entry::DeleteCore(core.id)),
+        (Entry::Key(Box::new(record)), Entry::DeleteKey(place.clone())),
+        (Entry::Grant(grant.clone()), Entry::DeleteGrant(place, grant.id)),
+        (Entry::WrappingKey(wrapping.clone()), Entry::DeleteWrappingKey(wrapping.id)),
+        (Entry::Store(Box::new(store.clone())), Entry::DeleteStore(store.id)),
     ];
     all.extend(aliases);
     all
@@ -100,7 +105,7 @@ fn counts(records: &Records<State>) -> [usize; 8] {
         stores,
         materials,
         multi_region,
-        has_store_news: _,
+        stores_changed: _,
     } = &*records.read();
     [
         cores.len(),
@@ -128,9 +133,9 @@ fn records_and_deletions_reach_other_machines() {
     for (entry, deletion) in entries() {
         let before = counts(&two);
         let is_store = matches!(entry, Entry::Store(_));
-        two.read().take_store_news();
+        two.read().take_stores_changed();
         put(&one, entry);
-        assert_eq!(two.read().take_store_news(), is_store);
+        assert_eq!(two.read().take_stores_changed(), is_store);
         two.check_current().unwrap();
         assert_eq!(counts(&two), counts(&one));
         assert_ne!(counts(&two), before);
@@ -144,9 +149,9 @@ fn the_deletion_of_each_record_is_found_by_its_key() {
     let records = Records::open(Arc::new(MemoryStore::new()), State::default()).unwrap();
     for (entry, deletion) in entries() {
         let key = State::encode(&entry).key;
-        assert!(key.len() <= strongroom_store::MAX_KEY);
+        assert!(key.len() <= MAX_KEY);
         put(&records, entry);
-        let found = records.read().deletion(&key).unwrap();
+        let found = records.read().decode_deletion(&key).unwrap();
         assert_eq!(State::encode(&found), State::encode(&deletion));
     }
 }

@@ -1,166 +1,212 @@
-//! What key stores, their clusters and their keys must fulfil.
+//! The requirements on custom key stores, on their clusters and proxies, and on new keys in them.
 
-use strongroom_aws::{Exception, Secret};
+use std::collections::BTreeSet;
+
+use strongroom_aws::{Exception, Secret, shown};
 
 use crate::call::ApiCall;
 use crate::clusters::CustomerCluster;
 use crate::keys::specs::{KeyOrigin, KeySpec};
-use crate::records::{Backing, ConnectionState, Core, KeyStore, ProxyRecord};
+use crate::records::{Backing, KeyCore, KeyStore, ProxyRecord};
 use crate::state::State;
 use crate::xks::error::NOT_CONNECTED;
 use crate::{Kms, errors};
 
-/// The number of availability zones in which a cluster needs active HSMs.
-const ZONES: usize = 2;
+/// The minimum number of availability zones in which the cluster of a key store must have active HSMs.
+const MIN_ZONES: usize = 2;
 
 impl Kms {
-    /// Returns a connected key store of the caller.
-    pub(crate) fn connected_store(&self, call: &ApiCall<'_>, id: &str) -> Result<KeyStore, Exception> {
-        let store = self.store(call, id)?;
-        match store.state {
-            ConnectionState::Connected => Ok(store),
-            _ if store.proxy().is_some() => Err(errors::store_invalid_state(NOT_CONNECTED)),
-            state => Err(errors::store_invalid_state(format!(
-                "The key store must be connected, and is in the state {state}: call ConnectCustomKeyStore."
-            ))),
+    /// Returns one of the caller's key stores, and fails unless it's connected.
+    pub(crate) fn find_connected_store(&self, call: &ApiCall<'_>, id: &str) -> Result<KeyStore, Exception> {
+        let store = self.find_store(call, id)?;
+        if store.is_connected() {
+            return Ok(store);
         }
+
+        Err(match store.backing {
+            Backing::Proxy(_) => errors::store_invalid_state(NOT_CONNECTED),
+            Backing::Cluster { .. } => errors::store_invalid_state(format!(
+                "The key store must be connected, and is in the state {}: call ConnectCustomKeyStore.",
+                store.state
+            )),
+        })
     }
 
-    /// Checks that a key can be created in a custom key store.
-    pub(crate) fn check_custom(&self, call: &ApiCall<'_>, core: &Core) -> Result<(), Exception> {
-        let id = core.store.as_ref().ok_or_else(|| {
-            errors::validation(format!("A key with origin {} needs CustomKeyStoreId.", core.origin))
-        })?;
+    /// Checks that a new key can be created in the custom key store that it names.
+    pub(crate) fn check_new_key_in_store(&self, call: &ApiCall<'_>, core: &KeyCore) -> Result<(), Exception> {
+        let Some(store_id) = &core.store else {
+            return Err(errors::validation(format!(
+                "A key with origin {} needs CustomKeyStoreId.",
+                core.origin
+            )));
+        };
         if core.spec != KeySpec::SymmetricDefault || core.primary.is_some() {
             return Err(errors::unsupported("Custom key stores have symmetric keys in one region only."));
         }
-        let store = self.connected_store(call, id)?;
-        match (&store.backing, core.origin, &core.external_id) {
-            (Backing::Cluster { id, .. }, KeyOrigin::AwsCloudHsm, None) => {
-                let cluster = self.clusters.find(&store.account, &store.region, id);
-                check_zones(
-                    id,
-                    &cluster
-                        .ok_or_else(|| errors::store_invalid_state(format!("The cluster {id} is gone.")))?,
-                )
+
+        let store = self.find_connected_store(call, store_id)?;
+        match &store.backing {
+            Backing::Cluster { id, .. }
+                if core.origin == KeyOrigin::AwsCloudHsm && core.external_id.is_none() =>
+            {
+                let cluster = self
+                    .backing_cluster(&store)
+                    .ok_or_else(|| errors::store_invalid_state(format!("The cluster {id} is gone.")))?;
+                check_zones(id, &cluster)
             }
-            (Backing::Proxy(proxy), KeyOrigin::ExternalKeyStore, Some(key)) => {
-                self.check_external_key(call, proxy, &store.region, key)
-            }
-            (Backing::Proxy(_), KeyOrigin::ExternalKeyStore, None) => {
-                Err(errors::validation("A key with origin EXTERNAL_KEY_STORE needs XksKeyId."))
+            Backing::Proxy(proxy) if core.origin == KeyOrigin::ExternalKeyStore => {
+                let Some(external_id) = &core.external_id else {
+                    return Err(errors::validation("A key with origin EXTERNAL_KEY_STORE needs XksKeyId."));
+                };
+                self.check_external_key(call, proxy, &store.region, external_id)
             }
             _ => Err(errors::validation(format!("The key store has no keys with origin {}.", core.origin))),
         }
     }
 
-    /// Checks again what may have changed while a key was generated.
-    pub(crate) fn check_store_of(&self, state: &State, core: &Core) -> Result<(), Exception> {
-        let Some(id) = &core.store else { return Ok(()) };
-        if state.stores.get(id).is_none_or(|store| store.state != ConnectionState::Connected) {
-            return Err(errors::store_invalid_state("The key store was disconnected."));
-        }
-        let is_used = |other: &Core| {
-            other.store == core.store && other.external_id.is_some() && other.external_id == core.external_id
-        };
-        if state.cores.values().any(|other| is_used(other)) {
-            return Err(errors::xks_key_in_use(
-                "Another KMS key uses this external key: each needs its own.",
-            ));
-        }
-        Ok(())
-    }
-
-    /// Returns a customer's cluster that can be behind a key store.
-    pub(crate) fn check_cluster(
+    /// Returns one of the caller's clusters if a key store can use it: the cluster must be active, have the
+    /// trust anchor `anchor`, and have HSMs in enough availability zones.
+    pub(super) fn find_usable_cluster(
         &self,
         call: &ApiCall<'_>,
         id: &str,
-        anchor: Option<&str>,
+        anchor: &str,
     ) -> Result<CustomerCluster, Exception> {
-        let cluster = self.clusters.find(&call.caller.account, &call.caller.region, id).ok_or_else(|| {
-            errors::cluster_not_found(format!("The account has no cluster {id} in {}.", call.caller.region))
-        })?;
-        if !cluster.is_active {
-            return Err(errors::cluster_not_active(format!("The cluster {id} isn't in the state ACTIVE.")));
-        }
-        let is_right = match (anchor, &cluster.anchor) {
-            (Some(given), Some(own)) => same_certificate(given, own),
-            _ => false,
+        let region = &call.caller.region;
+        let Some(cluster) = self.clusters.find(&call.caller.account, region, id) else {
+            return Err(errors::cluster_not_found(format!("The account has no cluster {id} in {region}.")));
         };
-        if !is_right {
+
+        if !cluster.is_active {
+            return Err(inactive_cluster(id));
+        }
+        if !cluster.anchor.as_ref().is_some_and(|actual| is_same_certificate(anchor, actual)) {
             return Err(errors::incorrect_trust_anchor(
-                "TrustAnchorCertificate isn't the certificate with which the cluster was initialized: use customerCA.crt.",
+                "TrustAnchorCertificate isn't the certificate with which the cluster was initialized: use \
+                 customerCA.crt.",
             ));
         }
         check_zones(id, &cluster)?;
         Ok(cluster)
     }
 
-    /// Checks that no other key store uses the cluster or the proxy of this one.
-    pub(crate) fn check_backing(&self, state: &State, store: &KeyStore) -> Result<(), Exception> {
-        let mut stores = state.stores.values().filter(|other| other.id != store.id);
-        if store.cluster().is_some() && stores.any(|other| other.cluster() == store.cluster()) {
+    /// Checks that a key store can move from the cluster `current_id` to `new_id`. The two clusters must
+    /// share a backup history, unless the current cluster no longer exists.
+    pub(super) fn check_replacement_cluster(
+        &self,
+        call: &ApiCall<'_>,
+        current_id: &str,
+        new_id: &str,
+        anchor: &str,
+    ) -> Result<(), Exception> {
+        let current = self.clusters.find(&call.caller.account, &call.caller.region, current_id);
+        let new = self.find_usable_cluster(call, new_id, anchor)?;
+
+        if current.is_some_and(|current| current.public_key() != new.public_key()) {
+            return Err(errors::cluster_not_related(
+                "The new cluster must come from a backup of the current one, or both from the same backup.",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Checks that no other key store uses the cluster or the proxy of `store`.
+    pub(super) fn check_backing_unused(&self, state: &State, store: &KeyStore) -> Result<(), Exception> {
+        if let Some(cluster_id) = store.cluster_id()
+            && state
+                .stores
+                .values()
+                .any(|other| other.id != store.id && other.cluster_id() == Some(cluster_id))
+        {
             return Err(errors::cluster_in_use(
                 "Another custom key store uses the cluster: each needs its own.",
             ));
         }
-        // Clusters with the same backup history have the same key.
-        let public_key = |store: &KeyStore| {
-            self.clusters.find(&store.account, &store.region, store.cluster()?)?.public_key()
-        };
-        let own = public_key(store);
-        for other in others(state, store) {
-            if let (Some(one), Some(other)) = (store.proxy(), other.proxy()) {
-                check_proxies(one, other)?;
+
+        // Clusters that share a backup history have the same public key.
+        let cluster_key = self.cluster_public_key(store);
+        for sibling in sibling_stores(state, store) {
+            if let Some(proxy) = store.proxy()
+                && let Some(sibling_proxy) = sibling.proxy()
+            {
+                check_distinct_proxies(proxy, sibling_proxy)?;
             }
-            if own.is_some() && own == public_key(other) {
+            if cluster_key.is_some() && cluster_key == self.cluster_public_key(sibling) {
                 return Err(errors::cluster_in_use(
-                    "The cluster shares a backup history with that of another custom key store: each needs a cluster of its own.",
+                    "The cluster shares a backup history with that of another custom key store: each needs a \
+                     cluster of its own.",
                 ));
             }
         }
         Ok(())
     }
+
+    fn cluster_public_key(&self, store: &KeyStore) -> Option<Vec<u8>> {
+        self.backing_cluster(store)?.public_key()
+    }
 }
 
-/// Checks that no other key store has the name of this one.
-pub(crate) fn check_name(state: &State, store: &KeyStore) -> Result<(), Exception> {
-    if others(state, store).any(|other| other.name == store.name) {
+impl State {
+    /// Checks, when a new key is committed, that its key store is still connected and that no other KMS key
+    /// uses its external key. Both can change while the key's material is generated.
+    pub(crate) fn check_store_accepts_key(&self, core: &KeyCore) -> Result<(), Exception> {
+        let Some(store_id) = &core.store else { return Ok(()) };
+        if self.stores.get(store_id).is_none_or(|store| !store.is_connected()) {
+            return Err(errors::store_invalid_state("The key store was disconnected."));
+        }
+
+        let is_external_key_in_use = core.external_id.is_some()
+            && self
+                .cores
+                .values()
+                .any(|other| other.store == core.store && other.external_id == core.external_id);
+        if is_external_key_in_use {
+            return Err(errors::xks_key_in_use(
+                "Another KMS key uses this external key: each needs its own.",
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Checks that no other key store in the same account and region has the name of `store`.
+pub(super) fn check_name_unused(state: &State, store: &KeyStore) -> Result<(), Exception> {
+    if sibling_stores(state, store).any(|sibling| sibling.name == store.name) {
         return Err(errors::store_name_in_use(format!(
             "The account has a custom key store named {} in the region.",
-            strongroom_aws::shown(&store.name)
+            shown(&store.name)
         )));
     }
     Ok(())
 }
 
-/// Returns the other key stores of the same account and region.
-fn others<'a>(state: &'a State, store: &'a KeyStore) -> impl Iterator<Item = &'a KeyStore> {
-    let is_other = |other: &&KeyStore| {
-        other.id != store.id && (&other.account, &other.region) == (&store.account, &store.region)
-    };
-    state.stores.values().map(|other| &**other).filter(is_other)
+/// Returns the other key stores in the account and region of `store`.
+fn sibling_stores<'a>(state: &'a State, store: &'a KeyStore) -> impl Iterator<Item = &'a KeyStore> {
+    let stores = state.stores.values().map(|other| &**other);
+    stores.filter(|other| other.id != store.id && other.belongs_to(&store.account, &store.region))
 }
 
-/// Checks what the proxies of two key stores can't share.
-fn check_proxies(one: &ProxyRecord, other: &ProxyRecord) -> Result<(), Exception> {
-    let has_same_host = one.endpoint.eq_ignore_ascii_case(&other.endpoint);
-    if has_same_host && one.path == other.path {
+/// Checks that two external key stores don't share a URI or a VPC endpoint service. They may share a host
+/// only if both use a public endpoint.
+fn check_distinct_proxies(first: &ProxyRecord, second: &ProxyRecord) -> Result<(), Exception> {
+    let has_same_host = first.endpoint.eq_ignore_ascii_case(&second.endpoint);
+    if has_same_host && first.path == second.path {
         return Err(errors::xks_uri_in_use("Another custom key store uses the same endpoint and path."));
     }
-    if has_same_host && (one.is_in_vpc() || other.is_in_vpc()) {
+    if has_same_host && (first.is_in_vpc() || second.is_in_vpc()) {
         return Err(errors::xks_endpoint_in_use(
             "Another custom key store uses the endpoint. Only key stores with PUBLIC_ENDPOINT can share one.",
         ));
     }
-    if one.vpc_service.is_some() && one.vpc_service == other.vpc_service {
+
+    if first.vpc_service.is_some() && first.vpc_service == second.vpc_service {
         return Err(errors::xks_service_in_use("Another custom key store uses the VPC endpoint service."));
     }
     Ok(())
 }
 
-pub(crate) fn check_password(password: &Secret) -> Result<(), Exception> {
+/// Checks the characters of `KeyStorePassword`. The model has already checked its length.
+pub(super) fn check_password(password: &Secret) -> Result<(), Exception> {
     if password.expose().bytes().all(|byte| byte.is_ascii_alphanumeric()) {
         return Ok(());
     }
@@ -169,20 +215,25 @@ pub(crate) fn check_password(password: &Secret) -> Result<(), Exception> {
     ))
 }
 
-/// Returns whether two certificates in PEM are the same, however their lines end.
-pub(crate) fn same_certificate(one: &str, other: &str) -> bool {
-    let der = |text: &str| strongroom_text::blocks(text).first().and_then(|block| block.der().ok());
-    der(one).is_some() && der(one) == der(other)
+/// Returns whether two PEM texts hold the same certificate. Comparing the DER ignores line endings.
+pub(super) fn is_same_certificate(left: &str, right: &str) -> bool {
+    let [left, right] =
+        [left, right].map(|pem| strongroom_text::blocks(pem).first().and_then(|block| block.der().ok()));
+    left.is_some() && left == right
 }
 
-/// Checks that a cluster has the HSMs that key stores and new keys need.
-fn check_zones(id: &str, cluster: &CustomerCluster) -> Result<(), Exception> {
-    let zones: std::collections::BTreeSet<_> = cluster.zones.iter().collect();
-    if zones.len() >= ZONES {
+fn check_zones(cluster_id: &str, cluster: &CustomerCluster) -> Result<(), Exception> {
+    let zones: BTreeSet<_> = cluster.zones.iter().collect();
+    if zones.len() >= MIN_ZONES {
         return Ok(());
     }
+
     Err(errors::cluster_invalid_configuration(format!(
-        "The cluster {id} needs active HSMs in {ZONES} availability zones, and has them in {}.",
+        "The cluster {cluster_id} needs active HSMs in {MIN_ZONES} availability zones, and has them in {}.",
         zones.len()
     )))
+}
+
+pub(super) fn inactive_cluster(cluster_id: &str) -> Exception {
+    errors::cluster_not_active(format!("The cluster {cluster_id} isn't in the state ACTIVE."))
 }

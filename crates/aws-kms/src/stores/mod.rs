@@ -1,4 +1,10 @@
-//! The operations on custom key stores. [`crate::stores::connections`] connects them.
+//! The operations on custom key stores.
+//!
+//! A CloudHSM key store keeps key material in a customer's cluster. An external key store adds a second
+//! encryption by a customer's key manager, which KMS reaches through an XKS proxy.
+//!
+//! `ConnectCustomKeyStore` and `DisconnectCustomKeyStore` only change a key store's state and wake the
+//! worker, which does the rest in [`connections`].
 
 mod checks;
 pub(crate) mod connections;
@@ -6,26 +12,28 @@ mod proxy_input;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::{Exception, Secret};
+use strongroom_aws::{Caller, Exception, Secret, shown};
 use strongroom_model::Blob;
 
 use crate::call::ApiCall;
 use crate::records::{Backing, ConnectionState, KeyStore, ProxyRecord};
 use crate::state::{Entry, State};
-use crate::values::{Paging, random_hex, time};
+use crate::values::{Paging, epoch_seconds, random_hex};
 use crate::{Kms, errors};
-
-/// The greatest number of custom key stores of an account in a region.
-const MAX_STORES: usize = 10;
-/// What the secrets in records are authenticated as.
-pub(crate) const SECRET: &[u8] = b"key store";
-
-use checks::{check_name, check_password, same_certificate};
+use checks::{check_name_unused, check_password, inactive_cluster, is_same_certificate};
 use proxy_input::ProxyInput;
 
+/// The maximum number of custom key stores of an account in a region.
+const MAX_STORES: usize = 10;
+const DEFAULT_PAGE_SIZE: usize = 10;
+/// The associated data with which the credentials of key stores are sealed, so that no other sealed value
+/// passes as one.
+const SECRET_AAD: &[u8] = b"key store";
+
+/// The input of the operations that take only a key store.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct OneStore {
+pub(crate) struct StoreInput {
     custom_key_store_id: String,
 }
 
@@ -61,20 +69,9 @@ pub(crate) struct DescribeStoresInput {
     paging: Paging,
 }
 
-impl KeyStore {
-    /// Returns the id of its cluster, if it has one.
-    pub(crate) fn cluster(&self) -> Option<&str> {
-        match &self.backing {
-            Backing::Cluster { id, .. } => Some(id),
-            Backing::Proxy(_) => None,
-        }
-    }
-
-    pub(crate) fn proxy(&self) -> Option<&ProxyRecord> {
-        match &self.backing {
-            Backing::Cluster { .. } => None,
-            Backing::Proxy(proxy) => Some(proxy),
-        }
+impl UpdateStoreInput {
+    fn has_cluster_members(&self) -> bool {
+        self.key_store_password.is_some() || self.cloud_hsm_cluster_id.is_some()
     }
 }
 
@@ -82,35 +79,13 @@ impl Kms {
     pub(crate) fn create_custom_key_store(
         &self,
         call: &ApiCall<'_>,
-        input: CreateStoreInput,
+        mut input: CreateStoreInput,
     ) -> Result<Value, Exception> {
+        let name = std::mem::take(&mut input.custom_key_store_name);
         let backing = match input.custom_key_store_type.as_deref() {
-            Some("EXTERNAL_KEY_STORE") => {
-                if input.cloud_hsm_cluster_id.is_some() || input.key_store_password.is_some() {
-                    return Err(errors::validation(
-                        "An external key store has no cluster: leave its members out.",
-                    ));
-                }
-                Backing::Proxy(self.new_proxy(input.proxy)?)
-            }
-            _ => {
-                let (Some(id), Some(anchor), Some(password), true) = (
-                    input.cloud_hsm_cluster_id,
-                    input.trust_anchor_certificate,
-                    input.key_store_password,
-                    input.proxy.is_empty(),
-                ) else {
-                    return Err(errors::validation(
-                        "An AWS CloudHSM key store needs CloudHsmClusterId, KeyStorePassword and TrustAnchorCertificate, and has no \
-                         members for a proxy.",
-                    ));
-                };
-                check_password(&password)?;
-                self.check_cluster(call, &id, Some(&anchor))?;
-                Backing::Cluster { id, anchor, password: self.seal_secret(&password), next_password: None }
-            }
+            Some("EXTERNAL_KEY_STORE") => self.new_proxy_backing(input)?,
+            _ => self.new_cluster_backing(call, input)?,
         };
-        let name = input.custom_key_store_name;
         let store = KeyStore {
             id: format!("cks-{}", random_hex(17)),
             account: call.caller.account.clone(),
@@ -121,19 +96,23 @@ impl Kms {
             error: None,
             backing,
         };
-        // AWS reaches a proxy behind a VPC endpoint service only after ConnectCustomKeyStore.
-        if let Backing::Proxy(proxy) = &store.backing
+
+        // AWS first contacts a proxy behind a VPC endpoint service in `ConnectCustomKeyStore`.
+        if let Some(proxy) = store.proxy()
             && !proxy.is_in_vpc()
         {
             self.check_proxy(call.operation, proxy, &store.region)?;
         }
+
         let id = self.change(|state| {
-            if let Some(known) = state.stores.values().find(|known| self.is_same(known, &store)) {
-                return Ok((Vec::new(), known.id.clone()));
+            if let Some(existing) = state.stores.values().find(|existing| self.is_retry_of(&store, existing))
+            {
+                return Ok((Vec::new(), existing.id.clone()));
             }
-            check_name(state, &store)?;
-            self.check_backing(state, &store)?;
-            if own(state, call).count() >= MAX_STORES {
+
+            check_name_unused(state, &store)?;
+            self.check_backing_unused(state, &store)?;
+            if caller_stores(state, call.caller).count() >= MAX_STORES {
                 return Err(errors::limit_exceeded(format!(
                     "The account has {MAX_STORES} custom key stores in the region."
                 )));
@@ -143,21 +122,41 @@ impl Kms {
         Ok(json!({"CustomKeyStoreId": id}))
     }
 
-    /// Returns whether a call to create a key store repeats an earlier one.
-    fn is_same(&self, known: &KeyStore, new: &KeyStore) -> bool {
-        let same_owner =
-            (&known.account, &known.region, &known.name) == (&new.account, &new.region, &new.name);
-        let same_backing = match (&known.backing, &new.backing) {
-            (
-                Backing::Cluster { id, anchor, password, .. },
-                Backing::Cluster { id: new_id, anchor: new_anchor, password: new_password, .. },
-            ) => {
-                let opened = [password, new_password].map(|sealed| self.sealer.open(SECRET, sealed).ok());
-                id == new_id && same_certificate(anchor, new_anchor) && opened[0] == opened[1]
-            }
-            _ => false,
+    fn new_proxy_backing(&self, input: CreateStoreInput) -> Result<Backing, Exception> {
+        if input.cloud_hsm_cluster_id.is_some() || input.key_store_password.is_some() {
+            return Err(errors::validation("An external key store has no cluster: leave its members out."));
+        }
+        Ok(Backing::Proxy(self.new_proxy(input.proxy)?))
+    }
+
+    fn new_cluster_backing(&self, call: &ApiCall<'_>, input: CreateStoreInput) -> Result<Backing, Exception> {
+        let id = input.cloud_hsm_cluster_id.ok_or_else(wrong_cluster_members)?;
+        let anchor = input.trust_anchor_certificate.ok_or_else(wrong_cluster_members)?;
+        let password = input.key_store_password.ok_or_else(wrong_cluster_members)?;
+        if !input.proxy.is_empty() {
+            return Err(wrong_cluster_members());
+        }
+
+        check_password(&password)?;
+        self.find_usable_cluster(call, &id, &anchor)?;
+        Ok(Backing::Cluster { id, anchor, password: self.seal_secret(&password), next_password: None })
+    }
+
+    /// Returns whether the request to create `new` is a retry of the request that created `existing`. Only
+    /// disconnected CloudHSM key stores are recognized in this way.
+    fn is_retry_of(&self, new: &KeyStore, existing: &KeyStore) -> bool {
+        let Backing::Cluster { id, anchor, password, .. } = &existing.backing else { return false };
+        let Backing::Cluster { id: new_id, anchor: new_anchor, password: new_password, .. } = &new.backing
+        else {
+            return false;
         };
-        same_owner && same_backing && known.state == ConnectionState::Disconnected
+
+        existing.state == ConnectionState::Disconnected
+            && existing.belongs_to(&new.account, &new.region)
+            && existing.name == new.name
+            && id == new_id
+            && is_same_certificate(anchor, new_anchor)
+            && self.open_secret(password).ok() == self.open_secret(new_password).ok()
     }
 
     pub(crate) fn describe_custom_key_stores(
@@ -165,26 +164,29 @@ impl Kms {
         call: &ApiCall<'_>,
         input: DescribeStoresInput,
     ) -> Result<Value, Exception> {
-        let (id, name) = (&input.custom_key_store_id, &input.custom_key_store_name);
+        let id = input.custom_key_store_id.as_deref();
+        let name = input.custom_key_store_name.as_deref();
         if id.is_some() && name.is_some() {
             return Err(errors::validation("Give CustomKeyStoreId or CustomKeyStoreName, not both."));
         }
+
         let state = self.records.read();
-        let fits = |store: &KeyStore| {
-            id.as_ref().is_none_or(|id| store.id == *id)
-                && name.as_ref().is_none_or(|name| store.name == *name)
-        };
-        let chosen: Vec<_> = own(&state, call).filter(|store| fits(store)).collect();
-        if chosen.is_empty() && (id.is_some() || name.is_some()) {
-            return Err(unknown_store(id.as_deref().or(name.as_deref()).unwrap_or_default()));
+        let matching: Vec<_> = caller_stores(&state, call.caller)
+            .filter(|store| id.is_none_or(|id| store.id == id) && name.is_none_or(|name| store.name == name))
+            .collect();
+        if matching.is_empty()
+            && let Some(filter) = id.or(name)
+        {
+            return Err(store_not_found(filter));
         }
-        let list = format!("stores {} {} {id:?} {name:?}", call.caller.account, call.caller.region);
-        input.paging.answer(&list, "CustomKeyStores", 10, |after| {
+
+        let list_id = format!("stores {} {} {id:?} {name:?}", call.caller.account, call.caller.region);
+        input.paging.respond(&list_id, "CustomKeyStores", DEFAULT_PAGE_SIZE, |after| {
             let after = after.unwrap_or_default().to_owned();
-            chosen
+            matching
                 .into_iter()
                 .filter(move |store| store.id > after)
-                .map(|store| (store.id.clone(), entry(store)))
+                .map(|store| (store.id.clone(), list_entry(store)))
         })
     }
 
@@ -193,105 +195,124 @@ impl Kms {
         call: &ApiCall<'_>,
         input: UpdateStoreInput,
     ) -> Result<Value, Exception> {
-        let store = self.store(call, &input.custom_key_store_id)?;
-        let needs_disconnection = input.key_store_password.is_some() || input.cloud_hsm_cluster_id.is_some();
-        if needs_disconnection && store.state != ConnectionState::Disconnected {
+        let store = self.find_store(call, &input.custom_key_store_id)?;
+        if input.has_cluster_members() && store.state != ConnectionState::Disconnected {
             return Err(errors::store_invalid_state(
-                "The password and the cluster can only change while the key store is disconnected: call DisconnectCustomKeyStore first.",
+                "The password and the cluster can only change while the key store is disconnected: call \
+                 DisconnectCustomKeyStore first.",
             ));
         }
-        let mut changed = store.clone();
-        if let Some(name) = input.new_custom_key_store_name {
-            changed.name = name;
-        }
-        match &mut changed.backing {
-            Backing::Cluster { id, anchor, password, next_password } => {
-                if !input.proxy.is_empty() {
-                    return Err(errors::unsupported("The key store has a cluster, and no proxy."));
-                }
-                if let Some(new) = &input.key_store_password {
-                    check_password(new)?;
-                    (*password, *next_password) = (self.seal_secret(new), None);
-                }
-                if let Some(new) = input.cloud_hsm_cluster_id {
-                    let old = self.clusters.find(&store.account, &store.region, id);
-                    let cluster = self.check_cluster(call, &new, Some(anchor))?;
-                    if old.is_some_and(|old| old.public_key() != cluster.public_key()) {
-                        return Err(errors::cluster_not_related(
-                            "The new cluster must come from a backup of the current one, or both from the same backup.",
-                        ));
-                    }
-                    *id = new;
-                }
-            }
-            Backing::Proxy(proxy) => {
-                if needs_disconnection {
-                    return Err(errors::unsupported("The key store has a proxy, and no cluster."));
-                }
-                self.update_proxy(proxy, input.proxy, store.state)?;
-                let is_reached = !proxy.is_in_vpc() || store.state == ConnectionState::Connected;
-                if is_reached && *proxy != *store.proxy().unwrap_or(proxy) {
-                    self.check_proxy(call.operation, proxy, &store.region)?;
-                }
-            }
-        }
+
+        let updated = self.updated_store(call, &store, input)?;
+
         self.change(|state| {
-            if state.stores.get(&store.id).is_none_or(|now| **now != store) {
+            if state.stores.get(&store.id).is_none_or(|latest| **latest != store) {
                 return Err(errors::store_invalid_state(
                     "The key store changed while this call was carried out: call UpdateCustomKeyStore again.",
                 ));
             }
-            check_name(state, &changed)?;
-            if changed.cluster() != store.cluster() || changed.proxy() != store.proxy() {
-                self.check_backing(state, &changed)?;
+
+            check_name_unused(state, &updated)?;
+            if updated.cluster_id() != store.cluster_id() || updated.proxy() != store.proxy() {
+                self.check_backing_unused(state, &updated)?;
             }
-            Ok((vec![Entry::Store(Box::new(changed.clone()))], json!({})))
+            Ok((vec![Entry::Store(Box::new(updated.clone()))], json!({})))
         })
+    }
+
+    /// Returns a copy of `store` with the changes in `input`, after validating a new cluster or proxy.
+    fn updated_store(
+        &self,
+        call: &ApiCall<'_>,
+        store: &KeyStore,
+        mut input: UpdateStoreInput,
+    ) -> Result<KeyStore, Exception> {
+        let mut updated = store.clone();
+        if let Some(name) = input.new_custom_key_store_name.take() {
+            updated.name = name;
+        }
+
+        match &mut updated.backing {
+            Backing::Cluster { id, anchor, password, next_password } => {
+                if !input.proxy.is_empty() {
+                    return Err(errors::unsupported("The key store has a cluster, and no proxy."));
+                }
+                if let Some(new_password) = &input.key_store_password {
+                    check_password(new_password)?;
+                    *password = self.seal_secret(new_password);
+                    *next_password = None;
+                }
+                if let Some(new_id) = input.cloud_hsm_cluster_id {
+                    self.check_replacement_cluster(call, id, &new_id, anchor)?;
+                    *id = new_id;
+                }
+            }
+            Backing::Proxy(proxy) => {
+                if input.has_cluster_members() {
+                    return Err(errors::unsupported("The key store has a proxy, and no cluster."));
+                }
+                self.update_proxy(proxy, input.proxy, store.state)?;
+
+                // A proxy behind a VPC endpoint service is reachable only while the key store is connected.
+                let is_reachable = !proxy.is_in_vpc() || store.is_connected();
+                if is_reachable && store.proxy() != Some(proxy) {
+                    self.check_proxy(call.operation, proxy, &store.region)?;
+                }
+            }
+        }
+        Ok(updated)
     }
 
     pub(crate) fn delete_custom_key_store(
         &self,
         call: &ApiCall<'_>,
-        input: OneStore,
+        input: StoreInput,
     ) -> Result<Value, Exception> {
-        let store = self.store(call, &input.custom_key_store_id)?;
+        let id = self.find_store(call, &input.custom_key_store_id)?.id;
+
         self.change(|state| {
-            let has_keys = state.cores.values().any(|core| core.store.as_ref() == Some(&store.id));
-            if has_keys {
+            if state.cores.values().any(|core| core.store.as_ref() == Some(&id)) {
                 return Err(errors::store_has_keys(
-                    "The key store has keys: call ScheduleKeyDeletion for each, and wait until they are deleted.",
+                    "The key store has keys: call ScheduleKeyDeletion for each, and wait until they are \
+                     deleted.",
                 ));
             }
-            if state.stores.get(&store.id).is_some_and(|store| store.state != ConnectionState::Disconnected) {
-                return Err(errors::store_invalid_state("The key store is connected: call DisconnectCustomKeyStore first."));
+            if state.stores.get(&id).is_some_and(|store| store.state != ConnectionState::Disconnected) {
+                return Err(errors::store_invalid_state(
+                    "The key store is connected: call DisconnectCustomKeyStore first.",
+                ));
             }
-            Ok((vec![Entry::NoStore(store.id.clone())], json!({})))
+
+            Ok((vec![Entry::DeleteStore(id.clone())], json!({})))
         })
     }
 
     pub(crate) fn connect_custom_key_store(
         &self,
         call: &ApiCall<'_>,
-        input: OneStore,
+        input: StoreInput,
     ) -> Result<Value, Exception> {
-        let store = self.store(call, &input.custom_key_store_id)?;
-        self.note_store(call, &store);
+        let store = self.find_store(call, &input.custom_key_store_id)?;
+        add_store_event_data(call, &store);
+
         match store.state {
-            ConnectionState::Connected | ConnectionState::Connecting => return Ok(json!({})),
             ConnectionState::Disconnected => {}
+            ConnectionState::Connected | ConnectionState::Connecting => return Ok(json!({})),
             ConnectionState::Failed | ConnectionState::Disconnecting => {
                 return Err(errors::store_invalid_state(format!(
-                    "The key store is in the state {}: call DisconnectCustomKeyStore, correct the cause, and connect again.",
+                    "The key store is in the state {}: call DisconnectCustomKeyStore, correct the cause, and \
+                     connect again.",
                     store.state
                 )));
             }
         }
-        if let Backing::Cluster { id, .. } = &store.backing
-            && self.clusters.find(&store.account, &store.region, id).is_some_and(|cluster| !cluster.is_active)
+        if let Some(cluster_id) = store.cluster_id()
+            && self.backing_cluster(&store).is_some_and(|cluster| !cluster.is_active)
         {
-            return Err(errors::cluster_not_active(format!("The cluster {id} isn't in the state ACTIVE.")));
+            return Err(inactive_cluster(cluster_id));
         }
-        self.set_state(&store.id, store.state, ConnectionState::Connecting, None)?;
+
+        self.transition_store(&store, ConnectionState::Connecting, None)?;
         self.worker.wake();
         Ok(json!({}))
     }
@@ -299,74 +320,69 @@ impl Kms {
     pub(crate) fn disconnect_custom_key_store(
         &self,
         call: &ApiCall<'_>,
-        input: OneStore,
+        input: StoreInput,
     ) -> Result<Value, Exception> {
-        let store = self.store(call, &input.custom_key_store_id)?;
-        self.note_store(call, &store);
+        let store = self.find_store(call, &input.custom_key_store_id)?;
+        add_store_event_data(call, &store);
         if matches!(store.state, ConnectionState::Disconnected | ConnectionState::Disconnecting) {
             return Err(errors::store_invalid_state(format!(
                 "The key store is already in the state {}.",
                 store.state
             )));
         }
+
         self.edit_store(&store.id, |store| {
-            (store.state, store.error) = (ConnectionState::Disconnecting, None);
+            store.state = ConnectionState::Disconnecting;
+            store.error = None;
         })?;
         self.worker.wake();
         Ok(json!({}))
     }
 
-    fn note_store(&self, call: &ApiCall<'_>, store: &KeyStore) {
-        call.note("customKeyStoreName", store.name.as_str());
-        if let Some(cluster) = store.cluster() {
-            call.note("clusterId", cluster);
-        }
-    }
-
-    /// Returns a key store of the caller.
-    pub(crate) fn store(&self, call: &ApiCall<'_>, id: &str) -> Result<KeyStore, Exception> {
+    /// Returns a copy of a key store in the caller's account and region.
+    fn find_store(&self, call: &ApiCall<'_>, id: &str) -> Result<KeyStore, Exception> {
         let state = self.records.read();
-        let store = own(&state, call).find(|store| store.id == id).cloned();
-        store.ok_or_else(|| unknown_store(id))
+        let store = caller_stores(&state, call.caller).find(|store| store.id == id);
+        store.cloned().ok_or_else(|| store_not_found(id))
     }
 
-    pub(crate) fn seal_secret(&self, secret: &Secret) -> Vec<u8> {
-        self.sealer.seal(SECRET, secret.expose().as_bytes())
+    /// Encrypts a password or a secret access key for a key store's record.
+    fn seal_secret(&self, secret: &Secret) -> Vec<u8> {
+        self.sealer.seal(SECRET_AAD, secret.expose().as_bytes())
     }
 
-    /// Opens a secret of a record.
+    /// Decrypts a password or a secret access key from a key store's record.
     pub(crate) fn open_secret(&self, sealed: &[u8]) -> Result<Blob, Exception> {
-        self.sealer.open(SECRET, sealed).map_err(|error| errors::internal(format!("{}.", error.message)))
+        self.sealer.open(SECRET_AAD, sealed).map_err(|error| errors::internal(format!("{}.", error.message)))
     }
 }
 
-/// Returns the caller's key stores, in the order of their ids.
-fn own<'a>(state: &'a State, call: &'a ApiCall<'_>) -> impl Iterator<Item = &'a KeyStore> {
-    let (account, region) = (&call.caller.account, &call.caller.region);
-    state
-        .stores
-        .values()
-        .map(|store| &**store)
-        .filter(move |store| (&store.account, &store.region) == (account, region))
+/// Returns the key stores in the caller's account and region, sorted by ID.
+fn caller_stores<'a>(state: &'a State, caller: &'a Caller) -> impl Iterator<Item = &'a KeyStore> {
+    let stores = state.stores.values().map(|store| &**store);
+    stores.filter(|store| store.belongs_to(&caller.account, &caller.region))
 }
 
-fn unknown_store(name: &str) -> Exception {
-    errors::store_not_found(format!(
-        "The account has no custom key store {} in the region.",
-        strongroom_aws::shown(name)
-    ))
+/// Adds the key store's name and cluster to the call's CloudTrail event.
+fn add_store_event_data(call: &ApiCall<'_>, store: &KeyStore) {
+    call.add_event_data("customKeyStoreName", store.name.as_str());
+    if let Some(cluster_id) = store.cluster_id() {
+        call.add_event_data("clusterId", cluster_id);
+    }
 }
 
-fn entry(store: &KeyStore) -> Value {
+/// Returns the `CustomKeyStoresListEntry` for a key store.
+fn list_entry(store: &KeyStore) -> Value {
     let mut entry = json!({
         "CustomKeyStoreId": store.id,
         "CustomKeyStoreName": store.name,
         "ConnectionState": store.state,
-        "CreationDate": time(store.created),
+        "CreationDate": epoch_seconds(store.created),
     });
     if let Some(error) = store.error {
         entry["ConnectionErrorCode"] = error.as_str().into();
     }
+
     match &store.backing {
         Backing::Cluster { id, anchor, .. } => {
             entry["CustomKeyStoreType"] = "AWS_CLOUDHSM".into();
@@ -375,20 +391,39 @@ fn entry(store: &KeyStore) -> Value {
         }
         Backing::Proxy(proxy) => {
             entry["CustomKeyStoreType"] = "EXTERNAL_KEY_STORE".into();
-            let mut configuration = json!({
-                "Connectivity": proxy.connectivity,
-                "AccessKeyId": proxy.access_key,
-                "UriEndpoint": proxy.endpoint,
-                "UriPath": proxy.path,
-            });
-            if let Some(service) = &proxy.vpc_service {
-                configuration["VpcEndpointServiceName"] = service.as_str().into();
-            }
-            if let Some(owner) = &proxy.vpc_service_owner {
-                configuration["VpcEndpointServiceOwner"] = owner.as_str().into();
-            }
-            entry["XksProxyConfiguration"] = configuration;
+            entry["XksProxyConfiguration"] = proxy_configuration(proxy);
         }
     }
     entry
+}
+
+fn proxy_configuration(proxy: &ProxyRecord) -> Value {
+    let mut configuration = json!({
+        "Connectivity": proxy.connectivity,
+        "AccessKeyId": proxy.access_key,
+        "UriEndpoint": proxy.endpoint,
+        "UriPath": proxy.path,
+    });
+
+    if let Some(service) = &proxy.vpc_service {
+        configuration["VpcEndpointServiceName"] = service.as_str().into();
+    }
+    if let Some(owner) = &proxy.vpc_service_owner {
+        configuration["VpcEndpointServiceOwner"] = owner.as_str().into();
+    }
+    configuration
+}
+
+fn wrong_cluster_members() -> Exception {
+    errors::validation(
+        "An AWS CloudHSM key store needs CloudHsmClusterId, KeyStorePassword and TrustAnchorCertificate, and \
+         has no members for a proxy.",
+    )
+}
+
+fn store_not_found(id_or_name: &str) -> Exception {
+    errors::store_not_found(format!(
+        "The account has no custom key store {} in the region.",
+        shown(id_or_name)
+    ))
 }

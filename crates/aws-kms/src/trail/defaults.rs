@@ -1,29 +1,24 @@
-//! The defaults of requests, as records have them.
+//! The default values that AWS's CloudTrail events show for members that a request has left out.
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
-use crate::crypto::encryption::SYMMETRIC;
+use crate::keys::specs::SYMMETRIC;
 
-/// Adds what KMS assumes for absent members of a request, as far as AWS's records have it.
+/// Adds the defaults of an operation to the `requestParameters` of its event.
 pub(super) fn with_defaults(operation: &str, request: Value) -> Value {
     let Value::Object(mut request) = request else { return request };
-    let defaults = match operation {
-        "CreateKey" => {
-            let spec = request.get("keySpec").or_else(|| request.get("customerMasterKeySpec"));
-            let spec = spec.cloned().unwrap_or_else(|| SYMMETRIC.into());
-            // Requests for other keys must have it.
-            let usage = (spec == SYMMETRIC).then_some("ENCRYPT_DECRYPT");
-            json!({
-                "bypassPolicyLockoutSafetyCheck": false,
-                "customerMasterKeySpec": spec,
-                "description": "",
-                "keySpec": spec,
-                "keyUsage": usage,
-                "multiRegion": false,
-                "origin": "AWS_KMS",
-                "tags": [],
-            })
+
+    if let Value::Object(defaults) = defaults_for(operation, &request) {
+        for (name, value) in defaults {
+            request.entry(name).or_insert(value);
         }
+    }
+    Value::Object(request)
+}
+
+fn defaults_for(operation: &str, request: &Map<String, Value>) -> Value {
+    match operation {
+        "CreateKey" => create_key_defaults(request),
         "Decrypt" | "Encrypt" => json!({"encryptionAlgorithm": SYMMETRIC}),
         "GetKeyPolicy" => json!({"policyName": "default"}),
         "PutKeyPolicy" => json!({"bypassPolicyLockoutSafetyCheck": false, "policyName": "default"}),
@@ -33,11 +28,25 @@ pub(super) fn with_defaults(operation: &str, request: Value) -> Value {
         "ReplicateKey" => json!({"bypassPolicyLockoutSafetyCheck": false, "description": ""}),
         "Sign" | "Verify" => json!({"messageType": "RAW"}),
         _ => json!({}),
-    };
-    if let Value::Object(defaults) = defaults {
-        for (name, value) in defaults.into_iter().filter(|(_, value)| !value.is_null()) {
-            request.entry(name).or_insert(value);
-        }
     }
-    Value::Object(request)
+}
+
+fn create_key_defaults(request: &Map<String, Value>) -> Value {
+    let spec = request.get("keySpec").or_else(|| request.get("customerMasterKeySpec"));
+    let spec = spec.cloned().unwrap_or_else(|| SYMMETRIC.into());
+
+    let mut defaults = json!({
+        "bypassPolicyLockoutSafetyCheck": false,
+        "customerMasterKeySpec": spec,
+        "description": "",
+        "keySpec": spec,
+        "multiRegion": false,
+        "origin": "AWS_KMS",
+        "tags": [],
+    });
+    // Only symmetric encryption keys have a default usage.
+    if spec == SYMMETRIC {
+        defaults["keyUsage"] = "ENCRYPT_DECRYPT".into();
+    }
+    defaults
 }

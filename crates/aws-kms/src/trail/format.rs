@@ -1,109 +1,129 @@
-//! The form of the records. The developer guide has an example for each operation
+//! Builds CloudTrail events in the format of AWS KMS. The developer guide has an example for each operation
 //! (<https://docs.aws.amazon.com/kms/latest/developerguide/understanding-kms-entries.html>).
 
 use serde_json::{Map, Value, json};
 use strongroom_aws::trail::CompletedCall;
-use strongroom_aws::{Caller, Timestamp, request_id};
+use strongroom_aws::{Timestamp, request_id};
 
+use super::FinishedCall;
 use super::defaults::with_defaults;
-use super::{Finished, SYNCHRONIZATION};
 use crate::API;
 use crate::records::{AliasPlace, KeyPlace};
 
-/// Returns the record of a call.
-pub(super) fn of_call(finished: Finished<'_>, id: &str) -> Value {
-    let Finished { caller, operation, now, request, notes, outcome } = finished;
+/// The name of the event in which KMS copies the shared properties of a primary key to its replicas.
+pub(super) const SYNCHRONIZATION_EVENT: &str = "SynchronizeMultiRegionKey";
+
+/// Returns the event of an API call, in the caller's region.
+pub(super) fn call_event(call: FinishedCall<'_>, event_id: &str) -> Value {
+    let FinishedCall { caller, operation, now, request, details, outcome } = call;
     let request = with_defaults(operation.name, request);
-    // A replica that a call also changes is in the record of the other region.
-    let keys = notes.keys.iter().filter(|place| place.region == caller.region);
-    let alias = request["aliasName"].as_str().map(|name| alias(caller, name));
-    let mut record = CompletedCall { api: &API, caller, operation, now, request, outcome }.record(id);
-    record["resources"] = keys.map(key).chain(alias).collect();
-    if let Some(place) = notes.keys.first() {
-        record["recipientAccountId"] = json!(place.account);
+
+    // A replica that the call has changed appears only in the event for the replica's own region.
+    let keys = details.keys.iter().filter(|place| place.region == caller.region);
+    let alias = request["aliasName"].as_str().map(|name| AliasPlace::for_caller(caller, name));
+    let resources = keys.map(key_resource).chain(alias.iter().map(alias_resource)).collect();
+
+    let mut event = CompletedCall { api: &API, caller, operation, now, request, outcome }.record(event_id);
+    event["resources"] = resources;
+    if let Some(key) = details.keys.first() {
+        event["recipientAccountId"] = json!(key.account);
     }
-    if !notes.additional.is_empty() {
-        record["additionalEventData"] = Value::Object(notes.additional);
+    if !details.additional_data.is_empty() {
+        event["additionalEventData"] = Value::Object(details.additional_data);
     }
-    record
+    event
 }
 
-/// Returns the record that a call leaves in the region of the replica that it made or changed.
-pub(super) fn in_other_region(record: &Value) -> Option<Value> {
-    if record.get("errorCode").is_some() {
+/// Returns the second event that a successful `ReplicateKey` or `UpdatePrimaryRegion` leaves, in the region
+/// of the replica. Returns `None` for the event of any other call.
+pub(super) fn replica_event(call_event: &Value) -> Option<Value> {
+    if call_event.get("errorCode").is_some() {
         return None;
     }
-    let request = &record["requestParameters"];
-    let mut other = record.clone();
-    match record["eventName"].as_str()? {
-        "ReplicateKey" => {
-            let metadata = &record["responseElements"]["replicaKeyMetadata"];
-            let from = |of: &Value, names: &[&str]| -> Map<String, Value> {
-                let members =
-                    names.iter().filter_map(|name| Some(((*name).to_owned(), of.get(name)?.clone())));
-                members.collect()
-            };
-            let mut parameters =
-                from(request, &["policy", "bypassPolicyLockoutSafetyCheck", "description", "tags"]);
-            let shared = ["customerMasterKeySpec", "keySpec", "keyUsage", "multiRegion", "origin"];
-            parameters.extend(from(metadata, &shared));
-            other["eventName"] = "CreateKey".into();
-            other["awsRegion"] = request["replicaRegion"].clone();
-            other["requestParameters"] = Value::Object(parameters);
-            other["responseElements"] = json!({"keyMetadata": metadata});
-            other["resources"][0]["ARN"] = metadata["arn"].clone();
-        }
-        "UpdatePrimaryRegion" => {
-            let region = request["primaryRegion"].as_str()?;
-            let arn = record["resources"][0]["ARN"].as_str()?;
-            let here = format!(":{}:", record["awsRegion"].as_str()?);
-            other["requestParameters"]["keyId"] = arn.replacen(&here, &format!(":{region}:"), 1).into();
-            other["awsRegion"] = region.into();
-            other.as_object_mut()?.remove("resources");
-        }
+
+    let mut event = match call_event["eventName"].as_str()? {
+        "ReplicateKey" => replica_creation_event(call_event),
+        "UpdatePrimaryRegion" => replica_promotion_event(call_event)?,
         _ => return None,
-    }
-    other["userIdentity"]["invokedBy"] = "kms.amazonaws.com".into();
-    other["eventID"] = request_id().into();
-    Some(other)
+    };
+    event["userIdentity"]["invokedBy"] = "kms.amazonaws.com".into();
+    event["eventID"] = request_id().into();
+    Some(event)
 }
 
-/// Returns the record of something that KMS did by itself.
-pub(super) fn of_kms(place: &KeyPlace, name: &str, now: Timestamp) -> Value {
-    let mut record = json!({
+/// Converts a `ReplicateKey` event to the `CreateKey` event in the replica's region.
+fn replica_creation_event(call_event: &Value) -> Value {
+    let request = &call_event["requestParameters"];
+    let metadata = &call_event["responseElements"]["replicaKeyMetadata"];
+
+    let mut parameters =
+        copy_members(request, &["policy", "bypassPolicyLockoutSafetyCheck", "description", "tags"]);
+    let inherited = ["customerMasterKeySpec", "keySpec", "keyUsage", "multiRegion", "origin"];
+    parameters.extend(copy_members(metadata, &inherited));
+
+    let mut event = call_event.clone();
+    event["eventName"] = "CreateKey".into();
+    event["awsRegion"] = request["replicaRegion"].clone();
+    event["requestParameters"] = Value::Object(parameters);
+    event["responseElements"] = json!({"keyMetadata": metadata});
+    event["resources"][0]["ARN"] = metadata["arn"].clone();
+    event
+}
+
+/// Converts an `UpdatePrimaryRegion` event to its counterpart in the region of the new primary key.
+fn replica_promotion_event(call_event: &Value) -> Option<Value> {
+    let old_region = call_event["awsRegion"].as_str()?;
+    let new_region = call_event["requestParameters"]["primaryRegion"].as_str()?;
+    let old_arn = call_event["resources"][0]["ARN"].as_str()?;
+    let new_arn = old_arn.replacen(&format!(":{old_region}:"), &format!(":{new_region}:"), 1);
+
+    let mut event = call_event.clone();
+    event["requestParameters"]["keyId"] = new_arn.into();
+    event["awsRegion"] = new_region.into();
+    event.as_object_mut()?.remove("resources");
+    Some(event)
+}
+
+/// Returns the event for work that KMS has done on a key without a caller.
+pub(super) fn service_event(key: &KeyPlace, event_name: &str, now: Timestamp) -> Value {
+    let mut event = json!({
         "eventVersion": "1.08",
-        "userIdentity": {"accountId": place.account, "invokedBy": "AWS Internal"},
+        "userIdentity": {"accountId": key.account, "invokedBy": "AWS Internal"},
         "eventTime": now.to_text(),
         "eventSource": "kms.amazonaws.com",
-        "eventName": name,
-        "awsRegion": place.region,
+        "eventName": event_name,
+        "awsRegion": key.region,
         "sourceIPAddress": "AWS Internal",
         "userAgent": "AWS Internal",
         "requestParameters": null,
         "responseElements": null,
         "eventID": request_id(),
         "readOnly": false,
-        "resources": [key(place)],
+        "resources": [key_resource(key)],
         "eventType": "AwsServiceEvent",
         "managementEvent": true,
-        "recipientAccountId": place.account,
+        "recipientAccountId": key.account,
         "eventCategory": "Management",
     });
-    if name == SYNCHRONIZATION {
-        record["eventType"] = "AwsApiCall".into();
-        record["requestID"] = request_id().into();
+
+    if event_name == SYNCHRONIZATION_EVENT {
+        event["eventType"] = "AwsApiCall".into();
+        event["requestID"] = request_id().into();
     } else {
-        record["serviceEventDetails"] = json!({"keyId": place.id});
+        event["serviceEventDetails"] = json!({"keyId": key.id});
     }
-    record
+    event
 }
 
-fn key(place: &KeyPlace) -> Value {
-    json!({"accountId": place.account, "type": "AWS::KMS::Key", "ARN": place.arn()})
+/// Copies the named members from a JSON object, and skips the names that the object doesn't have.
+fn copy_members(object: &Value, names: &[&str]) -> Map<String, Value> {
+    names.iter().filter_map(|&name| Some((name.to_owned(), object.get(name)?.clone()))).collect()
 }
 
-fn alias(caller: &Caller, name: &str) -> Value {
-    let (account, region) = (caller.account.clone(), caller.region.clone());
-    let place = AliasPlace { account, region, name: name.to_owned() };
-    json!({"accountId": place.account, "type": "AWS::KMS::Alias", "ARN": place.arn()})
+fn key_resource(key: &KeyPlace) -> Value {
+    json!({"accountId": key.account, "type": "AWS::KMS::Key", "ARN": key.arn()})
+}
+
+fn alias_resource(alias: &AliasPlace) -> Value {
+    json!({"accountId": alias.account, "type": "AWS::KMS::Alias", "ARN": alias.arn()})
 }

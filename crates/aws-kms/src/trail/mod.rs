@@ -1,4 +1,5 @@
-//! What KMS writes to the [trail](strongroom_aws::trail).
+//! Writes CloudTrail events to the [trail](strongroom_aws::trail), both for API calls and for the work that
+//! KMS does by itself.
 
 mod defaults;
 mod format;
@@ -7,60 +8,64 @@ use serde_json::Value;
 use strongroom_aws::{Caller, Exception, Operation, Timestamp, request_id};
 
 use crate::Kms;
-use crate::access::Found;
-use crate::call::Notes;
-use crate::keys::lifecycle::replicas;
+use crate::access::ResolvedKey;
+use crate::call::EventDetails;
 use crate::records::KeyPlace;
-use format::{in_other_region, of_call, of_kms};
+use format::{SYNCHRONIZATION_EVENT, call_event, replica_event, service_event};
 
-/// What KMS does after a change of something that multi-region keys share.
-const SYNCHRONIZATION: &str = "SynchronizeMultiRegionKey";
-/// The operations after which it does that.
-const SHARED_CHANGES: &[&str] =
+/// The operations that change what a multi-region key shares with its replicas. A synchronization event
+/// follows each of them.
+const SYNCHRONIZED_OPERATIONS: &[&str] =
     &["DisableKeyRotation", "EnableKeyRotation", "ReplicateKey", "RotateKeyOnDemand", "UpdatePrimaryRegion"];
 
-/// A call that has ended.
-pub(crate) struct Finished<'a> {
+/// An API call that has succeeded or failed, with everything that its CloudTrail event needs.
+pub(crate) struct FinishedCall<'a> {
     pub(crate) caller: &'a Caller,
     pub(crate) operation: Operation,
     pub(crate) now: Timestamp,
-    /// `requestParameters`.
+    /// The event's `requestParameters`, which contain no secrets.
     pub(crate) request: Value,
-    pub(crate) notes: Notes,
+    pub(crate) details: EventDetails,
     pub(crate) outcome: Result<&'a Value, &'a Exception>,
 }
 
 impl Kms {
-    /// Writes the records of a call. Returns the id of the first.
-    pub(crate) fn record(&self, finished: Finished<'_>) -> String {
-        let has_changed = finished.outcome.is_ok() && SHARED_CHANGES.contains(&finished.operation.name);
-        let key = finished.notes.keys.first().cloned();
-        let now = finished.now;
-        let id = request_id();
-        let record = of_call(finished, &id);
-        self.trail.write(&record);
-        if let Some(other) = in_other_region(&record) {
-            self.trail.write(&other);
+    /// Writes the event of a call, and any events that the call causes for a multi-region key. Returns the ID
+    /// of the call's own event.
+    pub(crate) fn log_call(&self, call: FinishedCall<'_>) -> String {
+        let needs_synchronization =
+            call.outcome.is_ok() && SYNCHRONIZED_OPERATIONS.contains(&call.operation.name);
+        let key = call.details.keys.first().cloned();
+        let now = call.now;
+
+        let event_id = request_id();
+        let event = call_event(call, &event_id);
+        self.trail.write(&event);
+
+        if let Some(event) = replica_event(&event) {
+            self.trail.write(&event);
         }
-        if let Some(key) = key.filter(|_| has_changed) {
-            self.record_synchronization(&key, now);
+        if needs_synchronization && let Some(key) = key {
+            self.log_synchronization(&key, now);
         }
-        id
+        event_id
     }
 
-    /// Writes the record of the synchronization that follows a change of a key, if the key has replicas.
-    pub(crate) fn record_synchronization(&self, place: &KeyPlace, now: Timestamp) {
+    /// Writes a `SynchronizeMultiRegionKey` event in the region of the primary key, if a key has replicas.
+    pub(crate) fn log_synchronization(&self, place: &KeyPlace, now: Timestamp) {
         let state = self.records.read();
-        let primary = state.cores.get(&place.id).and_then(|core| core.primary.clone());
-        if let Some(region) = primary.filter(|_| replicas(&state, place).next().is_some()) {
-            let primary = KeyPlace { region, ..place.clone() };
-            self.trail.write(&of_kms(&primary, SYNCHRONIZATION, now));
+        if let Some(core) = state.cores.get(&place.id)
+            && let Some(primary_region) = &core.primary
+            && state.has_related_keys(place)
+        {
+            let primary = KeyPlace { region: primary_region.clone(), ..place.clone() };
+            self.trail.write(&service_event(&primary, SYNCHRONIZATION_EVENT, now));
         }
     }
 
-    /// Writes the record of something that KMS did by itself.
-    pub(crate) fn record_event(&self, found: &Found, name: &str, now: Timestamp) {
-        self.trail.write(&of_kms(found.place(), name, now));
+    /// Writes the event for background work on a key, such as `RotateKey` or `DeleteKey`.
+    pub(crate) fn log_service_event(&self, key: &ResolvedKey, event_name: &str, now: Timestamp) {
+        self.trail.write(&service_event(key.place(), event_name, now));
     }
 }
 

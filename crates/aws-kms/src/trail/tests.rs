@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 use strongroom_aws::trail::parameters;
 use strongroom_aws::{Caller, Exception, Member, Operation, Timestamp};
 
-use super::Finished;
-use super::format::{in_other_region, of_call, of_kms};
-use crate::call::Notes;
+use super::FinishedCall;
+use super::format::{call_event, replica_event, service_event};
+use crate::call::EventDetails;
 use crate::model;
 use crate::records::KeyPlace;
 
@@ -27,16 +27,16 @@ fn record(
 ) -> Value {
     let mut caller = Caller::new("111122223333".parse().unwrap(), "us-west-2".parse().unwrap(), "request");
     caller.identity = Some("user/Alice".to_owned().try_into().unwrap());
-    let notes = Notes { keys: vec![KeyPlace::of(&caller, KEY)], ..Notes::default() };
+    let details = EventDetails { keys: vec![KeyPlace::for_caller(&caller, KEY)], ..EventDetails::default() };
     let request = parameters(input, request);
     let now = Timestamp::from_millis(1_605_666_558_000);
-    of_call(
-        Finished {
+    call_event(
+        FinishedCall {
             caller: &caller,
             operation: Operation { name, input, changes },
             now,
             request,
-            notes,
+            details,
             outcome,
         },
         "event",
@@ -44,6 +44,7 @@ fn record(
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a flat table of cases")]
 fn records_have_defaults_but_no_secrets() {
     let aes = "SYMMETRIC_DEFAULT";
     let new_key = |spec: &str, usage: Value| {
@@ -149,7 +150,7 @@ fn records_of_changes_have_the_answer() {
 fn a_change_in_another_region_has_a_record_there() {
     let request = json!({"KeyId": KEY, "PrimaryRegion": "ap-northeast-1"});
     let here = record("UpdatePrimaryRegion", model::UPDATE_PRIMARY_REGION, true, &request, Ok(&json!({})));
-    let there = in_other_region(&here).unwrap();
+    let there = replica_event(&here).unwrap();
     assert_eq!(there["awsRegion"], "ap-northeast-1");
     let parameters = json!({"keyId": arn("ap-northeast-1"), "primaryRegion": "ap-northeast-1"});
     assert_eq!(there["requestParameters"], parameters);
@@ -167,7 +168,7 @@ fn a_change_in_another_region_has_a_record_there() {
     });
     let answer = json!({"ReplicaKeyMetadata": metadata, "ReplicaPolicy": "{}"});
     let here = record("ReplicateKey", model::REPLICATE_KEY, true, &request, Ok(&answer));
-    let there = in_other_region(&here).unwrap();
+    let there = replica_event(&here).unwrap();
     assert_eq!((&there["eventName"], &there["awsRegion"]), (&json!("CreateKey"), &json!("eu-west-1")));
     assert_eq!(
         there["requestParameters"],
@@ -181,16 +182,16 @@ fn a_change_in_another_region_has_a_record_there() {
 
     let error = Exception::new(400, "DisabledException", "why");
     let failed = record("ReplicateKey", model::REPLICATE_KEY, true, &request, Err(&error));
-    assert_eq!(in_other_region(&failed), None);
+    assert_eq!(replica_event(&failed), None);
     let other = record("DisableKey", model::ONE_KEY, true, &json!({"KeyId": KEY}), Ok(&json!({})));
-    assert_eq!(in_other_region(&other), None);
+    assert_eq!(replica_event(&other), None);
 }
 
 #[test]
 fn service_events_are_recorded() {
     let place = KeyPlace::new(&"111122223333".parse().unwrap(), &"us-west-2".parse().unwrap(), KEY);
-    let rotation = of_kms(&place, "RotateKey", Timestamp::from_millis(0));
-    let synchronization = of_kms(&place, "SynchronizeMultiRegionKey", Timestamp::from_millis(0));
+    let rotation = service_event(&place, "RotateKey", Timestamp::from_millis(0));
+    let synchronization = service_event(&place, "SynchronizeMultiRegionKey", Timestamp::from_millis(0));
     assert_eq!(
         (&rotation["eventType"], &rotation["serviceEventDetails"]["keyId"]),
         (&json!("AwsServiceEvent"), &json!(KEY))

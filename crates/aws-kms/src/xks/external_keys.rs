@@ -1,71 +1,38 @@
-//! Keys in external key stores. KMS encrypts with its own key material first, and the proxy encrypts the
-//! result.
+//! The XKS proxy operations that KMS calls for an external key store: health, key metadata, encrypt and
+//! decrypt.
+//!
+//! A key in an external key store encrypts twice. KMS's own cluster encrypts the plaintext, and the external
+//! key manager then encrypts the result.
 
 use base64ct::{Base64, Encoding};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use strongroom_aws::{Exception, Region, Secret, shown};
+use strongroom_aws::{Exception, Region, Secret, request_id, shown};
 use strongroom_model::Blob;
 
-use super::client::metadata;
+use super::TAG_LEN;
 use super::error::{ProxyError, ProxyException};
-use crate::access::Found;
+use crate::access::ResolvedKey;
 use crate::call::ApiCall;
 use crate::records::{ConnectionError, ProxyRecord};
 use crate::{Kms, errors};
 
-/// The length of authentication tags in bytes.
-const TAG: usize = 16;
-/// The greatest length of `ciphertextMetadata` in bytes.
-const MAX_METADATA: usize = 20;
+/// The maximum length of `ciphertextMetadata`, in bytes.
+const MAX_METADATA_LEN: usize = 20;
+/// The maximum number of key managers in a health response.
+const MAX_KEY_MANAGERS: usize = 10;
+/// The maximum number of usages in the metadata of an external key.
+const MAX_KEY_USAGES: usize = 10;
 
 impl Kms {
-    fn call_proxy(
-        &self,
-        proxy: &ProxyRecord,
-        region: &Region,
-        path: &str,
-        body: &Value,
-    ) -> Result<Value, ProxyError> {
-        let secret = self.open_secret(&proxy.secret_key).map_err(|_| ProxyError::Invalid)?;
-        let secret = Secret::from(String::from_utf8_lossy(&secret).into_owned());
-        self.proxies.call(proxy, &secret, region.as_str(), path, body)
-    }
-
-    /// Asks a proxy for its health.
-    fn health(&self, operation: &str, proxy: &ProxyRecord, region: &Region) -> Result<(), ProxyError> {
-        let body = json!({"requestMetadata": metadata(operation, None, None)});
-        let answer = self.call_proxy(proxy, region, "/health", &body)?;
-        let details =
-            answer["ekmFleetDetails"].as_array().filter(|details| (1..=10).contains(&details.len()));
-        let details = details.ok_or(ProxyError::Invalid)?;
-        let has_text = |value: &Value| value.as_str().is_some_and(|text| !text.is_empty());
-        let is_valid = answer["xksProxyFleetSize"].as_u64().is_some_and(|size| size > 0)
-            && ["xksProxyVendor", "xksProxyModel", "ekmVendor"].iter().all(|name| has_text(&answer[name]))
-            && details.iter().all(|detail| {
-                has_text(&detail["id"])
-                    && has_text(&detail["model"])
-                    && ["ACTIVE", "DEGRADED", "UNAVAILABLE"]
-                        .iter()
-                        .any(|status| detail["healthStatus"] == *status)
-            });
-        if !is_valid {
-            return Err(ProxyError::Invalid);
-        }
-        match details.iter().all(|detail| detail["healthStatus"] == "UNAVAILABLE") {
-            true => Err(ProxyError::Unreachable),
-            false => Ok(()),
-        }
-    }
-
-    /// Checks the proxy of a new or changed key store.
+    /// Checks that the proxy of a new or updated key store is healthy.
     pub(crate) fn check_proxy(
         &self,
         operation: &str,
         proxy: &ProxyRecord,
         region: &Region,
     ) -> Result<(), Exception> {
-        self.health(operation, proxy, region).map_err(|error| {
+        self.query_health(operation, proxy, region).map_err(|error| {
             let name = match &error {
                 ProxyError::Unknown(_)
                 | ProxyError::Unreachable
@@ -86,9 +53,9 @@ impl Kms {
         })
     }
 
-    /// Connects to a proxy.
+    /// Connects an external key store, which only requires that its proxy is healthy.
     pub(crate) fn connect_proxy(&self, proxy: &ProxyRecord, region: &Region) -> Result<(), ConnectionError> {
-        self.health("ConnectCustomKeyStore", proxy, region).map_err(|error| match error {
+        self.query_health("ConnectCustomKeyStore", proxy, region).map_err(|error| match error {
             ProxyError::Unknown(_) | ProxyError::Unreachable => ConnectionError::ProxyNotReachable,
             ProxyError::TimedOut => ConnectionError::ProxyTimedOut,
             ProxyError::Tls => ConnectionError::ProxyInvalidTls,
@@ -102,131 +69,210 @@ impl Kms {
         })
     }
 
-    /// Checks an external key for a new KMS key.
+    /// Succeeds if the proxy sends a valid health response in which at least one key manager is available.
+    fn query_health(&self, operation: &str, proxy: &ProxyRecord, region: &Region) -> Result<(), ProxyError> {
+        let body = json!({"requestMetadata": {"kmsRequestId": request_id(), "kmsOperation": operation}});
+        let response = self.call_proxy(proxy, region, "/health", &body)?;
+
+        let key_managers = response["ekmFleetDetails"].as_array().ok_or(ProxyError::Invalid)?;
+        let is_valid = (1..=MAX_KEY_MANAGERS).contains(&key_managers.len())
+            && key_managers.iter().all(is_valid_key_manager)
+            && response["xksProxyFleetSize"].as_u64().is_some_and(|size| size > 0)
+            && has_strings(&response, &["xksProxyVendor", "xksProxyModel", "ekmVendor"]);
+        if !is_valid {
+            return Err(ProxyError::Invalid);
+        }
+
+        if key_managers.iter().all(|manager| manager["healthStatus"] == "UNAVAILABLE") {
+            return Err(ProxyError::Unreachable);
+        }
+        Ok(())
+    }
+
+    /// Checks that the external key of a new KMS key is an enabled AES-256 key that can encrypt and decrypt.
     pub(crate) fn check_external_key(
         &self,
         call: &ApiCall<'_>,
         proxy: &ProxyRecord,
         region: &Region,
-        key: &str,
+        external_id: &str,
     ) -> Result<(), Exception> {
-        let body = json!({"requestMetadata": metadata(call.operation, Some(call.caller), None)});
-        let answer = self.call_proxy(proxy, region, &format!("/keys/{key}/metadata"), &body);
-        let answer = answer.map_err(|error| {
-            let exception: fn(String) -> Exception = match &error {
-                ProxyError::Refused(ProxyException::KeyNotFound) => errors::xks_key_not_found,
-                ProxyError::Refused(
-                    ProxyException::InvalidState
-                    | ProxyException::InvalidKeyUsage
-                    | ProxyException::UnsupportedOperation,
-                ) => errors::xks_key_invalid,
-                ProxyError::Refused(ProxyException::AccessDenied) => errors::invalid_state,
-                _ => errors::store_invalid_state,
-            };
-            exception(error.to_string())
-        })?;
-        let usages = answer["keyUsage"].as_array().filter(|usages| usages.len() <= 10);
-        let has = |usage: &str| usages.is_some_and(|usages| usages.iter().any(|known| known == usage));
-        match (answer["keySpec"].as_str(), answer["keyStatus"].as_str()) {
-            (Some("AES_256"), Some("ENABLED")) if has("ENCRYPT") && has("DECRYPT") => Ok(()),
-            (Some(spec), Some(status)) => Err(errors::xks_key_invalid(format!(
-                "The external key must be an enabled AES_256 key for ENCRYPT and DECRYPT. It's {} and {}.",
-                shown(spec),
-                shown(status)
-            ))),
-            _ => Err(errors::store_invalid_state(ProxyError::Invalid.to_string())),
+        let body = json!({"requestMetadata": request_metadata(call, None)});
+        let path = format!("/keys/{external_id}/metadata");
+        let response = self.call_proxy(proxy, region, &path, &body).map_err(key_metadata_exception)?;
+
+        let (Some(spec), Some(status)) = (response["keySpec"].as_str(), response["keyStatus"].as_str())
+        else {
+            return Err(errors::store_invalid_state(ProxyError::Invalid.to_string()));
+        };
+        let has_usages = response["keyUsage"].as_array().is_some_and(|usages| {
+            usages.len() <= MAX_KEY_USAGES
+                && usages.iter().any(|usage| usage == "ENCRYPT")
+                && usages.iter().any(|usage| usage == "DECRYPT")
+        });
+        if spec == "AES_256" && status == "ENABLED" && has_usages {
+            return Ok(());
         }
+
+        Err(errors::xks_key_invalid(format!(
+            "The external key must be an enabled AES_256 key for ENCRYPT and DECRYPT. It's {} and {}.",
+            shown(spec),
+            shown(status)
+        )))
     }
 
-    /// Encrypts the output of KMS's own cluster in the external key manager.
-    pub(crate) fn seal_by_proxy(
+    /// Has the external key manager encrypt `data`, which is the output of KMS's own cluster.
+    ///
+    /// The result consists of the lengths of the IV and of the metadata, one byte each, followed by the IV,
+    /// the metadata, the tag and the ciphertext.
+    pub(crate) fn encrypt_externally(
         &self,
         call: &ApiCall<'_>,
-        found: &Found,
+        key: &ResolvedKey,
         aad: &[u8],
         data: &Blob,
     ) -> Result<Blob, Exception> {
         let aad = Sha256::digest(aad);
         let body = json!({
-            "requestMetadata": metadata(call.operation, Some(call.caller), Some(&found.arn())),
+            "requestMetadata": request_metadata(call, Some(&key.arn())),
             "additionalAuthenticatedData": Base64::encode_string(&aad),
             "plaintext": Base64::encode_string(data),
             "encryptionAlgorithm": "AES_GCM",
             "ciphertextDataIntegrityValueAlgorithm": "SHA_256",
         });
-        let answer = self.use_external(call, found, "encrypt", &body)?;
-        let part = |name: &str| answer[name].as_str().and_then(|text| Base64::decode_vec(text).ok());
-        let extra = part("ciphertextMetadata").unwrap_or_default();
-        let (Some(iv), Some(tag), Some(ciphertext)) =
-            (part("initializationVector"), part("authenticationTag"), part("ciphertext"))
-        else {
-            return Err(bad_answer());
-        };
-        let integrity = [&extra[..], &iv, &ciphertext, &tag]
-            .iter()
-            .fold(Sha256::new_with_prefix(aad), Digest::chain_update)
-            .finalize();
+        let response = self.call_key_operation(call, key, "encrypt", &body)?;
+
+        let metadata = binary_member(&response, "ciphertextMetadata").unwrap_or_default();
+        let iv = binary_member(&response, "initializationVector").ok_or_else(invalid_response)?;
+        let tag = binary_member(&response, "authenticationTag").ok_or_else(invalid_response)?;
+        let ciphertext = binary_member(&response, "ciphertext").ok_or_else(invalid_response)?;
+
+        let integrity_value = Sha256::digest([&aad[..], &metadata, &iv, &ciphertext, &tag].concat());
         let is_valid = matches!(iv.len(), 12 | 16)
-            && tag.len() == TAG
-            && extra.len() <= MAX_METADATA
+            && tag.len() == TAG_LEN
+            && metadata.len() <= MAX_METADATA_LEN
             && ciphertext.len() == data.len()
-            && part("ciphertextDataIntegrityValue").is_some_and(|value| value == integrity[..]);
+            && binary_member(&response, "ciphertextDataIntegrityValue").as_deref() == Some(&integrity_value);
         if !is_valid {
-            return Err(bad_answer());
+            return Err(invalid_response());
         }
-        let lengths = [iv.len(), extra.len()].map(|len| u8::try_from(len).unwrap_or_default());
-        Ok(Blob::from([&lengths[..], &iv, &extra, &tag, &ciphertext].concat()))
+
+        let lengths = [iv.len(), metadata.len()].map(|len| u8::try_from(len).unwrap_or_default());
+        Ok(Blob::from([&lengths[..], &iv, &metadata, &tag, &ciphertext].concat()))
     }
 
-    /// Decrypts the result of [`Self::seal_by_proxy`].
-    pub(crate) fn open_by_proxy(
+    /// Has the external key manager decrypt the result of [`Self::encrypt_externally`].
+    pub(crate) fn decrypt_externally(
         &self,
         call: &ApiCall<'_>,
-        found: &Found,
+        key: &ResolvedKey,
         aad: &[u8],
         sealed: &[u8],
     ) -> Result<Blob, Exception> {
-        let invalid = || errors::invalid_ciphertext("The ciphertext is truncated.");
-        let ([iv_len, extra_len], rest) = sealed.split_first_chunk::<2>().ok_or_else(invalid)?;
-        let (iv, rest) = rest.split_at_checked((*iv_len).into()).ok_or_else(invalid)?;
-        let (extra, rest) = rest.split_at_checked((*extra_len).into()).ok_or_else(invalid)?;
-        let (tag, ciphertext) = rest.split_at_checked(TAG).ok_or_else(invalid)?;
+        let (&[iv_len, metadata_len], rest) = sealed.split_first_chunk().ok_or_else(truncated_ciphertext)?;
+        let (iv, rest) = rest.split_at_checked(iv_len.into()).ok_or_else(truncated_ciphertext)?;
+        let (metadata, rest) = rest.split_at_checked(metadata_len.into()).ok_or_else(truncated_ciphertext)?;
+        let (tag, ciphertext) = rest.split_at_checked(TAG_LEN).ok_or_else(truncated_ciphertext)?;
+
         let mut body = json!({
-            "requestMetadata": metadata(call.operation, Some(call.caller), Some(&found.arn())),
+            "requestMetadata": request_metadata(call, Some(&key.arn())),
             "additionalAuthenticatedData": Base64::encode_string(&Sha256::digest(aad)),
             "encryptionAlgorithm": "AES_GCM",
             "ciphertext": Base64::encode_string(ciphertext),
             "initializationVector": Base64::encode_string(iv),
             "authenticationTag": Base64::encode_string(tag),
         });
-        if !extra.is_empty() {
-            body["ciphertextMetadata"] = Base64::encode_string(extra).into();
+        if !metadata.is_empty() {
+            body["ciphertextMetadata"] = Base64::encode_string(metadata).into();
         }
-        let answer = self.use_external(call, found, "decrypt", &body)?;
-        let plaintext = answer["plaintext"].as_str().and_then(|text| Base64::decode_vec(text).ok());
-        plaintext
-            .filter(|plaintext| plaintext.len() == ciphertext.len())
-            .map(Blob::from)
-            .ok_or_else(bad_answer)
+        let response = self.call_key_operation(call, key, "decrypt", &body)?;
+
+        match binary_member(&response, "plaintext") {
+            Some(plaintext) if plaintext.len() == ciphertext.len() => Ok(Blob::from(plaintext)),
+            _ => Err(invalid_response()),
+        }
     }
 
-    fn use_external(
+    /// Calls the proxy's `encrypt` or `decrypt` operation for the external key behind a KMS key.
+    fn call_key_operation(
         &self,
         call: &ApiCall<'_>,
-        found: &Found,
+        key: &ResolvedKey,
         operation: &str,
         body: &Value,
     ) -> Result<Value, Exception> {
-        let key = found.core.external_id.as_deref().unwrap_or_default();
-        call.note("xksKeyId", key);
-        let store = found.core.store.as_ref().and_then(|id| self.records.read().stores.get(id).cloned());
-        let proxy = store.as_ref().and_then(|store| store.proxy()).ok_or_else(bad_answer)?;
-        let path = format!("/keys/{key}/{operation}");
-        self.call_proxy(proxy, &found.place().region, &path, body)
+        let external_id = key.core.external_id.as_deref().unwrap_or_default();
+        call.add_event_data("xksKeyId", external_id);
+
+        let store = key.core.store.as_ref().and_then(|id| self.records.read().stores.get(id).cloned());
+        let proxy = store.as_ref().and_then(|store| store.proxy()).ok_or_else(invalid_response)?;
+
+        let path = format!("/keys/{external_id}/{operation}");
+        self.call_proxy(proxy, &key.place().region, &path, body)
             .map_err(|error| errors::invalid_state(error.to_string()))
+    }
+
+    fn call_proxy(
+        &self,
+        proxy: &ProxyRecord,
+        region: &Region,
+        path: &str,
+        body: &Value,
+    ) -> Result<Value, ProxyError> {
+        let secret = self.open_secret(&proxy.secret_key).map_err(|_| ProxyError::Invalid)?;
+        let secret = Secret::from(String::from_utf8_lossy(&secret).into_owned());
+        self.proxy_clients.call(proxy, &secret, region.as_str(), path, body)
     }
 }
 
-fn bad_answer() -> Exception {
+/// Returns the `requestMetadata` that identifies an API call to the proxy.
+fn request_metadata(call: &ApiCall<'_>, key_arn: Option<&str>) -> Value {
+    let mut metadata = json!({
+        "kmsRequestId": call.caller.request_id,
+        "kmsOperation": call.operation,
+        "awsPrincipalArn": call.caller.arn(),
+    });
+    if let Some(key_arn) = key_arn {
+        metadata["kmsKeyArn"] = key_arn.into();
+    }
+    metadata
+}
+
+/// Returns whether an entry of `ekmFleetDetails` has all required members.
+fn is_valid_key_manager(details: &Value) -> bool {
+    has_strings(details, &["id", "model"])
+        && matches!(details["healthStatus"].as_str(), Some("ACTIVE" | "DEGRADED" | "UNAVAILABLE"))
+}
+
+/// Returns whether each of the `members` of a JSON object is a string that isn't empty.
+fn has_strings(object: &Value, members: &[&str]) -> bool {
+    members.iter().all(|member| object[member].as_str().is_some_and(|string| !string.is_empty()))
+}
+
+/// Decodes a Base64 member of a response. Returns `None` if the member is missing or malformed.
+fn binary_member(response: &Value, member: &str) -> Option<Vec<u8>> {
+    Base64::decode_vec(response[member].as_str()?).ok()
+}
+
+/// Converts a failed request for an external key's metadata to the exception of `CreateKey`.
+fn key_metadata_exception(error: ProxyError) -> Exception {
+    let message = error.to_string();
+    match error {
+        ProxyError::Refused(ProxyException::KeyNotFound) => errors::xks_key_not_found(message),
+        ProxyError::Refused(
+            ProxyException::InvalidState
+            | ProxyException::InvalidKeyUsage
+            | ProxyException::UnsupportedOperation,
+        ) => errors::xks_key_invalid(message),
+        ProxyError::Refused(ProxyException::AccessDenied) => errors::invalid_state(message),
+        _ => errors::store_invalid_state(message),
+    }
+}
+
+fn truncated_ciphertext() -> Exception {
+    errors::invalid_ciphertext("The ciphertext is truncated.")
+}
+
+fn invalid_response() -> Exception {
     errors::invalid_state(ProxyError::Invalid.to_string())
 }

@@ -7,3 +7,9 @@ pub(crate) mod client;
 pub(crate) mod error;
 mod external_keys;
 pub(crate) mod server;
+
+/// The service name in the credential scope of a request's Signature Version 4.
+const SIGNING_SERVICE: &str = "kms-xks-proxy";
+
+/// The length of an AES-GCM authentication tag, in bytes.
+const TAG_LEN: usize = 16;

@@ -1,10 +1,13 @@
-//! A proxy of an external key store, with the keys of a cluster: AWS KMS can use them (AWS KMS External
+//! An XKS proxy through which the real AWS KMS can use the AES keys of a Strongroom cluster (AWS KMS External
 //! Keystore (XKS) Proxy API Specification: <https://github.com/aws/aws-kms-xksproxy-api-spec>).
+//!
+//! The ID of an external key is the label of a secret key in the cluster.
 
 use std::sync::Arc;
 
 use base64ct::{Base64, Encoding};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use strongroom_aws::hsm::{Hsm, KeyName, LazyHsm, is_unreachable};
@@ -12,21 +15,37 @@ use strongroom_aws::{Access, Api, ApiConfig, Caller, request_id};
 use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, HttpResponse, Reply};
 use strongroom_model::{AttributeType as A, Blob, Error, KeyType, ObjectClass, ReturnCode};
 
+use super::error::ProxyException;
+use super::{SIGNING_SERVICE, TAG_LEN};
 use crate::values::Bytes;
 
-/// The path of the API's first version, after the configured prefix.
-const PATH: &str = "/kms/xks/v1";
-/// The longest data to encrypt, and the longest additional data, in bytes.
-const MAX_PLAINTEXT: usize = 4300;
-const MAX_AAD: usize = 8192;
-const IV: usize = 12;
-const TAG: usize = 16;
+/// The path of version 1 of the API, which follows the configured prefix.
+const API_PATH: &str = "/kms/xks/v1";
+/// The maximum length of a plaintext or a ciphertext, in bytes.
+const MAX_DATA_LEN: usize = 4300;
+/// The maximum length of the additional authenticated data, in bytes.
+const MAX_AAD_LEN: usize = 8192;
+/// The maximum length of an error message, in characters.
+const MAX_MESSAGE_LEN: usize = 500;
+/// The length of the IV that the cluster generates for AES-GCM, in bytes.
+const IV_LEN: usize = 12;
 
-/// Requests are signed for this service.
+/// The PKCS#11 attribute behind each `keyUsage` of the specification.
+const KEY_USAGES: [(A, &str); 7] = [
+    (A::ENCRYPT, "ENCRYPT"),
+    (A::DECRYPT, "DECRYPT"),
+    (A::SIGN, "SIGN"),
+    (A::VERIFY, "VERIFY"),
+    (A::WRAP, "WRAP"),
+    (A::UNWRAP, "UNWRAP"),
+    (A::DERIVE, "DERIVE"),
+];
+
+/// The description of the service that [`Access`] needs to verify a request's signature.
 static API: Api = Api {
     name: "xks-proxy",
     target: "",
-    scope: "kms-xks-proxy",
+    scope: SIGNING_SERVICE,
     cbor_namespace: None,
     invalid: "ValidationException",
     denied: "AccessDeniedException",
@@ -34,20 +53,25 @@ static API: Api = Api {
     message_member: "message",
 };
 
-/// The proxy, for [`strongroom_http::Server`].
+/// An XKS proxy, which a [`strongroom_http::Server`] serves.
 pub struct XksServer {
     access: Access,
-    path: String,
+    /// The path below which all operations are.
+    base_path: String,
     /// The cluster whose keys the proxy offers.
     cluster: LazyHsm,
 }
 
-/// An error of the specification: its name, the HTTP status, and a message.
-struct XksError(&'static str, u16, String);
+/// An error response of the proxy.
+struct XksError {
+    status: u16,
+    exception: ProxyException,
+    message: String,
+}
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Encrypt {
+struct EncryptRequest {
     plaintext: Bytes,
     #[serde(default)]
     additional_authenticated_data: Bytes,
@@ -57,7 +81,7 @@ struct Encrypt {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Decrypt {
+struct DecryptRequest {
     ciphertext: Bytes,
     #[serde(default)]
     ciphertext_metadata: Bytes,
@@ -69,209 +93,221 @@ struct Decrypt {
 }
 
 impl XksServer {
-    /// Creates the proxy. `config` has the accepted credentials, `prefix` is the part of the path before
-    /// `/kms/xks/v1`.
+    /// Creates a proxy for the keys in `cluster`. `config` has the credentials that the proxy accepts, and
+    /// `prefix` is the part of the path before `/kms/xks/v1`.
     pub fn new(config: ApiConfig, prefix: &str, cluster: LazyHsm) -> Self {
-        let path = format!("{}{PATH}", prefix.trim_end_matches('/'));
-        Self { access: Access::new(config), path, cluster }
+        let base_path = format!("{}{API_PATH}", prefix.trim_end_matches('/'));
+        Self { access: Access::new(config), base_path, cluster }
     }
 
-    fn hsm(&self) -> Result<Arc<Hsm>, XksError> {
-        self.cluster.get().map_err(|problem| XksError("DependencyTimeoutException", 503, problem))
-    }
-
-    fn carry_out(&self, request: &HttpRequest<'_>) -> Result<Value, XksError> {
-        let unknown = || XksError("InvalidUriPathException", 404, format!("the API is below {}", self.path));
-        let rest = request.path.strip_prefix(&self.path).ok_or_else(unknown)?;
+    /// Authenticates a request, runs its operation, and logs the outcome.
+    fn dispatch(&self, request: &HttpRequest<'_>) -> Result<Value, XksError> {
+        let path = request.path.strip_prefix(&self.base_path).ok_or_else(|| self.unknown_path())?;
         if request.method != "POST" {
-            return Err(XksError("UnsupportedOperationException", 405, "every request is a POST".to_owned()));
+            return Err(XksError::new(405, ProxyException::UnsupportedOperation, "every request is a POST"));
         }
+
         let caller = self
             .access
             .admit(request, &API, &request_id())
-            .map_err(|error| XksError("AuthenticationFailedException", 401, error.message))?;
-        let body: Value = serde_json::from_slice(request.body).map_err(|error| invalid(error.to_string()))?;
-        if body["requestMetadata"]["kmsRequestId"].as_str().is_none() {
-            return Err(invalid("requestMetadata has no kmsRequestId"));
+            .map_err(|error| XksError::new(401, ProxyException::AuthenticationFailed, error.message))?;
+        let body: Value =
+            serde_json::from_slice(request.body).map_err(|error| XksError::validation(error.to_string()))?;
+        if !body["requestMetadata"]["kmsRequestId"].is_string() {
+            return Err(XksError::validation("requestMetadata has no kmsRequestId"));
         }
-        let response = match rest.split('/').collect::<Vec<_>>()[..] {
-            ["", "health"] => self.health(),
-            ["", "keys", key, "metadata"] => self.metadata(key),
-            ["", "keys", key, "encrypt"] => self.encrypt(key, read(body.clone())?),
-            ["", "keys", key, "decrypt"] => self.decrypt(key, read(body.clone())?),
-            _ => Err(unknown()),
+
+        let result = match path.split('/').collect::<Vec<_>>()[..] {
+            ["", "health"] => Ok(self.health()),
+            ["", "keys", key_id, "metadata"] => self.key_metadata(key_id),
+            ["", "keys", key_id, "encrypt"] => self.encrypt(key_id, parse_request(body.clone())?),
+            ["", "keys", key_id, "decrypt"] => self.decrypt(key_id, parse_request(body.clone())?),
+            _ => Err(self.unknown_path()),
         };
-        log(&caller, rest, &body, response.as_ref().err());
-        response
+        log_request(&caller, path, &body, result.as_ref().err());
+        result
     }
 
-    fn health(&self) -> Result<Value, XksError> {
-        let outcome = self.hsm().and_then(|hsm| hsm.self_test().map_err(xks_error));
-        let status = if outcome.is_ok() { "ACTIVE" } else { "UNAVAILABLE" };
-        Ok(json!({
+    fn health(&self) -> Value {
+        let self_test = self.hsm().and_then(|hsm| hsm.self_test().map_err(cluster_error));
+        let status = if self_test.is_ok() { "ACTIVE" } else { "UNAVAILABLE" };
+
+        json!({
             "xksProxyFleetSize": 1,
             "xksProxyVendor": "Strongroom",
             "xksProxyModel": concat!("Strongroom ", env!("CARGO_PKG_VERSION")),
             "ekmVendor": "Strongroom",
             "ekmFleetDetails": [{"id": "cluster", "model": "Strongroom", "healthStatus": status}],
-        }))
+        })
     }
 
-    fn metadata(&self, key: &str) -> Result<Value, XksError> {
-        let found = self.hsm()?.find(&name(key)).map_err(xks_error)?;
-        let kind = found.key_type.map_or("OTHER", |kind| if kind == KeyType::Aes { "AES" } else { "OTHER" });
-        let usages = [
-            (A::ENCRYPT, "ENCRYPT"),
-            (A::DECRYPT, "DECRYPT"),
-            (A::SIGN, "SIGN"),
-            (A::VERIFY, "VERIFY"),
-            (A::WRAP, "WRAP"),
-            (A::UNWRAP, "UNWRAP"),
-            (A::DERIVE, "DERIVE"),
-        ];
-        let usages: Vec<_> = usages
+    fn key_metadata(&self, key_id: &str) -> Result<Value, XksError> {
+        let key = self.hsm()?.find(&key_name(key_id)).map_err(cluster_error)?;
+
+        let algorithm = if key.key_type == Some(KeyType::Aes) { "AES" } else { "OTHER" };
+        let spec = format!("{algorithm}_{}", 8 * key.size);
+        let usages: Vec<_> = KEY_USAGES
             .into_iter()
-            .filter(|(attribute, _)| found.usage.allows(*attribute))
-            .map(|(_, name)| name)
+            .filter(|(attribute, _)| key.usage.allows(*attribute))
+            .map(|(_, usage)| usage)
             .collect();
-        Ok(
-            json!({"keySpec": format!("{kind}_{}", 8 * found.size), "keyUsage": usages, "keyStatus": "ENABLED"}),
-        )
+        Ok(json!({"keySpec": spec, "keyUsage": usages, "keyStatus": "ENABLED"}))
     }
 
-    fn encrypt(&self, key: &str, request: Encrypt) -> Result<Value, XksError> {
+    fn encrypt(&self, key_id: &str, request: EncryptRequest) -> Result<Value, XksError> {
         let aad = request.additional_authenticated_data.0;
-        check(&request.encryption_algorithm, &aad, request.plaintext.0.len())?;
-        let vouches = match request.ciphertext_data_integrity_value_algorithm.as_deref() {
+        let plaintext = request.plaintext.0;
+        check_parameters(&request.encryption_algorithm, &aad, plaintext.len())?;
+        let wants_integrity_value = match request.ciphertext_data_integrity_value_algorithm.as_deref() {
             None => false,
             Some("SHA_256") => true,
-            Some(_) => return Err(invalid("ciphertextDataIntegrityValueAlgorithm must be SHA_256")),
+            Some(_) => {
+                return Err(XksError::validation("ciphertextDataIntegrityValueAlgorithm must be SHA_256"));
+            }
         };
-        let (hsm, key) = (self.hsm()?, name(key));
-        let sealed = hsm.seal(&key, &aad, &request.plaintext.0).map_err(xks_error)?;
-        let (iv, rest) = sealed.split_at(IV);
-        let (ciphertext, tag) = rest.split_at(rest.len() - TAG);
+
+        let hsm = self.hsm()?;
+        let key = key_name(key_id);
+        let sealed = hsm.seal(&key, &aad, &plaintext).map_err(cluster_error)?;
+        let (iv, rest) = sealed.split_at(IV_LEN);
+        let (ciphertext, tag) = rest.split_at(rest.len() - TAG_LEN);
         let mut response = json!({
             "ciphertext": Base64::encode_string(ciphertext),
             "initializationVector": Base64::encode_string(iv),
             "authenticationTag": Base64::encode_string(tag),
         });
-        if vouches {
-            // The digest comes before the trial, so that a later change of the bytes doesn't fit it (Appendix
-            // C of the specification).
+
+        if wants_integrity_value {
+            // The digest is computed before the trial decryption, so that any corruption of the bytes after
+            // the trial shows as a mismatch (Appendix C of the specification).
             let parts = [aad.as_slice(), iv, ciphertext, tag];
             let digest = parts.iter().fold(Sha256::new(), Digest::chain_update).finalize();
-            if hsm.open(&key, &aad, &sealed).map_err(xks_error)? != request.plaintext.0 {
+            if hsm.open(&key, &aad, &sealed).map_err(cluster_error)? != plaintext {
                 let message = "the cluster decrypts its own ciphertext to something else";
-                return Err(XksError("InternalException", 500, message.to_owned()));
+                return Err(XksError::new(500, ProxyException::Internal, message));
             }
             response["ciphertextDataIntegrityValue"] = Base64::encode_string(&digest).into();
         }
         Ok(response)
     }
 
-    fn decrypt(&self, key: &str, request: Decrypt) -> Result<Value, XksError> {
+    fn decrypt(&self, key_id: &str, request: DecryptRequest) -> Result<Value, XksError> {
         let aad = request.additional_authenticated_data.0;
-        check(&request.encryption_algorithm, &aad, request.ciphertext.0.len())?;
-        let (iv, tag) = (request.initialization_vector.0, request.authentication_tag.0);
-        // This proxy gives out no metadata.
-        if iv.len() != IV || tag.len() != TAG || !request.ciphertext_metadata.0.is_empty() {
-            return Err(XksError("InvalidCiphertextException", 400, "it isn't from this proxy".to_owned()));
+        check_parameters(&request.encryption_algorithm, &aad, request.ciphertext.0.len())?;
+
+        let iv = request.initialization_vector.0;
+        let tag = request.authentication_tag.0;
+        // `encrypt` never returns metadata, so a ciphertext with metadata comes from another proxy.
+        if iv.len() != IV_LEN || tag.len() != TAG_LEN || !request.ciphertext_metadata.0.is_empty() {
+            return Err(XksError::new(400, ProxyException::InvalidCiphertext, "it isn't from this proxy"));
         }
+
         let sealed = [iv.as_slice(), &request.ciphertext.0, &tag].concat();
-        let plaintext = self.hsm()?.open(&name(key), &aad, &sealed).map_err(xks_error)?;
+        let plaintext = self.hsm()?.open(&key_name(key_id), &aad, &sealed).map_err(cluster_error)?;
         Ok(json!({"plaintext": Base64::encode_string(&plaintext)}))
     }
 
-    fn respond(&self, request: &HttpRequest<'_>) -> HttpResponse {
-        match self.carry_out(request) {
-            Ok(body) => response(200, &body),
-            Err(XksError(name, status, message)) => response(status, &error(name, &message)),
-        }
+    fn hsm(&self) -> Result<Arc<Hsm>, XksError> {
+        self.cluster.get().map_err(|problem| XksError::new(503, ProxyException::DependencyTimeout, problem))
+    }
+
+    fn unknown_path(&self) -> XksError {
+        XksError::new(404, ProxyException::InvalidUriPath, format!("the API is below {}", self.base_path))
     }
 }
 
 impl Handler for XksServer {
     fn handle(&self, request: &HttpRequest<'_>) -> Reply {
-        Reply::Now(self.respond(request))
+        Reply::Now(match self.dispatch(request) {
+            Ok(body) => json_response(200, &body),
+            Err(error) => error.to_response(),
+        })
     }
 
     fn handle_error(&self, _: &str, _: &HeaderMap, cause: HttpError) -> HttpResponse {
-        match cause {
-            HttpError::Panicked => response(500, &error("InternalException", "the proxy failed")),
-            _ => response(400, &error("ValidationException", "the body is incomplete or too long")),
-        }
+        let error = match cause {
+            HttpError::Panicked => XksError::new(500, ProxyException::Internal, "the proxy failed"),
+            _ => XksError::validation("the body is incomplete or too long"),
+        };
+        error.to_response()
     }
 }
 
-fn response(status: u16, body: &Value) -> HttpResponse {
+impl XksError {
+    fn new(status: u16, exception: ProxyException, message: impl Into<String>) -> Self {
+        Self { status, exception, message: message.into() }
+    }
+
+    fn validation(message: impl Into<String>) -> Self {
+        Self::new(400, ProxyException::Validation, message)
+    }
+
+    fn to_response(&self) -> HttpResponse {
+        // The specification allows only printable ASCII characters in the message.
+        let printable = self.message.chars().filter(|character| matches!(character, ' '..='~'));
+        let message: String = printable.take(MAX_MESSAGE_LEN).collect();
+        json_response(self.status, &json!({"errorName": self.exception, "errorMessage": message}))
+    }
+}
+
+fn json_response(status: u16, body: &Value) -> HttpResponse {
     let headers = vec![("content-type", "application/json".to_owned())];
     HttpResponse { status, headers, body: body.to_string().into_bytes() }
 }
 
-/// Returns the body for an error. The specification allows a message of printable ASCII characters.
-fn error(name: &str, message: &str) -> Value {
-    let message: String =
-        message.chars().filter(|character| matches!(character, ' '..='~')).take(500).collect();
-    json!({"errorName": name, "errorMessage": message})
-}
-
-fn log(caller: &Caller, path: &str, body: &Value, xks_error: Option<&XksError>) {
+fn log_request(caller: &Caller, path: &str, body: &Value, error: Option<&XksError>) {
     let metadata = &body["requestMetadata"];
     tracing::info!(
         path,
         access_key = caller.origin.access_key,
         kms_request = metadata["kmsRequestId"].as_str(),
         operation = metadata["kmsOperation"].as_str(),
-        error = xks_error.map(|XksError(name, ..)| name),
+        error = error.map(|error| error.exception.as_str()),
         "call of the XKS proxy"
     );
 }
 
-fn read<T: serde::de::DeserializeOwned>(body: Value) -> Result<T, XksError> {
-    serde_json::from_value(body).map_err(|error| invalid(error.to_string()))
+fn parse_request<T: DeserializeOwned>(body: Value) -> Result<T, XksError> {
+    serde_json::from_value(body).map_err(|error| XksError::validation(error.to_string()))
 }
 
-fn invalid(message: impl Into<String>) -> XksError {
-    XksError("ValidationException", 400, message.into())
+fn key_name(key_id: &str) -> KeyName {
+    KeyName { class: ObjectClass::SecretKey, label: key_id.to_owned(), id: String::new() }
 }
 
-fn name(key: &str) -> KeyName {
-    KeyName { class: ObjectClass::SecretKey, label: key.to_owned(), id: String::new() }
-}
-
-fn check(algorithm: &str, aad: &Blob, len: usize) -> Result<(), XksError> {
+fn check_parameters(algorithm: &str, aad: &Blob, data_len: usize) -> Result<(), XksError> {
     if algorithm != "AES_GCM" {
-        return Err(invalid("encryptionAlgorithm must be AES_GCM"));
+        return Err(XksError::validation("encryptionAlgorithm must be AES_GCM"));
     }
-    if len == 0 || len > MAX_PLAINTEXT || aad.len() > MAX_AAD {
-        return Err(invalid(format!(
-            "the data has 1 to {MAX_PLAINTEXT} bytes, and the additional data at most {MAX_AAD}"
+    if !(1..=MAX_DATA_LEN).contains(&data_len) || aad.len() > MAX_AAD_LEN {
+        return Err(XksError::validation(format!(
+            "the data has 1 to {MAX_DATA_LEN} bytes, and the additional data at most {MAX_AAD_LEN}"
         )));
     }
     Ok(())
 }
 
-/// Converts an error of the cluster.
-fn xks_error(error: Error) -> XksError {
-    let (name, status) = match error.code {
-        _ if error.is_missing_object() => ("KeyNotFoundException", 404),
-        ReturnCode::ENCRYPTED_DATA_INVALID | ReturnCode::ENCRYPTED_DATA_LEN_RANGE => {
-            ("InvalidCiphertextException", 400)
-        }
-        ReturnCode::KEY_FUNCTION_NOT_PERMITTED | ReturnCode::KEY_TYPE_INCONSISTENT => {
-            ("InvalidKeyUsageException", 400)
-        }
-        _ if is_unreachable(&error) => ("DependencyTimeoutException", 503),
-        _ => ("InternalException", 500),
-    };
+/// Logs an error from the cluster, and converts it to an error response.
+fn cluster_error(error: Error) -> XksError {
     if matches!(error.code, ReturnCode::PIN_INCORRECT | ReturnCode::PIN_LOCKED) {
         tracing::error!(
-            "the XKS proxy can't log in to its cluster: {error}. Correct the password in the section [xks], and restart the \
-             daemon; or give the user that password."
+            "the XKS proxy can't log in to its cluster: {error}. Correct the password in the section [xks], \
+             and restart the daemon; or give the user that password."
         );
     } else {
         tracing::warn!("a call of the XKS proxy failed: {error}");
     }
-    XksError(name, status, error.message)
+
+    let (status, exception) = match error.code {
+        _ if error.is_missing_object() => (404, ProxyException::KeyNotFound),
+        ReturnCode::ENCRYPTED_DATA_INVALID | ReturnCode::ENCRYPTED_DATA_LEN_RANGE => {
+            (400, ProxyException::InvalidCiphertext)
+        }
+        ReturnCode::KEY_FUNCTION_NOT_PERMITTED | ReturnCode::KEY_TYPE_INCONSISTENT => {
+            (400, ProxyException::InvalidKeyUsage)
+        }
+        _ if is_unreachable(&error) => (503, ProxyException::DependencyTimeout),
+        _ => (500, ProxyException::Internal),
+    };
+    XksError::new(status, exception, error.message)
 }

@@ -1,32 +1,40 @@
-//! The condition keys of all services.
+//! The values of AWS's global condition keys (`aws:…`), which apply to every service.
 
 use serde_json::Value;
 use strongroom_aws::policy::GlobalFacts;
 
-use super::{Circumstances, Values, named, texts};
+use super::{PolicyContext, Values, json_values, values_by_name};
 
-impl Circumstances<'_> {
-    /// Returns the values of a condition key that doesn't begin with `kms:`.
-    pub(super) fn global(&self, name: &str) -> Values {
-        if let Some(key) = name.strip_prefix("aws:requesttag/") {
-            return named(self.new_tags(), key);
+impl PolicyContext<'_> {
+    /// Returns the values of a condition key without the prefix `kms:`. `name` must be in lower case.
+    pub(super) fn global_values(&self, name: &str) -> Values {
+        if let Some(tag_key) = name.strip_prefix("aws:requesttag/") {
+            return values_by_name(self.request_tags(), tag_key);
         }
-        match (name, self.action) {
-            ("aws:tagkeys", "UntagResource") => self.call.input.pointer("/TagKeys").and_then(texts),
-            ("aws:tagkeys", _) => Some(self.new_tags().map(|(key, _)| key.to_owned()).collect()),
-            _ => {
-                let (caller, now) = (self.call.caller, self.call.now);
-                GlobalFacts { caller, now, owner: &self.place.account, tags: self.tags }.get(name)
+
+        if name == "aws:tagkeys" {
+            if self.action == "UntagResource" {
+                return self.call.input.pointer("/TagKeys").and_then(json_values);
             }
+            return Some(self.request_tags().map(|(key, _)| key.to_owned()).collect());
         }
+
+        let global = GlobalFacts {
+            caller: self.call.caller,
+            now: self.call.now,
+            owner: &self.place.account,
+            tags: self.tags,
+        };
+        global.get(name)
     }
 
-    /// Returns the tags that the call adds to the key.
-    fn new_tags(&self) -> impl Iterator<Item = (&str, &str)> {
-        fn pair(tag: &Value) -> Option<(&str, &str)> {
-            Some((tag.get("TagKey")?.as_str()?, tag.get("TagValue")?.as_str()?))
-        }
-        let tags = self.call.input.pointer("/Tags").filter(|_| self.action == "TagResource");
-        tags.and_then(Value::as_array).into_iter().flatten().filter_map(pair)
+    /// Returns the key and the value of each tag that the request adds to the KMS key.
+    fn request_tags(&self) -> impl Iterator<Item = (&str, &str)> {
+        let tags = if self.action == "TagResource" { self.call.input["Tags"].as_array() } else { None };
+        tags.into_iter().flatten().filter_map(tag_pair)
     }
+}
+
+fn tag_pair(tag: &Value) -> Option<(&str, &str)> {
+    Some((tag["TagKey"].as_str()?, tag["TagValue"].as_str()?))
 }

@@ -1,4 +1,4 @@
-//! The condition keys of AWS KMS, and their values for a call (AWS KMS Developer Guide, "AWS KMS condition
+//! The condition keys of AWS KMS, and their values for a request (AWS KMS Developer Guide, "AWS KMS condition
 //! keys": <https://docs.aws.amazon.com/kms/latest/developerguide/conditions-kms.html>).
 
 mod global;
@@ -7,49 +7,50 @@ use std::collections::BTreeMap;
 
 use base64ct::{Base64, Encoding};
 use serde_json::{Map, Value};
-use strongroom_aws::Timestamp;
 use strongroom_aws::policy::{AccessRequest, Decision, Policy};
+use strongroom_aws::{DAY, Timestamp};
 
-use crate::access::Facts;
-use crate::access::identifiers::{Names, aliases_of, resolve};
+use super::RequestContext;
+use super::identifiers::{KeyIdForms, resolve};
 use crate::call::ApiCall;
-use crate::crypto::encryption::SYMMETRIC;
 use crate::crypto::recipient::measurement;
-use crate::records::{Core, KeyPlace};
+use crate::keys::specs::SYMMETRIC;
+use crate::records::{KeyCore, KeyPlace};
 use crate::state::State;
+use Source::{Computed, Constant, Member, MemberOr, ServicesOnly};
 
-/// What the conditions of a key's policy can be about: a call, and the key.
-pub(crate) struct Circumstances<'a> {
-    pub(crate) call: &'a ApiCall<'a>,
+/// Everything that the conditions of a key policy can test: the request, and the key that it accesses.
+pub(super) struct PolicyContext<'a> {
+    pub(super) call: &'a ApiCall<'a>,
     /// The permission that the call needs, such as `Encrypt`.
-    pub(crate) action: &'a str,
-    pub(crate) state: &'a State,
-    pub(crate) place: &'a KeyPlace,
-    pub(crate) core: &'a Core,
-    pub(crate) tags: &'a BTreeMap<String, String>,
-    pub(crate) facts: &'a Facts<'a>,
-    /// Returns since when nobody has used the key, as far as KMS knows.
-    pub(crate) idle_since: &'a dyn Fn() -> Timestamp,
+    pub(super) action: &'a str,
+    pub(super) state: &'a State,
+    pub(super) place: &'a KeyPlace,
+    pub(super) core: &'a KeyCore,
+    pub(super) tags: &'a BTreeMap<String, String>,
+    pub(super) request: &'a RequestContext<'a>,
+    /// Returns the time since which the key has been unused, as far as KMS knows.
+    pub(super) idle_since: &'a dyn Fn() -> Timestamp,
 }
 
-/// The values of a condition key, or `None` if the call has none.
+/// The values of a condition key, or `None` if the request doesn't have the key.
 type Values = Option<Vec<String>>;
 
-/// Where the values of a condition key come from.
+/// The source of a condition key's values.
 enum Source {
-    /// A member of the request, by its JSON Pointer (RFC 6901).
+    /// The member of the request at this JSON Pointer (RFC 6901).
     Member(&'static str),
-    /// The same, with the value for requests without the member.
+    /// The member of the request at this JSON Pointer, or a default value if the member is absent.
     MemberOr(&'static str, &'static str),
-    Always(&'static str),
-    /// The key, the caller, or several members.
-    Other(fn(&Circumstances<'_>) -> Values),
-    /// Only services of AWS make calls that have it.
-    Never,
+    /// The same value for every request.
+    Constant(&'static str),
+    /// A function of the KMS key, the caller, or several members of the request.
+    Computed(fn(&PolicyContext<'_>) -> Values),
+    /// No value: only requests from AWS services have the condition key, and no service calls this KMS.
+    ServicesOnly,
 }
 
-use Source::{Always, Member, MemberOr, Never, Other};
-
+/// In [`CONDITION_KEYS`], an empty list of actions stands for all actions.
 const ALL: &[&str] = &[];
 const CREATE_GRANT: &[&str] = &["CreateGrant"];
 const DATA_KEYS: &[&str] = &[
@@ -59,45 +60,45 @@ const DATA_KEYS: &[&str] = &[
     "GenerateDataKeyWithoutPlaintext",
 ];
 const IMPORT: &[&str] = &["ImportKeyMaterial"];
-const PAIRS: &[&str] = &["GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext"];
+const KEY_PAIRS: &[&str] = &["GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext"];
 const SIGNATURES: &[&str] = &["Sign", "Verify"];
 const WRAPPING: &[&str] = &["GetParametersForImport"];
 
-/// The condition keys without `kms:`, the permissions for which they have values, and where these come from.
-/// `CreateKey` isn't in the list, because no key's policy is asked about it.
-const KEYS: &[(&str, &[&str], Source)] = &[
+/// Each row has a condition key without its prefix `kms:`, the actions for which the key has a value, and the
+/// source of the value. No row names `CreateKey`, because no key policy is evaluated for that action.
+const CONDITION_KEYS: &[(&str, &[&str], Source)] = &[
     ("BypassPolicyLockoutSafetyCheck", &["PutKeyPolicy"], Member("/BypassPolicyLockoutSafetyCheck")),
-    ("CallerAccount", ALL, Other(|about| one(&about.call.caller.account))),
-    ("CustomerMasterKeySpec", ALL, Other(|about| one(about.core.spec))),
-    ("CustomerMasterKeyUsage", ALL, Other(|about| one(about.core.usage))),
-    ("DataKeyPairSpec", PAIRS, Member("/KeyPairSpec")),
+    ("CallerAccount", ALL, Computed(|context| single(&context.call.caller.account))),
+    ("CustomerMasterKeySpec", ALL, Computed(|context| single(context.core.spec))),
+    ("CustomerMasterKeyUsage", ALL, Computed(|context| single(context.core.usage))),
+    ("DataKeyPairSpec", KEY_PAIRS, Member("/KeyPairSpec")),
     ("EncapsulationAlgorithm", &["Decapsulate", "Encapsulate"], Member("/EncapsulationAlgorithm")),
     ("EncryptionAlgorithm", &["Decrypt", "Encrypt"], MemberOr("/EncryptionAlgorithm", SYMMETRIC)),
     ("EncryptionAlgorithm", &["ReEncryptFrom"], MemberOr("/SourceEncryptionAlgorithm", SYMMETRIC)),
     ("EncryptionAlgorithm", &["ReEncryptTo"], MemberOr("/DestinationEncryptionAlgorithm", SYMMETRIC)),
-    ("EncryptionAlgorithm", DATA_KEYS, Always(SYMMETRIC)),
-    ("EncryptionContextKeys", ALL, Other(context_keys)),
+    ("EncryptionAlgorithm", DATA_KEYS, Constant(SYMMETRIC)),
+    ("EncryptionContextKeys", ALL, Computed(encryption_context_keys)),
     ("ExpirationModel", IMPORT, Member("/ExpirationModel")),
     ("GrantConstraintSourceArn", CREATE_GRANT, Member("/Constraints/SourceArn")),
-    ("GrantConstraintType", CREATE_GRANT, Other(constraint_type)),
-    ("GrantIsForAWSResource", &["CreateGrant", "ListGrants", "RevokeGrant"], Always("false")),
+    ("GrantConstraintType", CREATE_GRANT, Computed(grant_constraint_type)),
+    ("GrantIsForAWSResource", &["CreateGrant", "ListGrants", "RevokeGrant"], Constant("false")),
     ("GrantOperations", CREATE_GRANT, Member("/Operations")),
     ("GranteePrincipal", CREATE_GRANT, Member("/GranteePrincipal")),
     ("GranteeServicePrincipal", CREATE_GRANT, Member("/GranteeServicePrincipal")),
     ("KeyAgreementAlgorithm", &["DeriveSharedSecret"], Member("/KeyAgreementAlgorithm")),
-    ("KeyOrigin", ALL, Other(|about| one(about.core.origin))),
-    ("KeySpec", ALL, Other(|about| one(about.core.spec))),
-    ("KeyUsage", ALL, Other(|about| one(about.core.usage))),
+    ("KeyOrigin", ALL, Computed(|context| single(context.core.origin))),
+    ("KeySpec", ALL, Computed(|context| single(context.core.spec))),
+    ("KeyUsage", ALL, Computed(|context| single(context.core.usage))),
     ("MacAlgorithm", &["GenerateMac", "VerifyMac"], Member("/MacAlgorithm")),
     ("MessageType", SIGNATURES, MemberOr("/MessageType", "RAW")),
-    ("MultiRegion", ALL, Other(|about| one(about.core.primary.is_some()))),
-    ("MultiRegionKeyType", ALL, Other(multi_region_key_type)),
+    ("MultiRegion", ALL, Computed(|context| single(context.core.primary.is_some()))),
+    ("MultiRegionKeyType", ALL, Computed(multi_region_key_type)),
     ("PolicyName", &["GetKeyPolicy", "PutKeyPolicy"], MemberOr("/PolicyName", "default")),
     ("PrimaryRegion", &["UpdatePrimaryRegion"], Member("/PrimaryRegion")),
-    ("ReEncryptOnSameKey", &["ReEncryptFrom", "ReEncryptTo"], Other(is_on_same_key)),
+    ("ReEncryptOnSameKey", &["ReEncryptFrom", "ReEncryptTo"], Computed(re_encrypt_on_same_key)),
     ("ReplicaRegion", &["ReplicateKey"], Member("/ReplicaRegion")),
-    ("RequestAlias", ALL, Other(|about| about.facts.alias.and_then(one))),
-    ("ResourceAliases", ALL, Other(aliases)),
+    ("RequestAlias", ALL, Computed(|context| context.request.alias.and_then(single))),
+    ("ResourceAliases", ALL, Computed(resource_aliases)),
     ("RetiringPrincipal", CREATE_GRANT, Member("/RetiringPrincipal")),
     ("RetiringServicePrincipal", CREATE_GRANT, Member("/RetiringServicePrincipal")),
     ("RotationPeriodInDays", &["EnableKeyRotation"], MemberOr("/RotationPeriodInDays", "365")),
@@ -107,56 +108,69 @@ const KEYS: &[(&str, &[&str], Source)] = &[
         MemberOr("/PendingWindowInDays", "30"),
     ),
     ("SigningAlgorithm", SIGNATURES, Member("/SigningAlgorithm")),
-    ("TrailingDaysWithoutKeyUsage", &["DisableKey", "ScheduleKeyDeletion"], Other(idle_days)),
+    ("TrailingDaysWithoutKeyUsage", &["DisableKey", "ScheduleKeyDeletion"], Computed(idle_days)),
     ("ValidTo", IMPORT, Member("/ValidTo")),
-    ("ViaService", ALL, Never),
+    ("ViaService", ALL, ServicesOnly),
     ("WrappingAlgorithm", WRAPPING, Member("/WrappingAlgorithm")),
     ("WrappingKeySpec", WRAPPING, Member("/WrappingKeySpec")),
 ];
 
-/// What follows `kms:` in the keys with a name of the caller's choice, and in those about enclaves.
-const CONTEXT: &str = "encryptioncontext:";
-const ATTESTATION: &str = "recipientattestation:";
+/// The prefix, after `kms:`, of the condition keys that test one pair of the encryption context.
+const ENCRYPTION_CONTEXT_PREFIX: &str = "encryptioncontext:";
+/// The prefix, after `kms:`, of the condition keys that test the recipient's attestation document.
+const ATTESTATION_PREFIX: &str = "recipientattestation:";
 
-/// The numbers of registers in the attestation documents of enclaves, and in those of NitroTPM.
+/// The name prefix and the number of the platform configuration registers (PCRs) in an attestation document,
+/// for Nitro Enclaves and for NitroTPM.
 const REGISTERS: [(&str, u8); 2] = [("pcr", 32), ("nitrotpmpcr", 24)];
 
-/// What a condition key can tell here.
+/// The types of grant constraint on the encryption context, and their JSON Pointers in `CreateGrant`.
+const GRANT_CONSTRAINTS: [(&str, &str); 2] = [
+    ("EncryptionContextEquals", "/Constraints/EncryptionContextEquals"),
+    ("EncryptionContextSubset", "/Constraints/EncryptionContextSubset"),
+];
+
+/// Whether requests to this KMS can have a condition key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Meaning {
-    /// Calls can have it.
-    Known,
-    /// Only services of AWS make calls that have it.
-    OfServices,
-    /// AWS KMS doesn't have it.
+pub(super) enum ConditionKeySupport {
+    /// Requests can have the key.
+    Supported,
+    /// Only requests from AWS services have the key.
+    ServicesOnly,
+    /// AWS KMS doesn't define the key.
     Unknown,
 }
 
-impl Meaning {
-    /// Returns the meaning of a condition key that begins with `kms:`.
-    pub(crate) fn of(name: &str) -> Self {
+impl ConditionKeySupport {
+    /// Classifies a condition key. Keys without the prefix `kms:` aren't checked, and count as supported.
+    pub(super) fn for_name(name: &str) -> Self {
         let name = name.to_ascii_lowercase();
-        let Some(name) = name.strip_prefix("kms:") else { return Self::Known };
-        if let Some(register) = name.strip_prefix(ATTESTATION) {
-            let is_known = register == "imagesha384"
-                || REGISTERS.iter().any(|(prefix, count)| {
-                    let number = register.strip_prefix(prefix).and_then(|digits| digits.parse::<u8>().ok());
-                    number.is_some_and(|number| number < *count)
-                });
-            return if is_known { Self::Known } else { Self::Unknown };
+        let Some(name) = name.strip_prefix("kms:") else { return Self::Supported };
+
+        if let Some(register) = name.strip_prefix(ATTESTATION_PREFIX) {
+            return if is_known_register(register) { Self::Supported } else { Self::Unknown };
         }
-        match KEYS.iter().find(|(key, ..)| key.eq_ignore_ascii_case(name)) {
-            Some((_, _, Never)) => Self::OfServices,
-            Some(_) => Self::Known,
-            None if name.starts_with(CONTEXT) => Self::Known,
+
+        match CONDITION_KEYS.iter().find(|(key, ..)| key.eq_ignore_ascii_case(name)) {
+            Some((_, _, ServicesOnly)) => Self::ServicesOnly,
+            Some(_) => Self::Supported,
+            None if name.starts_with(ENCRYPTION_CONTEXT_PREFIX) => Self::Supported,
             None => Self::Unknown,
         }
     }
 }
 
-impl Circumstances<'_> {
-    /// Asks a policy whether it allows the call.
-    pub(crate) fn ask(&self, policy: &Policy) -> Decision {
+fn is_known_register(name: &str) -> bool {
+    name == "imagesha384"
+        || REGISTERS.iter().any(|(prefix, count)| {
+            let index = name.strip_prefix(prefix).and_then(|digits| digits.parse::<u8>().ok());
+            index.is_some_and(|index| index < *count)
+        })
+}
+
+impl PolicyContext<'_> {
+    /// Returns the decision of `policy` on the request.
+    pub(super) fn evaluate(&self, policy: &Policy) -> Decision {
         policy.decide(&AccessRequest {
             caller: self.call.caller,
             action: &format!("kms:{}", self.action),
@@ -165,104 +179,112 @@ impl Circumstances<'_> {
         })
     }
 
-    /// Returns the values of a condition key, whose name is in lower case.
+    /// Returns the values of a condition key. `name` must be in lower case.
     fn values(&self, name: &str) -> Values {
-        let Some(name) = name.strip_prefix("kms:") else { return self.global(name) };
-        if let Some(key) = name.strip_prefix(CONTEXT) {
-            return named(self.context(), key);
+        let Some(name) = name.strip_prefix("kms:") else { return self.global_values(name) };
+
+        if let Some(context_key) = name.strip_prefix(ENCRYPTION_CONTEXT_PREFIX) {
+            return values_by_name(self.encryption_context(), context_key);
         }
-        if let Some(register) = name.strip_prefix(ATTESTATION) {
-            let document = self.call.input.pointer("/Recipient/AttestationDocument")?;
-            return one(measurement(&Base64::decode_vec(document.as_str()?).ok()?, register)?);
+        if let Some(register) = name.strip_prefix(ATTESTATION_PREFIX) {
+            let encoded = self.call.input.pointer("/Recipient/AttestationDocument")?.as_str()?;
+            let document = Base64::decode_vec(encoded).ok()?;
+            return single(measurement(&document, register)?);
         }
-        let has = |(key, actions, _): &&(&str, &[&str], Source)| {
+
+        let (_, _, source) = CONDITION_KEYS.iter().find(|(key, actions, _)| {
             key.eq_ignore_ascii_case(name) && (actions.is_empty() || actions.contains(&self.action))
-        };
-        let member = |pointer| self.call.input.pointer(pointer).and_then(texts);
-        match &KEYS.iter().find(has)?.2 {
-            Member(pointer) => member(pointer),
-            MemberOr(pointer, default) => member(pointer).or_else(|| one(default)),
-            Always(value) => one(value),
-            Other(read) => read(self),
-            Never => None,
+        })?;
+        match source {
+            Member(pointer) => self.member_values(pointer),
+            MemberOr(pointer, default) => self.member_values(pointer).or_else(|| single(default)),
+            Constant(value) => single(value),
+            Computed(compute) => compute(self),
+            ServicesOnly => None,
         }
     }
 
-    /// Returns the encryption context of the call. That of a new grant is in its constraints.
-    fn context(&self) -> Vec<(&str, &str)> {
-        if let Some(context) = self.facts.context {
-            return context.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
+    fn member_values(&self, pointer: &str) -> Values {
+        self.call.input.pointer(pointer).and_then(json_values)
+    }
+
+    /// Returns the pairs of the request's encryption context. For `CreateGrant`, these are the pairs in the
+    /// new grant's constraint.
+    fn encryption_context(&self) -> Vec<(&str, &str)> {
+        if let Some(pairs) = self.request.encryption_context {
+            return pairs.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
         }
-        if self.action != "CreateGrant" {
-            return Vec::new();
+
+        if self.action == "CreateGrant"
+            && let Some((_, pairs)) = self.grant_constraint()
+        {
+            return pairs.iter().filter_map(|(key, value)| Some((key.as_str(), value.as_str()?))).collect();
         }
-        let pairs = constraint(self).into_iter().flat_map(|(_, pairs)| pairs);
-        pairs.filter_map(|(key, value)| Some((key.as_str(), value.as_str()?))).collect()
+        Vec::new()
+    }
+
+    /// Returns the type and the pairs of a new grant's constraint on the encryption context. A constraint
+    /// without pairs counts as absent.
+    fn grant_constraint(&self) -> Option<(&'static str, &Map<String, Value>)> {
+        GRANT_CONSTRAINTS
+            .into_iter()
+            .filter_map(|(kind, pointer)| Some((kind, self.call.input.pointer(pointer)?.as_object()?)))
+            .find(|(_, pairs)| !pairs.is_empty())
     }
 }
 
-/// The constraints of a grant on the encryption context, and where they are in a request.
-const CONSTRAINTS: [(&str, &str); 2] = [
-    ("EncryptionContextEquals", "/Constraints/EncryptionContextEquals"),
-    ("EncryptionContextSubset", "/Constraints/EncryptionContextSubset"),
-];
-
-/// Returns the constraint of a new grant on the encryption context. An empty one is none.
-fn constraint<'a>(about: &Circumstances<'a>) -> Option<(&'static str, &'a Map<String, Value>)> {
-    let of = |(name, pointer)| Some((name, about.call.input.pointer(pointer)?.as_object()?));
-    CONSTRAINTS.into_iter().filter_map(of).find(|(_, pairs)| !pairs.is_empty())
+fn grant_constraint_type(context: &PolicyContext<'_>) -> Values {
+    let (kind, _) = context.grant_constraint()?;
+    single(kind)
 }
 
-fn constraint_type(about: &Circumstances<'_>) -> Values {
-    constraint(about).and_then(|(name, _)| one(name))
+fn encryption_context_keys(context: &PolicyContext<'_>) -> Values {
+    Some(context.encryption_context().into_iter().map(|(key, _)| key.to_owned()).collect())
 }
 
-fn context_keys(about: &Circumstances<'_>) -> Values {
-    Some(about.context().into_iter().map(|(key, _)| key.to_owned()).collect())
+fn multi_region_key_type(context: &PolicyContext<'_>) -> Values {
+    let primary_region = context.core.primary.as_ref()?;
+    single(if *primary_region == context.place.region { "PRIMARY" } else { "REPLICA" })
 }
 
-fn multi_region_key_type(about: &Circumstances<'_>) -> Values {
-    let primary = about.core.primary.as_ref()?;
-    one(if *primary == about.place.region { "PRIMARY" } else { "REPLICA" })
+/// Returns whether `ReEncrypt` decrypts and encrypts with the same key. The operation looks up its source key
+/// before its destination key, so the call's first key is the source.
+fn re_encrypt_on_same_key(context: &PolicyContext<'_>) -> Values {
+    let destination_id = context.call.input.pointer("/DestinationKeyId")?.as_str()?;
+    let destination = resolve(context.state, context.call.caller, destination_id, KeyIdForms::IdOrAlias).ok();
+    single(destination.is_some() && destination == context.call.first_key())
 }
 
-/// Returns whether `ReEncrypt` decrypts and encrypts with the same key. It finds the one that decrypts first.
-fn is_on_same_key(about: &Circumstances<'_>) -> Values {
-    let destination = about.call.input.pointer("/DestinationKeyId")?.as_str()?;
-    let destination = resolve(about.state, about.call.caller, destination, Names::KeysAndAliases).ok();
-    one(destination.is_some() && destination == about.call.first_key())
+fn resource_aliases(context: &PolicyContext<'_>) -> Values {
+    Some(context.state.aliases_of(context.place).map(|alias| alias.name.clone()).collect())
 }
 
-fn aliases(about: &Circumstances<'_>) -> Values {
-    Some(aliases_of(about.state, about.place).map(|place| place.name.clone()).collect())
+fn idle_days(context: &PolicyContext<'_>) -> Values {
+    let idle_millis = context.call.now.millis() - (context.idle_since)().millis();
+    single(idle_millis.max(0) / (DAY * 1000))
 }
 
-fn idle_days(about: &Circumstances<'_>) -> Values {
-    const DAY: i64 = 24 * 3600 * 1000;
-    one((about.call.now.millis() - (about.idle_since)().millis()).max(0) / DAY)
-}
-
-fn one(value: impl ToString) -> Values {
+fn single(value: impl ToString) -> Values {
     Some(vec![value.to_string()])
 }
 
-/// Returns the values of a member as texts. Times are in whole seconds, which dates and numbers can be
-/// compared with.
-fn texts(value: &Value) -> Values {
+/// Converts a member of a request to the values of a condition key. Numbers lose their fraction, so that a
+/// timestamp has whole seconds, which both date and numeric operators can compare.
+fn json_values(value: &Value) -> Values {
     match value {
-        Value::String(text) => one(text),
-        Value::Number(number) => one(number.to_string().split('.').next().unwrap_or_default()),
-        Value::Bool(is_set) => one(is_set),
-        Value::Array(items) => Some(items.iter().filter_map(texts).flatten().collect()),
+        Value::String(text) => single(text),
+        Value::Number(number) => single(number.to_string().split('.').next().unwrap_or_default()),
+        Value::Bool(is_set) => single(is_set),
+        Value::Array(items) => Some(items.iter().filter_map(json_values).flatten().collect()),
         Value::Null | Value::Object(_) => None,
     }
 }
 
-/// Returns the value of the pair with a name, whose case doesn't matter. Several names can differ only in
-/// case.
-fn named<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>, name: &str) -> Values {
-    let fits = |(key, _): &(&str, &str)| key.to_lowercase() == name.to_lowercase();
-    Some(pairs.into_iter().filter(fits).map(|(_, value)| value.to_owned()).collect())
+/// Returns the values of all pairs whose key equals `name`, ignoring case. Several pairs match if their keys
+/// differ only in case.
+fn values_by_name<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>, name: &str) -> Values {
+    let matching = pairs.into_iter().filter(|(key, _)| key.to_lowercase() == name.to_lowercase());
+    Some(matching.map(|(_, value)| value.to_owned()).collect())
 }
 
 #[cfg(test)]

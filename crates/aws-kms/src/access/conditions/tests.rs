@@ -53,43 +53,42 @@ const REFERENCE: &[&str] = &[
 
 #[test]
 fn the_condition_keys_are_those_of_the_service_reference() {
-    let mut known: Vec<_> = KEYS.iter().map(|(key, ..)| *key).collect();
+    let mut known: Vec<_> = CONDITION_KEYS.iter().map(|(key, ..)| *key).collect();
     known.dedup();
     assert_eq!(known, REFERENCE);
     for (name, meaning) in [
-        ("kms:keyspec", Meaning::Known),
-        ("kms:KeySpecs", Meaning::Unknown),
-        ("kms:ViaService", Meaning::OfServices),
-        ("kms:EncryptionContext:aws:s3:arn", Meaning::Known),
-        ("kms:EncryptionContext", Meaning::Unknown),
-        ("kms:RecipientAttestation:ImageSha384", Meaning::Known),
-        ("kms:RecipientAttestation:ImageSha256", Meaning::Unknown),
-        ("kms:RecipientAttestation:PCR31", Meaning::Known),
-        ("kms:RecipientAttestation:PCR32", Meaning::Unknown),
-        ("kms:RecipientAttestation:NitroTPMPCR23", Meaning::Known),
-        ("kms:RecipientAttestation:NitroTPMPCR24", Meaning::Unknown),
-        ("aws:SourceArn", Meaning::Known),
+        ("kms:keyspec", ConditionKeySupport::Supported),
+        ("kms:KeySpecs", ConditionKeySupport::Unknown),
+        ("kms:ViaService", ConditionKeySupport::ServicesOnly),
+        ("kms:EncryptionContext:aws:s3:arn", ConditionKeySupport::Supported),
+        ("kms:EncryptionContext", ConditionKeySupport::Unknown),
+        ("kms:RecipientAttestation:ImageSha384", ConditionKeySupport::Supported),
+        ("kms:RecipientAttestation:ImageSha256", ConditionKeySupport::Unknown),
+        ("kms:RecipientAttestation:PCR31", ConditionKeySupport::Supported),
+        ("kms:RecipientAttestation:PCR32", ConditionKeySupport::Unknown),
+        ("kms:RecipientAttestation:NitroTPMPCR23", ConditionKeySupport::Supported),
+        ("kms:RecipientAttestation:NitroTPMPCR24", ConditionKeySupport::Unknown),
+        ("aws:SourceArn", ConditionKeySupport::Supported),
     ] {
-        assert_eq!(Meaning::of(name), meaning, "{name}");
+        assert_eq!(ConditionKeySupport::for_name(name), meaning, "{name}");
     }
 }
 
 const ID: &str = "1234abcd-12ab-34cd-56ef-1234567890ab";
-const DAY: i64 = 24 * 3600;
 
 /// A call whose values tests ask for.
 struct Asked {
     action: &'static str,
     input: Value,
     caller: Caller,
-    core: Core,
-    context: Option<crate::access::Context>,
+    core: KeyCore,
+    context: Option<crate::access::EncryptionContext>,
 }
 
 impl Asked {
     fn new(action: &'static str, input: Value) -> Self {
         let caller = Caller::new("111111111111".parse().unwrap(), "us-east-1".parse().unwrap(), "");
-        let core = Core {
+        let core = KeyCore {
             id: ID.to_owned(),
             origin: KeyOrigin::External,
             ..crate::testing::core(KeySpec::Rsa2048, KeyUsage::SignVerify)
@@ -99,7 +98,7 @@ impl Asked {
 
     fn values(&self, name: &str) -> Vec<String> {
         let now = Timestamp::from_millis(1_795_318_859_000);
-        let place = KeyPlace::of(&self.caller, ID);
+        let place = KeyPlace::for_caller(&self.caller, ID);
         let mut state = State::default();
         for (name, target) in [("alias/a", ID), ("alias/b", "another")] {
             let of = AliasPlace {
@@ -110,15 +109,15 @@ impl Asked {
             state.aliases.insert(of, Alias { target: target.to_owned(), created: now, updated: now });
         }
         let call = ApiCall::new(&self.caller, "Operation", &self.input, now);
-        call.note_key(&place);
-        let about = Circumstances {
+        call.record_key(&place);
+        let about = PolicyContext {
             call: &call,
             action: self.action,
             state: &state,
             place: &place,
             core: &self.core,
             tags: &BTreeMap::from([("Team".to_owned(), "blue".to_owned())]),
-            facts: &Facts { context: self.context.as_ref(), alias: Some("alias/a") },
+            request: &RequestContext { encryption_context: self.context.as_ref(), alias: Some("alias/a") },
             idle_since: &|| now.plus_seconds(-3 * DAY + 1),
         };
         about.values(&name.to_ascii_lowercase()).unwrap_or_default()
@@ -128,6 +127,7 @@ impl Asked {
 /// Each row has a permission, the request, a condition key, and the values that AWS documents. `None` stands
 /// for an absent key.
 #[test]
+#[expect(clippy::too_many_lines, reason = "a flat table of cases")]
 fn requests_give_condition_keys_their_values() {
     let constraints =
         json!({"Constraints": {"EncryptionContextSubset": {"Shop": "north"}, "SourceArn": "arn:x"}});

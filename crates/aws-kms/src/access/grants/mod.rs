@@ -1,4 +1,6 @@
-//! Grants: permissions of one principal for one key.
+//! The operations on grants. A grant allows one principal to perform some operations with one key.
+//!
+//! [`rules`] validates new grants, and [`permission`] decides what an existing grant allows.
 
 mod permission;
 mod rules;
@@ -11,22 +13,25 @@ use serde_json::{Value, json};
 use strongroom_aws::policy::Decision;
 use strongroom_aws::{Exception, Region, shown};
 
-use crate::access::identifiers::{Names, resolve};
-use crate::access::{Facts, denied};
+use super::identifiers::{KeyIdForms, resolve};
+use super::{RequestContext, ResolvedKey, denied, missing_key};
 use crate::call::ApiCall;
 use crate::keys::key_state::StateRule;
 use crate::records::{Grant, GrantConstraints, KeyPlace};
 use crate::state::Entry;
-use crate::values::{Paging, random_hex, time};
+use crate::values::{Paging, epoch_seconds, random_hex};
 use crate::{Kms, errors};
 use permission::is_same_principal;
-pub(crate) use rules::OPERATIONS;
-use rules::{account_of, check, check_passed_on};
+pub(crate) use rules::GRANT_OPERATIONS;
+use rules::{check_delegation, check_request, principal_account};
 
-/// The greatest number of a key's grants.
+/// The maximum number of grants for one key.
 const MAX_GRANTS: usize = 50_000;
-/// What a grant token is authenticated as.
-const TOKEN: &[u8] = b"grant token";
+/// The number of hexadecimal digits in a grant ID.
+const GRANT_ID_LEN: usize = 64;
+const DEFAULT_PAGE_SIZE: usize = 50;
+/// The associated data with which grant tokens are sealed, so that no other sealed value passes as one.
+const TOKEN_AAD: &[u8] = b"grant token";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -64,14 +69,36 @@ pub(crate) struct ListRetirableInput {
     paging: Paging,
 }
 
+/// The input of `RetireGrant` and `RevokeGrant`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct EndGrantInput {
+pub(crate) struct DeleteGrantInput {
     grant_token: Option<String>,
     key_id: Option<String>,
     grant_id: Option<String>,
     #[serde(default)]
     dry_run: bool,
+}
+
+impl CreateGrantInput {
+    fn into_grant(mut self, call: &ApiCall<'_>, key: &KeyPlace) -> Grant {
+        self.operations.sort_unstable();
+        self.operations.dedup();
+
+        Grant {
+            id: random_hex(GRANT_ID_LEN),
+            key: key.clone(),
+            created: call.now,
+            name: self.name,
+            grantee: self.grantee_principal,
+            retiring: self.retiring_principal,
+            grantee_service: self.grantee_service_principal,
+            retiring_service: self.retiring_service_principal,
+            issuer: call.caller.account.clone(),
+            operations: self.operations,
+            constraints: self.constraints,
+        }
+    }
 }
 
 impl Kms {
@@ -80,98 +107,89 @@ impl Kms {
         call: &ApiCall<'_>,
         input: CreateGrantInput,
     ) -> Result<Value, Exception> {
-        let facts = Facts::default();
-        let found = self.find(call, &input.key_id, Names::Keys, call.operation, StateRule::Grant, &facts)?;
-        check(&input, &found.place().region, &found.core)?;
-        let mut operations = input.operations;
-        operations.sort_unstable();
-        operations.dedup();
-        let grant = Grant {
-            id: random_hex(64),
-            key: found.place().clone(),
-            created: call.now,
-            name: input.name,
-            grantee: input.grantee_principal,
-            retiring: input.retiring_principal,
-            grantee_service: input.grantee_service_principal,
-            retiring_service: input.retiring_service_principal,
-            issuer: call.caller.account.clone(),
-            operations,
-            constraints: input.constraints,
-        };
-        {
-            let state = self.records.read();
-            // Whom only grants allow it can pass on what those allow.
-            if self.ask_policy(call, &state, &found, call.operation, &facts) != Decision::Allowed {
-                let others = state.grants.get(found.place()).into_iter().flat_map(BTreeMap::values);
-                check_passed_on(call.caller, others, &grant)?;
-            }
+        let key = self.find_by_id(call, &input.key_id, StateRule::Grant)?;
+        check_request(&input, &key.place().region, &key.core)?;
+
+        let is_dry_run = input.dry_run;
+        let grant = input.into_grant(call, key.place());
+        self.check_may_grant(call, &key, &grant)?;
+
+        let id = self.commit_grant(&grant, is_dry_run)?;
+        Ok(json!({"GrantToken": self.seal_grant_token(key.place(), &id)?, "GrantId": id}))
+    }
+
+    /// Checks that the caller may hand out the permissions in `grant`. A caller whom the key's policy allows
+    /// `CreateGrant` may grant anything. A caller who is authorized only by a grant can't exceed that grant.
+    fn check_may_grant(&self, call: &ApiCall<'_>, key: &ResolvedKey, grant: &Grant) -> Result<(), Exception> {
+        let state = self.records.read();
+        let decision = self.evaluate_policy(call, &state, key, call.operation, &RequestContext::default());
+        if decision == Decision::Allowed {
+            return Ok(());
         }
-        let id = self.change(|state| {
-            let known = state.grants.get(found.place());
-            let is_repeated = |known: &Grant| grant.name.is_some() && is_same(known, &grant);
-            let same = known.into_iter().flatten().find(|(_, known)| is_repeated(known));
-            if same.is_none() && known.is_some_and(|known| known.len() >= MAX_GRANTS) {
+        check_delegation(call.caller, state.grants_of(key.place()), grant)
+    }
+
+    /// Stores a grant and returns its ID. If the request is a retry, returns the ID of the existing grant.
+    fn commit_grant(&self, grant: &Grant, is_dry_run: bool) -> Result<String, Exception> {
+        self.change(|state| {
+            let duplicate = state.grants_of(&grant.key).find(|existing| is_retry_of(grant, existing));
+            let is_full = state.grants.get(&grant.key).is_some_and(|grants| grants.len() >= MAX_GRANTS);
+            if duplicate.is_none() && is_full {
                 return Err(errors::limit_exceeded(format!(
                     "{} has {MAX_GRANTS} grants: retire one first.",
-                    found.arn()
+                    grant.key.arn()
                 )));
             }
-            if input.dry_run {
+            if is_dry_run {
                 return Err(errors::dry_run());
             }
-            Ok(match same {
-                Some((id, _)) => (Vec::new(), id.clone()),
+
+            Ok(match duplicate {
+                Some(existing) => (Vec::new(), existing.id.clone()),
                 None => (vec![Entry::Grant(grant.clone())], grant.id.clone()),
             })
-        })?;
-        Ok(json!({"GrantToken": self.grant_token(found.place(), &id)?, "GrantId": id}))
-    }
-
-    fn grant_token(&self, place: &KeyPlace, id: &str) -> Result<String, Exception> {
-        let content = serde_json::to_vec(&(place, id))
-            .map_err(|error| errors::internal(format!("A grant token can't be encoded: {error}.")))?;
-        Ok(Base64UrlUnpadded::encode_string(&self.sealer.seal(TOKEN, &content)))
-    }
-
-    /// Returns the key and the id of the grant of a token. The grant may have ended.
-    fn open_grant_token(&self, token: &str) -> Result<(KeyPlace, String), Exception> {
-        let sealed = Base64UrlUnpadded::decode_vec(token).ok();
-        let content = sealed.and_then(|sealed| self.sealer.open(TOKEN, &sealed).ok());
-        content.and_then(|content| serde_json::from_slice(&content).ok()).ok_or_else(|| {
-            errors::invalid_grant_token(
-                "The grant token isn't from this KMS: use the GrantToken that CreateGrant returned.",
-            )
         })
+    }
+
+    fn seal_grant_token(&self, key: &KeyPlace, grant_id: &str) -> Result<String, Exception> {
+        let content = serde_json::to_vec(&(key, grant_id))
+            .map_err(|error| errors::internal(format!("A grant token can't be encoded: {error}.")))?;
+        Ok(Base64UrlUnpadded::encode_string(&self.sealer.seal(TOKEN_AAD, &content)))
+    }
+
+    /// Returns the key and the grant ID in a token, or `None` if this KMS didn't issue the token. The grant
+    /// may have been retired or revoked in the meantime.
+    fn open_grant_token(&self, token: &str) -> Option<(KeyPlace, String)> {
+        let sealed = Base64UrlUnpadded::decode_vec(token).ok()?;
+        let content = self.sealer.open(TOKEN_AAD, &sealed).ok()?;
+        serde_json::from_slice(&content).ok()
     }
 
     pub(crate) fn list_grants(&self, call: &ApiCall<'_>, input: ListGrantsInput) -> Result<Value, Exception> {
-        let rule = StateRule::Any;
-        let found = self.find(call, &input.key_id, Names::Keys, "ListGrants", rule, &Facts::default())?;
-        let (grantee, service) = (input.grantee_principal.as_deref(), &input.grantee_service_principal);
-        if service.is_some() {
+        let key = self.find_by_id(call, &input.key_id, StateRule::Any)?;
+        let grantee = input.grantee_principal.as_deref();
+        if input.grantee_service_principal.is_some() {
             return Err(match grantee {
                 Some(_) => errors::validation("Give GranteePrincipal or GranteeServicePrincipal, not both."),
-                None => for_services("GranteeServicePrincipal", "GranteePrincipal"),
+                None => services_only_filter("GranteeServicePrincipal", "GranteePrincipal"),
             });
         }
+
         let state = self.records.read();
-        let grants = state.grants.get(found.place());
         if let Some(id) = &input.grant_id
-            && !grants.is_some_and(|grants| grants.contains_key(id))
+            && state.grant(key.place(), id).is_none()
         {
-            return Err(unknown_grant(id));
+            return Err(grant_not_found(id));
         }
-        let fits = |grant: &Grant| {
-            input.grant_id.as_ref().is_none_or(|id| grant.id == *id)
-                && grantee.is_none_or(|name| is_named(grant.grantee.as_deref(), name, &found.place().region))
-        };
-        let list = format!("grants {} {:?}", found.arn(), (&input.grant_id, grantee));
-        input.paging.answer(&list, "Grants", 50, |after| {
-            let after = after.unwrap_or_default().to_owned();
-            let grants = grants.into_iter().flatten().filter(move |(id, _)| **id > after);
-            grants.filter(|(_, grant)| fits(grant)).map(|(id, grant)| (id.clone(), entry(grant)))
-        })
+
+        let region = &key.place().region;
+        let matching = state
+            .grants_of(key.place())
+            .filter(|grant| input.grant_id.as_ref().is_none_or(|id| grant.id == *id))
+            .filter(|grant| grantee.is_none_or(|name| is_principal(grant.grantee.as_deref(), name, region)));
+
+        let list_id = format!("grants {} {:?}", key.arn(), (&input.grant_id, grantee));
+        input.paging.respond(&list_id, "Grants", DEFAULT_PAGE_SIZE, |after| page_items(matching, after))
     }
 
     pub(crate) fn list_retirable_grants(
@@ -179,123 +197,162 @@ impl Kms {
         call: &ApiCall<'_>,
         input: ListRetirableInput,
     ) -> Result<Value, Exception> {
-        let name = match (&input.retiring_principal, &input.retiring_service_principal) {
-            (Some(name), None) => name,
-            (None, Some(_)) => return Err(for_services("RetiringServicePrincipal", "RetiringPrincipal")),
+        let principal = match (&input.retiring_principal, &input.retiring_service_principal) {
+            (Some(principal), None) => principal,
+            (None, Some(_)) => {
+                return Err(services_only_filter("RetiringServicePrincipal", "RetiringPrincipal"));
+            }
             _ => {
                 return Err(errors::validation("Give either RetiringPrincipal or RetiringServicePrincipal."));
             }
         };
-        let (account, region) = (&call.caller.account, &call.caller.region);
-        if account_of(name, region)? != *account {
+
+        let account = &call.caller.account;
+        let region = &call.caller.region;
+        if principal_account(principal, region)? != *account {
             return Err(errors::access_denied(format!(
-                "User: {} is not authorized to perform: kms:ListRetirableGrants on resource: {name} because it isn't in the account \
-                 {account}",
+                "User: {} is not authorized to perform: kms:ListRetirableGrants on resource: {principal} \
+                 because it isn't in the account {account}",
                 call.caller.arn()
             )));
         }
+
         let state = self.records.read();
-        // Also of keys that belong to other accounts.
-        let fits =
-            |grant: &Grant| grant.key.region == *region && is_named(grant.retiring.as_deref(), name, region);
-        let list = format!("retirable {region} {name}");
-        input.paging.answer(&list, "Grants", 50, |after| {
-            // Grants of several keys, in the order of their ids.
-            let grants = state.grants.values().flatten().filter(|(_, grant)| fits(grant));
-            let all: BTreeMap<_, _> = grants.map(|(id, grant)| (id.clone(), entry(grant))).collect();
-            let after = after.unwrap_or_default().to_owned();
-            all.into_iter().filter(move |(id, _)| *id > after)
+        let list_id = format!("retirable {region} {principal}");
+        input.paging.respond(&list_id, "Grants", DEFAULT_PAGE_SIZE, |after| {
+            // The list spans all keys in the region, also those of other accounts, and is sorted by grant ID.
+            let grants_by_id: BTreeMap<_, _> = state
+                .grants
+                .values()
+                .flatten()
+                .filter(|(_, grant)| grant.key.region == *region)
+                .filter(|(_, grant)| is_principal(grant.retiring.as_deref(), principal, region))
+                .collect();
+            page_items(grants_by_id.into_values().map(|grant| &**grant), after)
         })
     }
 
-    pub(crate) fn revoke_grant(&self, call: &ApiCall<'_>, input: EndGrantInput) -> Result<Value, Exception> {
-        let rule = StateRule::Any;
-        let (key, id) = (input.key_id.unwrap_or_default(), input.grant_id.unwrap_or_default());
-        let found = self.find(call, &key, Names::Keys, "RevokeGrant", rule, &Facts::default())?;
-        self.end_grant(found.place(), &id, input.dry_run)
+    pub(crate) fn revoke_grant(
+        &self,
+        call: &ApiCall<'_>,
+        input: DeleteGrantInput,
+    ) -> Result<Value, Exception> {
+        // The model requires both members for `RevokeGrant`.
+        let key_id = input.key_id.unwrap_or_default();
+        let grant_id = input.grant_id.unwrap_or_default();
+
+        let key = self.find_by_id(call, &key_id, StateRule::Any)?;
+        self.delete_grant(key.place(), &grant_id, input.dry_run)
     }
 
-    pub(crate) fn retire_grant(&self, call: &ApiCall<'_>, input: EndGrantInput) -> Result<Value, Exception> {
-        let (place, id) = match (input.grant_token, input.key_id, input.grant_id) {
-            (Some(token), None, None) => self.open_grant_token(&token)?,
-            (None, Some(key), Some(id)) => {
-                (resolve(&self.records.read(), call.caller, &key, Names::Keys)?, id)
+    pub(crate) fn retire_grant(
+        &self,
+        call: &ApiCall<'_>,
+        input: DeleteGrantInput,
+    ) -> Result<Value, Exception> {
+        let (place, grant_id) = match (input.grant_token, input.key_id, input.grant_id) {
+            (Some(token), None, None) => self.open_grant_token(&token).ok_or_else(foreign_grant_token)?,
+            (None, Some(key_id), Some(grant_id)) => {
+                let place = resolve(&self.records.read(), call.caller, &key_id, KeyIdForms::IdOnly)?;
+                (place, grant_id)
             }
             _ => return Err(errors::validation("Give either GrantToken, or KeyId and GrantId.")),
         };
-        call.note("grantId", id.as_str());
-        {
-            let state = self.records.read();
-            if !state.keys.contains_key(&place) {
-                return Err(match place.account == call.caller.account {
-                    true => errors::not_found(format!("Key '{}' does not exist", place.arn())),
-                    false => denied(call.caller, "RetireGrant", &place),
-                });
-            }
-            call.note_key(&place);
-            let grant = state.grants.get(&place).and_then(|grants| grants.get(&id));
-            if !grant.ok_or_else(|| unknown_grant(&id))?.can_be_retired_by(call.caller) {
-                return Err(denied(call.caller, "RetireGrant", &place));
-            }
-        }
-        self.end_grant(&place, &id, input.dry_run)
+        call.add_event_data("grantId", grant_id.as_str());
+
+        self.check_may_retire(call, &place, &grant_id)?;
+        self.delete_grant(&place, &grant_id, input.dry_run)
     }
 
-    fn end_grant(&self, place: &KeyPlace, id: &str, is_dry: bool) -> Result<Value, Exception> {
+    fn check_may_retire(&self, call: &ApiCall<'_>, key: &KeyPlace, grant_id: &str) -> Result<(), Exception> {
+        let state = self.records.read();
+        if !state.keys.contains_key(key) {
+            return Err(missing_key(call.caller, "RetireGrant", key));
+        }
+        call.record_key(key);
+
+        let grant = state.grant(key, grant_id).ok_or_else(|| grant_not_found(grant_id))?;
+        if !grant.can_be_retired_by(call.caller) {
+            return Err(denied(call.caller, "RetireGrant", key));
+        }
+        Ok(())
+    }
+
+    fn delete_grant(&self, key: &KeyPlace, grant_id: &str, is_dry_run: bool) -> Result<Value, Exception> {
         self.change(|state| {
-            if !state.grants.get(place).is_some_and(|grants| grants.contains_key(id)) {
-                return Err(unknown_grant(id));
+            if state.grant(key, grant_id).is_none() {
+                return Err(grant_not_found(grant_id));
             }
-            if is_dry {
+            if is_dry_run {
                 return Err(errors::dry_run());
             }
-            Ok((vec![Entry::NoGrant(place.clone(), id.to_owned())], json!({})))
+
+            Ok((vec![Entry::DeleteGrant(key.clone(), grant_id.to_owned())], json!({})))
         })
     }
 }
 
-/// Returns whether a grant in a region names this principal.
-fn is_named(principal: Option<&str>, name: &str, region: &Region) -> bool {
+/// Returns whether a grant's grantee or retiring principal is set, and is the principal `name`.
+fn is_principal(principal: Option<&str>, name: &str, region: &Region) -> bool {
     principal.is_some_and(|principal| is_same_principal(principal, name, region))
 }
 
-/// Returns the error for a filter that only services of AWS can use.
-fn for_services(filter: &str, other: &str) -> Exception {
-    errors::access_denied(format!("Only AWS services can list grants by {filter}: use {other}."))
+/// Returns whether `new` has a name, and differs from `existing` only in its ID and creation time. The name
+/// is what makes `CreateGrant` idempotent.
+fn is_retry_of(new: &Grant, existing: &Grant) -> bool {
+    new.name.is_some() && Grant { id: new.id.clone(), created: new.created, ..existing.clone() } == *new
 }
 
-fn unknown_grant(id: &str) -> Exception {
-    errors::not_found(format!("Grant ID {} not found: ListGrants returns the grants of a key.", shown(id)))
+/// Returns the list entries for the grants whose IDs follow `after`. `grants` must be sorted by ID.
+fn page_items<'a, I: Iterator<Item = &'a Grant>>(
+    grants: I,
+    after: Option<&str>,
+) -> impl Iterator<Item = (String, Value)> + use<'a, I> {
+    let after = after.unwrap_or_default().to_owned();
+    grants.filter(move |grant| grant.id > after).map(|grant| (grant.id.clone(), list_entry(grant)))
 }
 
-fn entry(grant: &Grant) -> Value {
+/// Returns the `GrantListEntry` for a grant.
+fn list_entry(grant: &Grant) -> Value {
     let mut entry = json!({
         "KeyId": grant.key.arn(),
         "GrantId": grant.id,
         "Name": grant.name.as_deref().unwrap_or_default(),
-        "CreationDate": time(grant.created),
+        "CreationDate": epoch_seconds(grant.created),
         "IssuingAccount": format!("arn:{}:iam::{}:root", grant.key.region.partition(), grant.issuer),
         "Operations": grant.operations,
     });
-    for (name, value) in [
+
+    for (member, principal) in [
         ("GranteePrincipal", &grant.grantee),
         ("RetiringPrincipal", &grant.retiring),
         ("GranteeServicePrincipal", &grant.grantee_service),
         ("RetiringServicePrincipal", &grant.retiring_service),
     ] {
-        if let Some(value) = value {
-            entry[name] = value.as_str().into();
+        if let Some(principal) = principal {
+            entry[member] = principal.as_str().into();
         }
     }
+
     if grant.constraints != GrantConstraints::default() {
         entry["Constraints"] = json!(grant.constraints);
     }
     entry
 }
 
-/// Returns whether two grants differ only in their ids and times.
-fn is_same(one: &Grant, other: &Grant) -> bool {
-    Grant { id: other.id.clone(), created: other.created, ..one.clone() } == *other
+/// Returns the exception for a list filter that only AWS services may use.
+fn services_only_filter(filter: &str, alternative: &str) -> Exception {
+    errors::access_denied(format!("Only AWS services can list grants by {filter}: use {alternative}."))
+}
+
+fn foreign_grant_token() -> Exception {
+    errors::invalid_grant_token(
+        "The grant token isn't from this KMS: use the GrantToken that CreateGrant returned.",
+    )
+}
+
+fn grant_not_found(id: &str) -> Exception {
+    errors::not_found(format!("Grant ID {} not found: ListGrants returns the grants of a key.", shown(id)))
 }
 
 #[cfg(test)]

@@ -1,76 +1,83 @@
-//! What a grant allows, and who may retire it.
+//! Decides which requests an existing grant allows, and who may retire the grant.
 
 use strongroom_aws::policy::Principal;
-use strongroom_aws::{Caller, Region};
+use strongroom_aws::{AccountId, Caller, Region};
 
-use crate::access::Context;
+use crate::access::EncryptionContext;
 use crate::records::{Grant, GrantConstraints};
 
 impl Grant {
-    /// Returns whether the grant allows a caller an action.
-    pub(crate) fn allows(&self, caller: &Caller, action: &str, context: Option<&Context>) -> bool {
+    /// Returns whether the grant allows `caller` to perform `action` with this encryption context.
+    pub(crate) fn allows(&self, caller: &Caller, action: &str, context: Option<&EncryptionContext>) -> bool {
         self.operations.iter().any(|operation| operation == action)
-            && includes(self.grantee.as_deref(), caller)
-            && self.constraints.hold(action, context)
+            && includes_caller(self.grantee.as_deref(), caller)
+            && self.constraints.allow(action, context)
     }
 
-    /// Returns whether a caller may retire the grant. The key's policy has no say in it (AWS KMS Developer
-    /// Guide, "Retiring and revoking grants"), and the daemon assumes that the accounts' own policies allow
-    /// it.
+    /// Returns whether `caller` may retire the grant.
+    ///
+    /// The key's policy doesn't apply to `RetireGrant` (AWS KMS Developer Guide, "Retiring and revoking
+    /// grants"). The IAM policies of the issuer's and the key's accounts are assumed to allow it.
     pub(super) fn can_be_retired_by(&self, caller: &Caller) -> bool {
-        includes(self.retiring.as_deref(), caller)
+        includes_caller(self.retiring.as_deref(), caller)
             || self.allows(caller, "RetireGrant", None)
-            || [&self.issuer, &self.key.account].contains(&&caller.account)
+            || caller.account == self.issuer
+            || caller.account == self.key.account
     }
 }
 
 impl GrantConstraints {
-    /// Returns whether the constraints let a caller do something that the grant allows.
-    fn hold(&self, action: &str, context: Option<&Context>) -> bool {
+    /// Returns whether a request for one of the grant's operations satisfies the constraints.
+    fn allow(&self, action: &str, context: Option<&EncryptionContext>) -> bool {
         match action {
             "RetireGrant" => true,
-            // It's for calls that an AWS service makes on behalf of a resource. No service calls this KMS.
+            // Only an AWS service that acts for a resource can satisfy `SourceArn`, and no service calls this
+            // KMS.
             _ if self.source_arn.is_some() => false,
-            // They have no encryption context.
+            // `CreateGrant` and `DescribeKey` have no encryption context that a constraint could test.
             "CreateGrant" | "DescribeKey" => true,
-            _ => self.fit(context),
+            _ => self.allow_context(context.unwrap_or(&EncryptionContext::new())),
         }
     }
 
-    fn fit(&self, context: Option<&Context>) -> bool {
-        let empty = Context::new();
-        let context = context.unwrap_or(&empty);
-        let (equals, subset) = (&self.encryption_context_equals, &self.encryption_context_subset);
-        equals.as_ref().is_none_or(|equals| equals == context)
-            && subset.as_ref().is_none_or(|subset| has_all(context, subset))
+    fn allow_context(&self, context: &EncryptionContext) -> bool {
+        self.encryption_context_equals.as_ref().is_none_or(|equals| equals == context)
+            && self.encryption_context_subset.as_ref().is_none_or(|subset| contains_all(context, subset))
     }
 
-    /// Returns whether everything that these constraints allow is also allowed by others.
-    pub(super) fn are_as_strict_as(&self, others: &Self) -> bool {
-        let own = self.encryption_context_equals.as_ref().or(self.encryption_context_subset.as_ref());
-        match (&others.encryption_context_equals, &others.encryption_context_subset) {
-            (Some(equals), _) => self.encryption_context_equals.as_ref() == Some(equals),
-            (None, Some(subset)) => own.is_some_and(|own| has_all(own, subset)),
-            (None, None) => true,
+    /// Returns whether `parent` allows every encryption context that these constraints allow.
+    pub(super) fn are_as_strict_as(&self, parent: &Self) -> bool {
+        if let Some(equals) = &parent.encryption_context_equals {
+            return self.encryption_context_equals.as_ref() == Some(equals);
         }
+        let Some(subset) = &parent.encryption_context_subset else { return true };
+
+        let required = self.encryption_context_equals.as_ref().or(self.encryption_context_subset.as_ref());
+        required.is_some_and(|required| contains_all(required, subset))
     }
 }
 
-fn has_all(context: &Context, pairs: &Context) -> bool {
+fn contains_all(context: &EncryptionContext, pairs: &EncryptionContext) -> bool {
     pairs.iter().all(|(key, value)| context.get(key) == Some(value))
 }
 
-fn includes(principal: Option<&str>, caller: &Caller) -> bool {
+/// Returns whether a grant's grantee or retiring principal is set, and covers the caller.
+fn includes_caller(principal: Option<&str>, caller: &Caller) -> bool {
     let principal = principal.and_then(|name| Principal::read(name, &caller.region));
     principal.is_some_and(|principal| principal.includes(caller, true))
 }
 
-/// Returns whether two names are those of the same principal in a region. The number of an account stands for
-/// its root.
-pub(super) fn is_same_principal(one: &str, other: &str, region: &Region) -> bool {
-    let account = |name: &str| match Principal::read(name, region) {
-        Some(Principal::Account(account)) => Some(account),
+/// Returns whether two names denote the same principal. An account ID and the ARN of that account's root are
+/// the same principal.
+pub(super) fn is_same_principal(left: &str, right: &str, region: &Region) -> bool {
+    left == right
+        || as_account(left, region).is_some_and(|account| as_account(right, region) == Some(account))
+}
+
+/// Returns the account if `name` denotes a whole account, and not one of its users or roles.
+fn as_account(name: &str, region: &Region) -> Option<AccountId> {
+    match Principal::read(name, region)? {
+        Principal::Account(account) => Some(account),
         _ => None,
-    };
-    one == other || account(one).is_some_and(|one| account(other) == Some(one))
+    }
 }

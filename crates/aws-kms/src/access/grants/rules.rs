@@ -1,6 +1,4 @@
-//! What a new grant may say.
-
-use std::sync::Arc;
+//! Validates the principals, constraints and operations of a new grant.
 
 use strongroom_aws::policy::Principal;
 use strongroom_aws::{AccountId, Caller, Exception, Region, shown};
@@ -8,10 +6,10 @@ use strongroom_aws::{AccountId, Caller, Exception, Region, shown};
 use super::CreateGrantInput;
 use crate::errors;
 use crate::keys::specs::{KeySpec, KeyUsage};
-use crate::records::{Core, Grant, GrantConstraints};
+use crate::records::{Grant, GrantConstraints, KeyCore};
 
 /// The operations that a grant can allow.
-pub(crate) const OPERATIONS: &[&str] = &[
+pub(crate) const GRANT_OPERATIONS: &[&str] = &[
     "Decrypt",
     "Encrypt",
     "GenerateDataKey",
@@ -33,13 +31,17 @@ pub(crate) const OPERATIONS: &[&str] = &[
     "Decapsulate",
 ];
 
-/// The greatest number of pairs in a constraint.
-const MAX_PAIRS: usize = 8;
-/// The greatest length of a value in a constraint, in characters.
-const MAX_VALUE: usize = 384;
+/// The maximum number of encryption context pairs in a constraint.
+const MAX_CONSTRAINT_PAIRS: usize = 8;
+/// The maximum length of a value in a constraint, in characters.
+const MAX_CONSTRAINT_VALUE_LEN: usize = 384;
 
-/// Checks what a request for a grant says about a key in a region.
-pub(super) fn check(input: &CreateGrantInput, region: &Region, core: &Core) -> Result<(), Exception> {
+/// Validates a `CreateGrant` request for a key in `region`.
+pub(super) fn check_request(
+    input: &CreateGrantInput,
+    region: &Region,
+    core: &KeyCore,
+) -> Result<(), Exception> {
     check_principals(input, region)?;
     check_constraints(&input.constraints, core)?;
     check_operations(&input.operations, core)
@@ -50,120 +52,127 @@ fn check_principals(input: &CreateGrantInput, region: &Region) -> Result<(), Exc
     if input.grantee_principal.is_some() == is_for_service {
         return Err(errors::validation("Give either GranteePrincipal or GranteeServicePrincipal."));
     }
-    let has_retirer = match (&input.retiring_principal, &input.retiring_service_principal) {
-        (Some(_), Some(_)) => {
-            return Err(errors::validation(
-                "Give either RetiringPrincipal or RetiringServicePrincipal, not both.",
-            ));
-        }
-        (one, other) => one.is_some() || other.is_some(),
-    };
-    if is_for_service && (input.constraints.source_arn.is_none() || !has_retirer) {
+    if input.retiring_principal.is_some() && input.retiring_service_principal.is_some() {
         return Err(errors::validation(
-            "A grant with GranteeServicePrincipal needs the constraint SourceArn, and RetiringPrincipal or RetiringServicePrincipal.",
+            "Give either RetiringPrincipal or RetiringServicePrincipal, not both.",
         ));
     }
-    let principals = [&input.grantee_principal, &input.retiring_principal];
-    let mut names = principals.into_iter().flatten().filter(|name| !is_service(name));
-    names.try_for_each(|name| account_of(name, region).map(drop))
+
+    let has_retiring_principal =
+        input.retiring_principal.is_some() || input.retiring_service_principal.is_some();
+    if is_for_service && (input.constraints.source_arn.is_none() || !has_retiring_principal) {
+        return Err(errors::validation(
+            "A grant with GranteeServicePrincipal needs the constraint SourceArn, and RetiringPrincipal or \
+             RetiringServicePrincipal.",
+        ));
+    }
+
+    for name in [&input.grantee_principal, &input.retiring_principal].into_iter().flatten() {
+        if !is_service_name(name) {
+            principal_account(name, region)?;
+        }
+    }
+    Ok(())
 }
 
-/// Returns whether a text is the name of a service, such as `dynamodb.us-west-2.amazonaws.com`.
-fn is_service(name: &str) -> bool {
+/// Returns whether `name` is the name of an AWS service, such as `dynamodb.us-west-2.amazonaws.com`.
+fn is_service_name(name: &str) -> bool {
     name.ends_with(".amazonaws.com") && !name.contains([':', '/'])
 }
 
-/// Returns the account of a principal that a request names: an account, a user or a role in the partition of
-/// a region.
-pub(super) fn account_of(name: &str, region: &Region) -> Result<AccountId, Exception> {
+/// Returns the account of a principal. Fails unless `name` is an account, a user or a role in the partition
+/// of `region`.
+pub(super) fn principal_account(name: &str, region: &Region) -> Result<AccountId, Exception> {
     let principal = Principal::read(name, region);
     if let Some(violation) = principal.as_ref().and_then(|principal| principal.violation(region)) {
         return Err(errors::invalid_arn(format!("{violation}.")));
     }
+
     principal.as_ref().and_then(Principal::account).cloned().ok_or_else(|| {
         errors::invalid_arn(format!("{} isn't the ARN of an account, a user or a role.", shown(name)))
     })
 }
 
-fn check_constraints(constraints: &GrantConstraints, core: &Core) -> Result<(), Exception> {
+fn check_constraints(constraints: &GrantConstraints, core: &KeyCore) -> Result<(), Exception> {
     let pairs = match (&constraints.encryption_context_equals, &constraints.encryption_context_subset) {
         (None, None) => return Ok(()),
+        (Some(pairs), None) | (None, Some(pairs)) => pairs,
         (Some(_), Some(_)) => {
             return Err(errors::validation(
                 "More than one constraint supplied: give EncryptionContextEquals or EncryptionContextSubset.",
             ));
         }
-        (Some(pairs), None) | (None, Some(pairs)) => pairs,
     };
+
     if core.spec != KeySpec::SymmetricDefault {
         return Err(errors::validation(
             "Constraints on the encryption context are for symmetric encryption keys only.",
         ));
     }
-    if pairs.len() > MAX_PAIRS {
-        return Err(errors::validation(format!("A constraint has at most {MAX_PAIRS} pairs.")));
+
+    if pairs.len() > MAX_CONSTRAINT_PAIRS {
+        return Err(errors::validation(format!("A constraint has at most {MAX_CONSTRAINT_PAIRS} pairs.")));
     }
-    if pairs.values().any(|value| value.chars().count() > MAX_VALUE) {
+    if pairs.values().any(|value| value.chars().count() > MAX_CONSTRAINT_VALUE_LEN) {
         return Err(errors::validation(format!(
-            "A value in a constraint has at most {MAX_VALUE} characters."
+            "A value in a constraint has at most {MAX_CONSTRAINT_VALUE_LEN} characters."
         )));
     }
     Ok(())
 }
 
-fn check_operations(operations: &[String], core: &Core) -> Result<(), Exception> {
+fn check_operations(operations: &[String], core: &KeyCore) -> Result<(), Exception> {
     if operations.iter().all(|operation| operation == "CreateGrant") {
         return Err(errors::validation(
             "Grants must not contain only the CreateGrant operation. Add what its grants may allow.",
         ));
     }
-    match operations.iter().find(|operation| !supports(core, operation)) {
-        None => Ok(()),
-        Some(operation) => Err(Exception::new(
-            400,
-            "ValidationError",
-            format!(
-                "Keys with key spec {} and key usage {} don't support the operation {operation}.",
-                core.spec, core.usage
-            ),
-        )),
+
+    if let Some(operation) = operations.iter().find(|operation| !key_supports(core, operation)) {
+        let message = format!(
+            "Keys with key spec {} and key usage {} don't support the operation {operation}.",
+            core.spec, core.usage
+        );
+        return Err(Exception::new(400, "ValidationError", message));
     }
+    Ok(())
 }
 
-/// Returns whether a key supports an operation of [`OPERATIONS`].
-fn supports(core: &Core, operation: &str) -> bool {
-    let usage = match operation {
-        "CreateGrant" | "DescribeKey" | "RetireGrant" => return true,
-        "GetPublicKey" => return core.spec.is_asymmetric(),
+/// Returns whether a key supports `operation`, which must be one of [`GRANT_OPERATIONS`].
+fn key_supports(core: &KeyCore, operation: &str) -> bool {
+    match operation {
+        "CreateGrant" | "DescribeKey" | "RetireGrant" => true,
+        "GetPublicKey" => core.spec.is_asymmetric(),
         "GenerateDataKey"
         | "GenerateDataKeyPair"
         | "GenerateDataKeyPairWithoutPlaintext"
-        | "GenerateDataKeyWithoutPlaintext" => return core.spec == KeySpec::SymmetricDefault,
-        "Sign" | "Verify" => KeyUsage::SignVerify,
-        "GenerateMac" | "VerifyMac" => KeyUsage::GenerateVerifyMac,
-        "DeriveSharedSecret" => KeyUsage::KeyAgreement,
-        "Encapsulate" | "Decapsulate" => KeyUsage::EncapsulateDecapsulate,
-        _ => KeyUsage::EncryptDecrypt,
-    };
-    core.usage == usage
+        | "GenerateDataKeyWithoutPlaintext" => core.spec == KeySpec::SymmetricDefault,
+        "Sign" | "Verify" => core.usage == KeyUsage::SignVerify,
+        "GenerateMac" | "VerifyMac" => core.usage == KeyUsage::GenerateVerifyMac,
+        "DeriveSharedSecret" => core.usage == KeyUsage::KeyAgreement,
+        "Encapsulate" | "Decapsulate" => core.usage == KeyUsage::EncapsulateDecapsulate,
+        _ => core.usage == KeyUsage::EncryptDecrypt,
+    }
 }
 
-/// Checks that one of the caller's other grants for the key allows the caller to create a grant, and allows
-/// as much itself.
-pub(super) fn check_passed_on<'a>(
+/// Checks that the key has a parent grant for `new`: a grant that allows the caller `CreateGrant`, and that
+/// itself allows everything that `new` allows.
+pub(super) fn check_delegation<'a>(
     caller: &Caller,
-    mut others: impl Iterator<Item = &'a Arc<Grant>>,
-    grant: &Grant,
+    mut existing: impl Iterator<Item = &'a Grant>,
+    new: &Grant,
 ) -> Result<(), Exception> {
-    let covers = |parent: &Arc<Grant>| {
+    let has_parent = existing.any(|parent| {
         parent.allows(caller, "CreateGrant", None)
-            && grant.operations.iter().all(|name| parent.operations.contains(name))
-            && grant.constraints.are_as_strict_as(&parent.constraints)
-    };
-    if others.any(covers) {
+            && new.operations.iter().all(|operation| parent.operations.contains(operation))
+            && new.constraints.are_as_strict_as(&parent.constraints)
+    });
+    if has_parent {
         return Ok(());
     }
+
     Err(errors::access_denied(
-        "The grant that authorizes this call allows less: use only its operations, and constraints as strict as its own.",
+        "The grant that authorizes this call allows less: use only its operations, and constraints as strict \
+         as its own.",
     ))
 }

@@ -152,7 +152,7 @@ fn mistakes_have_their_line_and_no_material() {
         ("*id", "&list [*list]", "line 10: a value can't contain itself"),
         ("*id", "*id\n---\nKeys:", "line 12: a second document"),
         ("MATERIAL", &"- ".repeat(100), "line 7: this is nested"),
-        ("MATERIAL", &"0".repeat(MAX_FILE), "line 1: the file has"),
+        ("MATERIAL", &"0".repeat(MAX_FILE_LEN), "line 1: the file has"),
         (FILE, "", "line 1: Keys is missing"),
     ] {
         let message = parse(&FILE.replace(right, wrong)).err().expect(expected).to_string();

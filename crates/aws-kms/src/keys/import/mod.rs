@@ -1,43 +1,43 @@
-//! Imported key material.
+//! The operations that import key material, and delete it again.
 //!
-//! `GetParametersForImport` generates a key pair in KMS's cluster. The caller encrypts the key material for
-//! it, and the cluster decrypts it: KMS never has it outside of the cluster.
+//! `GetParametersForImport` generates a wrapping key pair in KMS's own cluster. The caller encrypts the key
+//! material with the public key, and `ImportKeyMaterial` has the cluster unwrap it. The plaintext therefore
+//! never exists in KMS outside the cluster.
 
 mod rules;
-mod unwrapping;
-
-use std::sync::Arc;
+pub(super) mod unwrapping;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::hsm::KeyName;
-use strongroom_aws::{Exception, Timestamp};
-use strongroom_model::{Blob, ReturnCode};
+use strongroom_aws::{DAY, Exception, Timestamp};
+use strongroom_model::{Blob, Error, ReturnCode};
 
-use crate::access::Found;
+use super::key_state::StateRule;
+use super::material::name_in_own_cluster;
+use super::specs::{KeyOrigin, KeySpec};
+use crate::access::ResolvedKey;
 use crate::call::ApiCall;
-use crate::keys::key_state::StateRule;
-use crate::keys::lifecycle::core_of;
-use crate::keys::specs::KeyOrigin;
-use crate::records::{Core, KeyPlace, Material, WrappingKey};
-use crate::state::Entry;
-use crate::values::{Bytes, base64, random_hex, time};
+use crate::clusters::own_cluster_exception;
+use crate::records::{KeyCore, WrappingKey};
+use crate::state::{Entry, State};
+use crate::values::{Bytes, base64, epoch_seconds, random_hex};
 use crate::{Kms, errors};
-use rules::{check_members, check_wrapping, has_material, validity, with_import};
-pub(crate) use unwrapping::{fingerprint, store, template};
-use unwrapping::{generate_wrapping, material_name, unwrap, wrapping_name};
+use rules::{check_version_members, check_wrapping, expiration, has_material, with_import};
+use unwrapping::{generate_wrapping_key, unwrap_material, wrapping_key_name};
 
 /// How long an import token is valid, in seconds.
-const TOKEN_SECONDS: i64 = 24 * 3600;
-/// The greatest number of valid tokens for one key, because each has a key pair in the cluster. A new one
-/// ends the oldest.
+const TOKEN_LIFETIME: i64 = DAY;
+/// The maximum number of valid import tokens for one key, which bounds the wrapping key pairs in the cluster.
+/// A further token invalidates the oldest.
 const MAX_TOKENS: usize = 100;
-/// What an import token is authenticated as.
-const TOKEN: &[u8] = b"import token";
+/// The associated data with which import tokens are sealed, so that no other sealed value passes as one.
+const TOKEN_AAD: &[u8] = b"import token";
+/// The number of hexadecimal digits in the ID of a wrapping key.
+const WRAPPING_KEY_ID_LEN: usize = 32;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct ParametersInput {
+pub(crate) struct ImportParametersInput {
     key_id: String,
     wrapping_algorithm: String,
     wrapping_key_spec: String,
@@ -67,46 +67,46 @@ impl Kms {
     pub(crate) fn get_parameters_for_import(
         &self,
         call: &ApiCall<'_>,
-        input: ParametersInput,
+        input: ImportParametersInput,
     ) -> Result<Value, Exception> {
-        let found = self.importing(call, &input.key_id, StateRule::ImportParameters)?;
-        let spec = check_wrapping(found.core.spec, &input.wrapping_algorithm, &input.wrapping_key_spec)?;
+        let key = self.find_importable(call, &input.key_id, StateRule::ImportParameters)?;
+        let spec = check_wrapping(key.core.spec, &input.wrapping_algorithm, &input.wrapping_key_spec)?;
+
         let wrapping = WrappingKey {
-            id: random_hex(32),
-            key: found.place().clone(),
+            id: random_hex(WRAPPING_KEY_ID_LEN),
+            key: key.place().clone(),
             algorithm: input.wrapping_algorithm,
-            valid_to: call.now.plus_seconds(TOKEN_SECONDS),
+            valid_to: call.now.plus_seconds(TOKEN_LIFETIME),
         };
         let hsm = self.own_hsm()?;
-        let public = generate_wrapping(&hsm, &wrapping, spec).map_err(|error| self.own_failed(error))?;
-        let ended = self.change(|state| {
-            let mut own: Vec<_> =
-                state.wrapping_keys.values().filter(|known| known.key == wrapping.key).collect();
-            own.sort_by_key(|known| known.valid_to);
-            let ended: Vec<_> = own
-                .iter()
-                .take((own.len() + 1).saturating_sub(MAX_TOKENS))
-                .map(|key| (*key).clone())
-                .collect();
-            let mut entries: Vec<_> = ended.iter().map(|key| Entry::NoWrappingKey(key.id.clone())).collect();
+        let public_key = generate_wrapping_key(&hsm, &wrapping, spec).map_err(own_cluster_exception)?;
+
+        let evicted = self.change(|state| {
+            let evicted = wrapping_keys_to_evict(state, &wrapping);
+            let mut entries: Vec<_> =
+                evicted.iter().map(|old| Entry::DeleteWrappingKey(old.id.clone())).collect();
             entries.push(Entry::WrappingKey(wrapping.clone()));
-            Ok((entries, ended))
+            Ok((entries, evicted))
         })?;
-        self.delete_wrapping(&ended);
+        self.destroy_wrapping_keys(&evicted);
+
         Ok(json!({
-            "KeyId": found.arn(),
-            "ImportToken": base64(&self.sealer.seal(TOKEN, wrapping.id.as_bytes())),
-            "PublicKey": base64(&public),
-            "ParametersValidTo": time(wrapping.valid_to),
+            "KeyId": key.arn(),
+            "ImportToken": base64(&self.sealer.seal(TOKEN_AAD, wrapping.id.as_bytes())),
+            "PublicKey": base64(&public_key),
+            "ParametersValidTo": epoch_seconds(wrapping.valid_to),
         }))
     }
 
-    /// Deletes wrapping keys in the cluster, whose records are deleted already. What fails stays there, and
-    /// does no harm.
-    pub(crate) fn delete_wrapping(&self, keys: &[WrappingKey]) {
+    /// Deletes wrapping key pairs from the cluster, after their records have been deleted. A pair that can't
+    /// be deleted is harmless, because no import token leads to it any more.
+    pub(crate) fn destroy_wrapping_keys(&self, keys: &[WrappingKey]) {
         for key in keys {
-            if let Err(error) = self.own_hsm().map(|hsm| hsm.delete(&wrapping_name(key))) {
-                tracing::warn!("a key pair for imports can't be deleted: {error}");
+            match self.own_hsm() {
+                Ok(hsm) => {
+                    let _ = hsm.delete(&wrapping_key_name(key));
+                }
+                Err(error) => tracing::warn!("a key pair for imports can't be deleted: {error}"),
             }
         }
     }
@@ -116,41 +116,35 @@ impl Kms {
         call: &ApiCall<'_>,
         input: ImportInput,
     ) -> Result<Value, Exception> {
-        let found = self.importing(call, &input.key_id, StateRule::Import)?;
-        check_members(found.core.spec, &input)?;
-        let valid_to = validity(&input, call.now)?;
-        let wrapping = self.wrapping_of(&input.import_token.0, &found, call.now)?;
+        let key = self.find_importable(call, &input.key_id, StateRule::Import)?;
+        check_version_members(key.core.spec, &input)?;
+        let valid_to = expiration(&input, call.now)?;
+        let wrapping = self.open_import_token(&input.import_token.0, &key, call.now)?;
+
         let hsm = self.own_hsm()?;
-        let _imports = self.imports.lock();
-        let id = unwrap(&hsm, &wrapping, &found.core, &input.encrypted_key_material.0).map_err(|error| match error.code {
-            ReturnCode::WRAPPED_KEY_INVALID
-            | ReturnCode::WRAPPED_KEY_LEN_RANGE
-            | ReturnCode::ENCRYPTED_DATA_INVALID
-            | ReturnCode::ENCRYPTED_DATA_LEN_RANGE => errors::invalid_ciphertext(format!(
-                "EncryptedKeyMaterial can't be decrypted: encrypt it by {} with the PublicKey of the same GetParametersForImport.",
-                wrapping.algorithm
-            )),
-            ReturnCode::KEY_SIZE_RANGE | ReturnCode::ATTRIBUTE_VALUE_INVALID | ReturnCode::TEMPLATE_INCONSISTENT => {
-                errors::incorrect_key_material(format!(
-                    "The key material doesn't fit the key spec {}: {}",
-                    found.core.spec, error.message
-                ))
-            }
-            _ => self.own_failed(error),
-        })?;
-        let result = self.change(|state| {
-            let core = core_of(state, &found.core.id)?;
-            let core = with_import(core, &found.arn(), &id, valid_to, &input, call.now)?;
+        let _import_guard = self.import_lock.lock();
+        let material_id = unwrap_material(&hsm, &wrapping, &key.core, &input.encrypted_key_material.0)
+            .map_err(|error| unwrap_exception(error, &wrapping, key.core.spec))?;
+
+        let committed = self.change(|state| {
+            let core = state.clone_core(&key.core.id)?;
+            let core = with_import(core, &key.arn(), &material_id, valid_to, &input, call.now)?;
             Ok((vec![Entry::Core(core)], ()))
         });
-        if let Err(error) = result {
-            let is_kept = |core: &Arc<Core>| has_material(core, &id, self.clock.confirmed());
-            if !self.records.read().cores.get(&found.core.id).is_some_and(is_kept) {
-                let _ = hsm.delete(&material_name(&found.core, id));
+        if let Err(error) = committed {
+            // Remove the rejected material from the cluster, unless an earlier import has the same material.
+            if !self.is_material_in_use(&key.core.id, &material_id) {
+                let _ = hsm.delete(&name_in_own_cluster(&key.core, material_id));
             }
             return Err(error);
         }
-        Ok(json!({"KeyId": found.arn(), "KeyMaterialId": id}))
+
+        Ok(json!({"KeyId": key.arn(), "KeyMaterialId": material_id}))
+    }
+
+    fn is_material_in_use(&self, key_id: &str, material_id: &str) -> bool {
+        let state = self.records.read();
+        state.cores.get(key_id).is_some_and(|core| has_material(core, material_id, self.clock.confirmed()))
     }
 
     pub(crate) fn delete_imported_key_material(
@@ -158,78 +152,119 @@ impl Kms {
         call: &ApiCall<'_>,
         input: DeleteImportInput,
     ) -> Result<Value, Exception> {
-        let found = self.importing(call, &input.key_id, StateRule::ImportDeletion)?;
-        let wanted =
-            input.key_material_id.or_else(|| found.core.current().map(|material| material.id.clone()));
-        let Some(wanted) = wanted else { return Ok(json!({"KeyId": found.arn()})) };
-        self.forget_import(&found.core, &wanted, None)?;
-        Ok(json!({"KeyId": found.arn(), "KeyMaterialId": wanted}))
+        let key = self.find_importable(call, &input.key_id, StateRule::ImportDeletion)?;
+
+        let material_id =
+            input.key_material_id.or_else(|| key.core.current_material().map(|material| material.id.clone()));
+        let Some(material_id) = material_id else { return Ok(json!({"KeyId": key.arn()})) };
+
+        self.delete_imported_material(&key.core, &material_id, None)?;
+        Ok(json!({"KeyId": key.arn(), "KeyMaterialId": material_id}))
     }
 
-    /// Deletes imported key material, or returns false if it's valid at a time. Its record stays, because
-    /// only the same material can replace it.
-    pub(crate) fn forget_import(
+    /// Deletes imported key material from the cluster. Returns `false`, and deletes nothing, if the material
+    /// is still valid at `unless_valid_at`.
+    ///
+    /// The key keeps the record of material that has been current, because only the same material may be
+    /// imported in its place.
+    pub(crate) fn delete_imported_material(
         &self,
-        core: &Core,
-        id: &str,
+        core: &KeyCore,
+        material_id: &str,
         unless_valid_at: Option<Timestamp>,
     ) -> Result<bool, Exception> {
-        let _imports = self.imports.lock();
+        let _import_guard = self.import_lock.lock();
+
         let is_deleted = self.change(|state| {
-            let mut core = core_of(state, &core.id)?;
-            let material = core.materials.iter_mut().find(|material| material.id == id);
-            let Some(material) = material else {
-                return Err(errors::not_found(format!("The key has no key material {id}.")));
+            let mut core = state.clone_core(&core.id)?;
+            let Some(material) = core.materials.iter_mut().find(|material| material.id == material_id) else {
+                return Err(errors::not_found(format!("The key has no key material {material_id}.")));
             };
-            if unless_valid_at.is_some_and(|time| material.is_there(time)) {
+            if unless_valid_at.is_some_and(|time| material.is_present(time)) {
                 return Ok((Vec::new(), false));
             }
-            match &mut material.import {
-                Some(import) if material.since.is_some() => import.is_there = false,
-                // What never encrypted anything isn't missed.
-                _ => core.materials.retain(|material| material.id != id),
+
+            if !material.is_pending()
+                && let Some(import) = &mut material.import
+            {
+                import.is_there = false;
+            } else {
+                // Pending material has never encrypted anything, so the key needs no record of it.
+                core.materials.retain(|material| material.id != material_id);
             }
             Ok((vec![Entry::Core(core)], true))
         })?;
+
         if is_deleted {
-            let name = material_name(core, id.to_owned());
-            self.own_hsm()?.delete(&name).map_err(|error| self.own_failed(error))?;
+            let name = name_in_own_cluster(core, material_id.to_owned());
+            self.own_hsm()?.delete(&name).map_err(own_cluster_exception)?;
         }
         Ok(is_deleted)
     }
 
-    fn importing(&self, call: &ApiCall<'_>, key: &str, rule: StateRule) -> Result<Found, Exception> {
-        let found = self.managed(call, key, rule)?;
-        found.check_origin(KeyOrigin::External)?;
-        Ok(found)
+    /// Finds a key whose origin is `EXTERNAL`.
+    fn find_importable(
+        &self,
+        call: &ApiCall<'_>,
+        key_id: &str,
+        rule: StateRule,
+    ) -> Result<ResolvedKey, Exception> {
+        let key = self.find_by_id(call, key_id, rule)?;
+        key.check_origin(KeyOrigin::External)?;
+        Ok(key)
     }
 
-    fn wrapping_of(&self, token: &Blob, found: &Found, now: Timestamp) -> Result<WrappingKey, Exception> {
-        let invalid = || {
-            errors::invalid_import_token("The import token is for another key, or it isn't from this KMS.")
-        };
-        let id = self.sealer.open(TOKEN, token).map_err(|_| invalid())?;
+    /// Returns the wrapping key of an import token, if the token was issued for `key` and is still valid.
+    fn open_import_token(
+        &self,
+        token: &Blob,
+        key: &ResolvedKey,
+        now: Timestamp,
+    ) -> Result<WrappingKey, Exception> {
+        let wrapping_id = self.sealer.open(TOKEN_AAD, token).map_err(|_| invalid_token())?;
+
         let state = self.records.read();
-        let known = state.wrapping_keys.get(&*String::from_utf8_lossy(&id));
-        match known {
-            Some(known) if known.key != *found.place() => Err(invalid()),
-            Some(known) if now < known.valid_to => Ok(known.clone()),
+        match state.wrapping_keys.get(&*String::from_utf8_lossy(&wrapping_id)) {
+            Some(wrapping) if wrapping.key != *key.place() => Err(invalid_token()),
+            Some(wrapping) if now < wrapping.valid_to => Ok(wrapping.clone()),
             _ => Err(errors::expired_import_token(
-                "The import token has expired, or too many newer ones have replaced it: call GetParametersForImport again.",
+                "The import token has expired, or too many newer ones have replaced it: call \
+                 GetParametersForImport again.",
             )),
         }
     }
 }
 
-/// Returns the places where key material of a key is.
-pub(crate) fn names(place: &KeyPlace, core: &Core) -> impl Iterator<Item = KeyName> {
-    core.materials.iter().map(move |material| name_at(place, core, material))
+/// Returns the oldest wrapping keys of the same KMS key that must go so that `new` fits into [`MAX_TOKENS`].
+fn wrapping_keys_to_evict(state: &State, new: &WrappingKey) -> Vec<WrappingKey> {
+    let mut existing: Vec<_> = state.wrapping_keys.values().filter(|old| old.key == new.key).collect();
+    existing.sort_by_key(|old| old.valid_to);
+
+    let excess = (existing.len() + 1).saturating_sub(MAX_TOKENS);
+    existing.into_iter().take(excess).cloned().collect()
 }
 
-/// Returns the name of key material in its cluster.
-pub(crate) fn name_at(place: &KeyPlace, core: &Core, material: &Material) -> KeyName {
-    let name = material_name(core, material.id.clone());
-    // The customer sees the keys of a custom key store, which are in one region.
-    let is_customers = core.store.is_some() && core.external_id.is_none();
-    if is_customers { KeyName { label: place.arn(), ..name } } else { name }
+/// Converts the cluster's error from unwrapping key material to an API exception.
+fn unwrap_exception(error: Error, wrapping: &WrappingKey, spec: KeySpec) -> Exception {
+    match error.code {
+        ReturnCode::WRAPPED_KEY_INVALID
+        | ReturnCode::WRAPPED_KEY_LEN_RANGE
+        | ReturnCode::ENCRYPTED_DATA_INVALID
+        | ReturnCode::ENCRYPTED_DATA_LEN_RANGE => errors::invalid_ciphertext(format!(
+            "EncryptedKeyMaterial can't be decrypted: encrypt it by {} with the PublicKey of the same \
+             GetParametersForImport.",
+            wrapping.algorithm
+        )),
+        ReturnCode::KEY_SIZE_RANGE
+        | ReturnCode::ATTRIBUTE_VALUE_INVALID
+        | ReturnCode::TEMPLATE_INCONSISTENT => errors::incorrect_key_material(format!(
+            "The key material doesn't fit the key spec {spec}: {}",
+            error.message
+        )),
+        _ => own_cluster_exception(error),
+    }
+}
+
+fn invalid_token() -> Exception {
+    errors::invalid_import_token("The import token is for another key, or it isn't from this KMS.")
 }

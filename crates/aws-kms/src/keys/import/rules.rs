@@ -1,148 +1,196 @@
-//! Which key material can be imported into a key, and how (AWS KMS API Reference, "GetParametersForImport"
-//! and "ImportKeyMaterial":
+//! The rules for which key material can be imported into a key, and how it must be wrapped (AWS KMS API
+//! Reference, "GetParametersForImport" and "ImportKeyMaterial":
 //! <https://docs.aws.amazon.com/kms/latest/APIReference/API_ImportKeyMaterial.html>).
 
-use strongroom_aws::{Exception, Timestamp};
+use strongroom_aws::{DAY, Exception, Timestamp};
 
 use super::ImportInput;
 use crate::errors;
 use crate::keys::specs::{Family, KeySpec};
-use crate::records::{Core, Import, Material};
-use crate::values::read_time;
+use crate::records::{Import, KeyCore, Material};
+use crate::values::from_epoch_seconds;
 
-/// The longest time before key material expires, in seconds.
-const MAX_VALIDITY: i64 = 365 * 24 * 3600;
+/// The maximum time between an import and the expiry of its key material, in seconds.
+const MAX_VALIDITY: i64 = 365 * DAY;
 
-/// Checks how key material for a key will be encrypted. Returns the spec of the key pair for that.
-pub(super) fn check_wrapping(key: KeySpec, algorithm: &str, wrapping: &str) -> Result<KeySpec, Exception> {
-    let (Ok(wrapping), false) = (wrapping.parse::<KeySpec>(), algorithm == "SM2PKE") else {
-        return Err(errors::unsupported(
-            "SM2 isn't supported: use a WrappingKeySpec and a WrappingAlgorithm of RSA.",
-        ));
+impl ImportInput {
+    fn is_new_material(&self) -> bool {
+        self.import_type.as_deref() == Some("NEW_KEY_MATERIAL")
+    }
+}
+
+/// Checks that a wrapping algorithm and a wrapping key spec can carry material of `key_spec`. Returns the
+/// parsed wrapping key spec.
+pub(super) fn check_wrapping(
+    key_spec: KeySpec,
+    algorithm: &str,
+    wrapping_spec: &str,
+) -> Result<KeySpec, Exception> {
+    // SM2 is the only wrapping key spec in the model that isn't a `KeySpec`.
+    let wrapping_spec = match wrapping_spec.parse::<KeySpec>() {
+        Ok(spec) if algorithm != "SM2PKE" => spec,
+        _ => {
+            return Err(errors::unsupported(
+                "SM2 isn't supported: use a WrappingKeySpec and a WrappingAlgorithm of RSA.",
+            ));
+        }
     };
+
+    // Without the intermediate AES key of `RSA_AES_KEY_WRAP`, the material must fit into one RSA block.
     let is_direct = !algorithm.starts_with("RSA_AES_");
-    let violation = match key.family() {
+    let violation = match key_spec.family() {
         Family::Rsa if is_direct => {
             "An RSA key is too long for this WrappingAlgorithm: use RSA_AES_KEY_WRAP_SHA_256."
         }
         _ if algorithm == "RSAES_PKCS1_V1_5" => {
             "WrappingAlgorithm RSAES_PKCS1_V1_5 isn't supported any more: use RSAES_OAEP_SHA_256."
         }
-        Family::Ec if is_direct && key == KeySpec::P521 && wrapping == KeySpec::Rsa2048 => {
+        Family::Ec if is_direct && key_spec == KeySpec::P521 && wrapping_spec == KeySpec::Rsa2048 => {
             "A key on P-521 is too long for this WrappingKeySpec: use RSA_4096."
         }
         Family::Aes | Family::Hmac if !is_direct => {
             "This WrappingAlgorithm is for private keys only: use RSAES_OAEP_SHA_256."
         }
-        _ => return Ok(wrapping),
+        _ => return Ok(wrapping_spec),
     };
     Err(errors::unsupported(violation))
 }
 
-/// Checks the members that are only for symmetric keys, which can have several versions of key material.
-pub(super) fn check_members(key: KeySpec, input: &ImportInput) -> Result<(), Exception> {
-    let given = [
-        ("ImportType", input.import_type.is_some()),
-        ("KeyMaterialDescription", input.key_material_description.is_some()),
-        ("KeyMaterialId", input.key_material_id.is_some()),
+/// Checks the request's members about versions of key material. Only symmetric encryption keys have versions.
+pub(super) fn check_version_members(key_spec: KeySpec, input: &ImportInput) -> Result<(), Exception> {
+    let members = [
+        ("ImportType", &input.import_type),
+        ("KeyMaterialDescription", &input.key_material_description),
+        ("KeyMaterialId", &input.key_material_id),
     ];
-    let given = given.iter().find(|(_, is_given)| *is_given);
-    if let Some((name, _)) = given.filter(|_| key != KeySpec::SymmetricDefault) {
+    if key_spec != KeySpec::SymmetricDefault
+        && let Some((name, _)) = members.iter().find(|(_, value)| value.is_some())
+    {
         return Err(errors::unsupported(format!(
-            "{name} is only for keys with key spec SYMMETRIC_DEFAULT, and this one has {key}: leave it out."
+            "{name} is only for keys with key spec SYMMETRIC_DEFAULT, and this one has {key_spec}: leave it \
+             out."
         )));
     }
-    if is_new(input) && input.key_material_id.is_some() {
+
+    if input.is_new_material() && input.key_material_id.is_some() {
         return Err(errors::validation(
-            "KeyMaterialId is for key material that the key had before: leave it out, or ImportType NEW_KEY_MATERIAL.",
+            "KeyMaterialId is for key material that the key had before: leave it out, or ImportType \
+             NEW_KEY_MATERIAL.",
         ));
     }
     Ok(())
 }
 
-/// Returns when key material expires, if it does.
-pub(super) fn validity(input: &ImportInput, now: Timestamp) -> Result<Option<Timestamp>, Exception> {
-    match (input.expiration_model.as_deref(), input.valid_to.map(read_time)) {
-        (Some("KEY_MATERIAL_DOES_NOT_EXPIRE"), None) => Ok(None),
-        (Some("KEY_MATERIAL_DOES_NOT_EXPIRE"), Some(_)) => {
-            Err(errors::validation("ValidTo is only for key material that expires: leave it out."))
+/// Returns when the imported key material expires, or `None` if it never does.
+pub(super) fn expiration(input: &ImportInput, now: Timestamp) -> Result<Option<Timestamp>, Exception> {
+    if input.expiration_model.as_deref() == Some("KEY_MATERIAL_DOES_NOT_EXPIRE") {
+        if input.valid_to.is_some() {
+            return Err(errors::validation("ValidTo is only for key material that expires: leave it out."));
         }
-        (_, None) => Err(errors::validation(
-            "A validTo date must be set if the ExpirationModel is KEY_MATERIAL_EXPIRES",
-        )),
-        (_, Some(end)) if end <= now || end > now.plus_seconds(MAX_VALIDITY) => {
-            Err(errors::validation("ValidTo must be in the future, and at most 365 days from now."))
-        }
-        (_, Some(end)) => Ok(Some(end)),
+        return Ok(None);
     }
+
+    let Some(valid_to) = input.valid_to.map(from_epoch_seconds) else {
+        return Err(errors::validation(
+            "A validTo date must be set if the ExpirationModel is KEY_MATERIAL_EXPIRES",
+        ));
+    };
+    if valid_to <= now || valid_to > now.plus_seconds(MAX_VALIDITY) {
+        return Err(errors::validation("ValidTo must be in the future, and at most 365 days from now."));
+    }
+    Ok(Some(valid_to))
 }
 
-/// Adds imported material to a key, or imports the same material again. `id` is that of the material.
+/// Returns `core` after an import of the material `material_id`, which is either new to the key or a reimport
+/// of material that the key had before.
 pub(super) fn with_import(
-    mut core: Core,
+    mut core: KeyCore,
     arn: &str,
-    id: &str,
+    material_id: &str,
     valid_to: Option<Timestamp>,
     input: &ImportInput,
     now: Timestamp,
-) -> Result<Core, Exception> {
-    let has_others = !core.materials.is_empty();
-    let known = core.materials.iter_mut().find(|material| material.id == id);
-    if input.key_material_id.as_deref().is_some_and(|wanted| wanted != id || known.is_none()) {
+) -> Result<KeyCore, Exception> {
+    let existing = core.materials.iter_mut().find(|material| material.id == material_id);
+    if let Some(expected_id) = &input.key_material_id
+        && (expected_id != material_id || existing.is_none())
+    {
         return Err(errors::incorrect_key_material(
             "KeyMaterialId isn't the id of this key material, or the key never had it.",
         ));
     }
-    let description = input.key_material_description.clone();
-    if let Some(known) = known {
-        if is_new(input) {
-            return Err(errors::incorrect_key_material(
-                "The key already has this key material: import other material.",
-            ));
-        }
-        let earlier = known.import.take().map(|import| import.description);
-        let description = description.or(earlier).unwrap_or_default();
-        known.import = Some(Import { is_there: true, valid_to, description });
+
+    if let Some(existing) = existing {
+        reimport(existing, valid_to, input)?;
         return Ok(core);
     }
-    if !has_others && input.import_type.is_some() && !is_new(input) {
-        return Err(errors::incorrect_key_material(
-            "The key never had key material: leave out ImportType EXISTING_KEY_MATERIAL.",
-        ));
-    }
-    if let Some(current) = core.current()
-        && !is_new(input)
-    {
-        return Err(errors::incorrect_key_material(format!(
-            "Imported key material does not have the expected identifier ({}). The key had other key \
-             material, and only the same can be imported again.",
-            current.id
-        )));
-    }
-    if let Some(pending) = core.pending() {
-        return Err(errors::invalid_state(format!(
-            "New key material (id: {id}) cannot be imported into KMS key {arn}, because another key material \
-             (id: {}) is pending rotation. Call RotateKeyOnDemand first.",
-            pending.id
-        )));
-    }
+
+    check_new_material(&core, arn, material_id, input)?;
+    let description = input.key_material_description.clone().unwrap_or_default();
     core.materials.push(Material {
-        id: id.to_owned(),
-        // The first encrypts at once, and others after a rotation.
-        since: (!has_others).then_some(now),
+        id: material_id.to_owned(),
+        // A key's first material is current at once. Later material is pending until a rotation.
+        since: if core.materials.is_empty() { Some(now) } else { None },
         rotated_by: None,
-        import: Some(Import { is_there: true, valid_to, description: description.unwrap_or_default() }),
+        import: Some(Import { is_there: true, valid_to, description }),
     });
     Ok(core)
 }
 
-/// Returns whether a key has key material at a time. A refused import deletes what it brought, but not that.
-pub(super) fn has_material(core: &Core, id: &str, now: Timestamp) -> bool {
-    core.materials.iter().any(|material| material.id == id && material.is_there(now))
+/// Marks existing material as present again, with a new expiry. The material keeps its description, unless
+/// the request has one.
+fn reimport(
+    material: &mut Material,
+    valid_to: Option<Timestamp>,
+    input: &ImportInput,
+) -> Result<(), Exception> {
+    if input.is_new_material() {
+        return Err(errors::incorrect_key_material(
+            "The key already has this key material: import other material.",
+        ));
+    }
+
+    let previous_description = material.import.take().map(|import| import.description);
+    let description = input.key_material_description.clone().or(previous_description).unwrap_or_default();
+    material.import = Some(Import { is_there: true, valid_to, description });
+    Ok(())
 }
 
-fn is_new(input: &ImportInput) -> bool {
-    input.import_type.as_deref() == Some("NEW_KEY_MATERIAL")
+/// Checks that a key can accept material that it has never had.
+fn check_new_material(
+    core: &KeyCore,
+    arn: &str,
+    material_id: &str,
+    input: &ImportInput,
+) -> Result<(), Exception> {
+    if !input.is_new_material() {
+        if core.materials.is_empty() && input.import_type.is_some() {
+            return Err(errors::incorrect_key_material(
+                "The key never had key material: leave out ImportType EXISTING_KEY_MATERIAL.",
+            ));
+        }
+        if let Some(current) = core.current_material() {
+            return Err(errors::incorrect_key_material(format!(
+                "Imported key material does not have the expected identifier ({}). The key had other key \
+                 material, and only the same can be imported again.",
+                current.id
+            )));
+        }
+    }
+
+    if let Some(pending) = core.pending_material() {
+        return Err(errors::invalid_state(format!(
+            "New key material (id: {material_id}) cannot be imported into KMS key {arn}, because another key \
+             material (id: {}) is pending rotation. Call RotateKeyOnDemand first.",
+            pending.id
+        )));
+    }
+    Ok(())
+}
+
+/// Returns whether a key has the material `material_id`, and that material is neither deleted nor expired.
+pub(super) fn has_material(core: &KeyCore, material_id: &str, now: Timestamp) -> bool {
+    core.materials.iter().any(|material| material.id == material_id && material.is_present(now))
 }
 
 #[cfg(test)]
@@ -156,13 +204,15 @@ mod tests {
 
     fn input(members: &Value) -> ImportInput {
         let mut all = json!({"KeyId": "", "ImportToken": "", "EncryptedKeyMaterial": ""});
-        members.as_object().unwrap().iter().for_each(|(name, value)| all[name] = value.clone());
+        for (name, value) in members.as_object().unwrap() {
+            all[name] = value.clone();
+        }
         serde_json::from_value(all).unwrap()
     }
 
     /// Imports key material with these ids and members, one after the other.
-    fn key_after(imports: &[(&str, Value)]) -> Result<Core, Exception> {
-        let core = Core {
+    fn key_after(imports: &[(&str, Value)]) -> Result<KeyCore, Exception> {
+        let core = KeyCore {
             origin: KeyOrigin::External,
             ..crate::testing::core(KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt)
         };
@@ -210,15 +260,18 @@ mod tests {
             json!({"KeyMaterialId": "x"}),
         ] {
             let input = input(&member);
-            assert!(check_members(KeySpec::SymmetricDefault, &input).is_ok());
+            assert!(check_version_members(KeySpec::SymmetricDefault, &input).is_ok());
             for other in [KeySpec::Hmac256, KeySpec::P256, KeySpec::Rsa2048] {
-                let error = check_members(other, &input).unwrap_err();
+                let error = check_version_members(other, &input).unwrap_err();
                 assert_eq!(error.name, "UnsupportedOperationException", "{member}");
             }
         }
         let both = input(&json!({"ImportType": "NEW_KEY_MATERIAL", "KeyMaterialId": "x"}));
-        assert_eq!(check_members(KeySpec::SymmetricDefault, &both).unwrap_err().name, "ValidationException");
-        assert!(check_members(KeySpec::Hmac256, &input(&json!({}))).is_ok());
+        assert_eq!(
+            check_version_members(KeySpec::SymmetricDefault, &both).unwrap_err().name,
+            "ValidationException"
+        );
+        assert!(check_version_members(KeySpec::Hmac256, &input(&json!({}))).is_ok());
     }
 
     #[test]
@@ -261,8 +314,8 @@ mod tests {
             assert_eq!(found, outcome, "{imports:?}");
         }
         let rotated = key_after(&[("a", none), ("b", new)]).unwrap();
-        assert_eq!(rotated.current().unwrap().id, "a");
-        assert_eq!(rotated.pending().unwrap().id, "b");
+        assert_eq!(rotated.current_material().unwrap().id, "a");
+        assert_eq!(rotated.pending_material().unwrap().id, "b");
     }
 
     #[test]

@@ -7,7 +7,7 @@ use strongroom_aws::{Protocol, Service};
 
 use super::*;
 use crate::Kms;
-use crate::keys::lifecycle::default_policy;
+use crate::access::policies::default_policy;
 use crate::records::{KeyRecord, Material};
 use crate::state::Entry;
 use crate::testing::empty_kms;
@@ -18,7 +18,7 @@ fn kms() -> (Kms, String) {
     let now = Timestamp::from_millis(0);
     let mut core = core(KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt);
     core.materials.push(Material { id: "1".to_owned(), since: Some(now), rotated_by: None, import: None });
-    let place = KeyPlace::of(&caller(OWNER), &core.id);
+    let place = KeyPlace::for_caller(&caller(OWNER), &core.id);
     let record = |place: KeyPlace| {
         Entry::Key(Box::new(KeyRecord {
             policy: default_policy(&place),

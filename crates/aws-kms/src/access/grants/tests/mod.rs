@@ -30,7 +30,8 @@ fn role(account: &str) -> String {
 /// Returns a grant for the owner's key with some members of a request.
 fn grant(request: &Value) -> Grant {
     let text = |name: &str| request[name].as_str().map(str::to_owned);
-    let place = KeyPlace::of(&caller(OWNER), &core(KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt).id);
+    let place =
+        KeyPlace::for_caller(&caller(OWNER), &core(KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt).id);
     Grant {
         id: "0".repeat(64),
         key: place,

@@ -4,14 +4,14 @@ use serde_json::json;
 
 use super::*;
 use crate::access::grants::CreateGrantInput;
-use crate::access::grants::rules::{OPERATIONS, check};
+use crate::access::grants::rules::{GRANT_OPERATIONS, check_request};
 
 /// Returns the name and the message of the exception for a request, or two empty texts.
 fn violation(request: &Value, spec: KeySpec, usage: KeyUsage) -> (&'static str, String) {
     let mut whole = json!({"KeyId": "x", "Operations": ["DescribeKey"]});
     whole.as_object_mut().unwrap().extend(request.as_object().unwrap().clone());
     let input: CreateGrantInput = serde_json::from_value(whole).unwrap();
-    check(&input, &caller(OWNER).region, &core(spec, usage))
+    check_request(&input, &caller(OWNER).region, &core(spec, usage))
         .map_or_else(|error| (error.name, error.message), |()| ("", String::new()))
 }
 
@@ -137,7 +137,7 @@ fn a_grant_has_operations_that_the_key_supports() {
         ),
     ];
     for (spec, usage, own) in own {
-        for operation in OPERATIONS {
+        for operation in GRANT_OPERATIONS {
             let request = json!({"GranteePrincipal": role(OWNER), "Operations": ["DescribeKey", operation]});
             let is_for_all = ["CreateGrant", "RetireGrant", "DescribeKey"].contains(operation);
             let expected = if is_for_all || own.contains(operation) { "" } else { "ValidationError" };

@@ -1,9 +1,9 @@
-//! Finds the authority that a call names, and decides whether the caller may use it.
+//! Finds the CA that a request names, and authorizes the caller.
 
 use std::sync::Arc;
 
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use strongroom_aws::policy::{AccessRequest, Decision, GlobalFacts, Policy};
 use strongroom_aws::{Caller, Exception, Timestamp};
 use strongroom_aws_pki::{Chain, Issuer, Template};
@@ -11,148 +11,194 @@ use strongroom_aws_pki::{Chain, Issuer, Template};
 use crate::arn::AuthorityArn;
 use crate::records::AuthorityRecord;
 use crate::state::{Authority, Entry, State};
-use crate::status::{Rule, Status};
+use crate::status::{Status, StatusRule};
 use crate::{PrivateCa, errors};
 
-/// A call of an operation.
+/// An API call in progress.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ApiCall<'a> {
     pub(crate) caller: &'a Caller,
+    /// The name of the operation, such as `IssueCertificate`.
     pub(crate) operation: &'a str,
+    /// The request, already validated against the model.
     pub(crate) input: &'a Value,
     pub(crate) now: Timestamp,
 }
 
-/// The input of operations that only name an authority, which [`PrivateCa::find`] reads.
+/// The input of an operation that needs only the CA's ARN. The struct has no field for the ARN, because
+/// [`PrivateCa::find_authority`] reads it from the call.
 #[derive(Deserialize)]
-pub(crate) struct OnlyArn {}
+pub(crate) struct ArnOnlyInput {}
 
-/// An authority at a time.
+/// A snapshot of a CA, with its status at the time of the lookup.
 #[derive(Debug)]
-pub(crate) struct Found {
+pub(crate) struct ResolvedAuthority {
     authority: Arc<Authority>,
-    /// Its present certificate.
+    /// The CA's current certificate and the chain above it, if a certificate has been imported.
     pub(crate) chain: Option<Arc<Chain>>,
     pub(crate) status: Status,
 }
 
-impl Found {
+impl ResolvedAuthority {
     pub(crate) fn record(&self) -> &AuthorityRecord {
         &self.authority.record
     }
 
-    /// Returns it as an issuer with one of its certificates.
+    /// Returns the CA as an issuer that signs under `chain`, which is its current or an earlier certificate.
     pub(crate) fn issuer<'a>(&'a self, chain: Option<&'a Chain>) -> Issuer<'a> {
         let record = self.record();
-        // The states without a key allow no operation that signs.
+        // The empty fallback is never used: a CA without a key has a status that allows no signing.
         let public_key_info = record.key.as_ref().map_or(&[][..], |key| &key.info.0);
         Issuer { configuration: &record.configuration, kind: record.kind, public_key_info, chain }
     }
 
-    /// Returns whether a caller may perform an action. The owner needs no policy.
+    /// Returns whether the caller may perform `action`. The CA's own account needs no policy.
     pub(crate) fn permits(&self, call: &ApiCall<'_>, action: &str) -> bool {
-        let decision = self.authority.policy.as_ref().map(|policy| self.decide(policy, call, action));
-        match decision.unwrap_or(Decision::Undecided) {
+        let decision = match &self.authority.policy {
+            Some(policy) => self.evaluate(policy, call, action),
+            None => Decision::Undecided,
+        };
+
+        match decision {
             Decision::Allowed => true,
-            // PutPolicy refuses a Deny, but a policy that an earlier version stored can have one.
+            // `PutPolicy` rejects `Deny` statements, but a policy that an earlier version stored can have
+            // them.
             Decision::Denied => false,
             Decision::Undecided => self.record().account == call.caller.account,
         }
     }
 
-    /// Checks that a caller may perform an action.
+    /// Fails with `AccessDeniedException` unless the caller may perform `action`.
     pub(crate) fn authorize(&self, call: &ApiCall<'_>, action: &str) -> Result<(), Exception> {
         if self.permits(call, action) { Ok(()) } else { Err(denied(call, action, &self.record().arn())) }
     }
 
-    /// Returns what a policy of this authority says about an action.
-    fn decide(&self, policy: &Policy, call: &ApiCall<'_>, action: &str) -> Decision {
-        let (record, caller) = (self.record(), call.caller);
-        let global = GlobalFacts { caller, now: call.now, owner: &record.account, tags: &record.tags };
-        let facts = |name: &str| match (name, action) {
-            ("acm-pca:templatearn", "IssueCertificate") => {
-                let named = call.input["TemplateArn"].as_str().map(str::to_owned);
-                Some(vec![named.unwrap_or_else(|| Template::default().arn(record.region.partition()))])
-            }
-            _ => global.get(name),
-        };
-        let (action, resource) = (format!("acm-pca:{action}"), record.arn().to_string());
-        policy.decide(&AccessRequest { caller, action: &action, resource: &resource, facts: &facts })
+    fn evaluate(&self, policy: &Policy, call: &ApiCall<'_>, action: &str) -> Decision {
+        policy.decide(&AccessRequest {
+            caller: call.caller,
+            action: &format!("acm-pca:{action}"),
+            resource: &self.record().arn().to_string(),
+            facts: &|name| self.condition_values(call, action, name),
+        })
+    }
+
+    /// Returns the values that the condition key `name`, in lower case, has for a request.
+    fn condition_values(&self, call: &ApiCall<'_>, action: &str, name: &str) -> Option<Vec<String>> {
+        let record = self.record();
+        if name == "acm-pca:templatearn" && action == "IssueCertificate" {
+            let template_arn = match call.input["TemplateArn"].as_str() {
+                Some(arn) => arn.to_owned(),
+                None => Template::default().arn(record.region.partition()),
+            };
+            return Some(vec![template_arn]);
+        }
+
+        GlobalFacts { caller: call.caller, now: call.now, owner: &record.account, tags: &record.tags }
+            .get(name)
     }
 }
 
 impl PrivateCa {
-    /// Returns the authority that a call names, if the caller may perform the operation on it, and its state
-    /// allows that.
-    pub(crate) fn find(&self, call: &ApiCall<'_>, rule: Rule) -> Result<Found, Exception> {
-        self.find_in(&self.records.read(), call, rule)
+    /// Returns the CA that a request names, if the caller may perform the operation and the CA's status
+    /// satisfies `rule`.
+    pub(crate) fn find_authority(
+        &self,
+        call: &ApiCall<'_>,
+        rule: StatusRule,
+    ) -> Result<ResolvedAuthority, Exception> {
+        self.find_authority_in(&self.records.read(), call, rule)
     }
 
-    /// Does the same as [`Self::find`] in records that the caller has locked.
-    pub(crate) fn find_in(&self, state: &State, call: &ApiCall<'_>, rule: Rule) -> Result<Found, Exception> {
-        let member =
-            if call.input["ResourceArn"].is_null() { "CertificateAuthorityArn" } else { "ResourceArn" };
-        let arn = AuthorityArn::read(member, call.input[member].as_str().unwrap_or_default())?;
-        if arn.region != call.caller.region {
-            return Err(errors::not_found(format!(
-                "{member} is in {}, and the call is for {}: give the client the CA's region.",
-                arn.region, call.caller.region
-            )));
+    /// Like [`Self::find_authority`], for code that has already locked the records.
+    pub(crate) fn find_authority_in(
+        &self,
+        state: &State,
+        call: &ApiCall<'_>,
+        rule: StatusRule,
+    ) -> Result<ResolvedAuthority, Exception> {
+        let arn = requested_arn(call)?;
+        let ca = self.lookup(state, &arn.id, call.now).filter(|ca| ca.record().arn() == arn);
+        let ca = ca.ok_or_else(|| missing_authority(call, &arn))?;
+
+        ca.authorize(call, call.operation)?;
+        rule.check(ca.status)?;
+        Ok(ca)
+    }
+
+    /// Returns the CA with the given ID, without checking any permission. A CA whose deletion has become
+    /// permanent isn't returned.
+    pub(crate) fn lookup(&self, state: &State, id: &str, now: Timestamp) -> Option<ResolvedAuthority> {
+        let authority = state.authorities.get(id)?;
+        if authority.record.is_permanently_deleted(self.clock.confirmed()) {
+            return None;
         }
-        let Some(found) = self.lookup(state, &arn.id, call.now).filter(|found| found.record().arn() == arn)
-        else {
-            // Other accounts don't learn which authorities exist.
-            return Err(match arn.account == call.caller.account {
-                true => {
-                    errors::not_found(format!("There is no CA {arn}: ListCertificateAuthorities shows all."))
-                }
-                false => denied(call, call.operation, &arn),
-            });
-        };
-        found.authorize(call, call.operation)?;
-        rule.check(found.status)?;
-        Ok(found)
+
+        let chain = state.chain(id, authority.record.import);
+        let status = self.status(&authority.record, chain.as_deref(), now);
+        Some(ResolvedAuthority { authority: Arc::clone(authority), chain, status })
     }
 
-    /// Returns the authority with an id, for anybody.
-    pub(crate) fn lookup(&self, state: &State, id: &str, now: Timestamp) -> Option<Found> {
-        let authority = state
-            .authorities
-            .get(id)
-            .filter(|authority| !authority.record.is_gone(self.clock.confirmed()))?;
-        let record = &authority.record;
-        let chain = state.chain(id, record.import);
-        let status = match &chain {
-            _ if record.deletion.is_some() => Status::Deleted,
+    fn status(&self, record: &AuthorityRecord, chain: Option<&Chain>, now: Timestamp) -> Status {
+        if record.deletion.is_some() {
+            return Status::Deleted;
+        }
+
+        match chain {
             None if self.is_in_progress(record.created, now) => Status::Creating,
             None if record.key.is_none() => Status::Failed,
             None => Status::PendingCertificate,
             Some(chain) if chain.not_after() < now.whole_seconds() => Status::Expired,
             Some(_) if record.is_disabled => Status::Disabled,
             Some(_) => Status::Active,
-        };
-        Some(Found { authority: Arc::clone(authority), chain, status })
+        }
     }
 
-    /// Changes the record of the authority that a call names. Returns the empty answer.
-    pub(crate) fn edit(
+    /// Finds the CA that a request names, applies `edit` to a copy of its record, and commits the copy.
+    /// Returns the empty response.
+    pub(crate) fn edit_authority(
         &self,
         call: &ApiCall<'_>,
-        rule: Rule,
-        edit: impl Fn(&Found, &mut AuthorityRecord) -> Result<(), Exception>,
+        rule: StatusRule,
+        edit: impl Fn(&ResolvedAuthority, &mut AuthorityRecord) -> Result<(), Exception>,
     ) -> Result<Value, Exception> {
         self.change(|state| {
-            let found = self.find_in(state, call, rule)?;
-            let mut record = found.record().clone();
-            edit(&found, &mut record)?;
-            Ok((vec![Entry::authority(record)], serde_json::json!({})))
+            let ca = self.find_authority_in(state, call, rule)?;
+            let mut record = ca.record().clone();
+            edit(&ca, &mut record)?;
+            Ok((vec![Entry::authority(record)], json!({})))
         })
+    }
+}
+
+/// Parses the ARN of the CA in a request, which must be in the caller's region.
+fn requested_arn(call: &ApiCall<'_>) -> Result<AuthorityArn, Exception> {
+    // The operations on policies have `ResourceArn` in place of `CertificateAuthorityArn`.
+    let member = if call.input["ResourceArn"].is_null() { "CertificateAuthorityArn" } else { "ResourceArn" };
+    let arn = AuthorityArn::from_member(member, call.input[member].as_str().unwrap_or_default())?;
+
+    if arn.region != call.caller.region {
+        return Err(errors::not_found(format!(
+            "{member} is in {}, and the call is for {}: give the client the CA's region.",
+            arn.region, call.caller.region
+        )));
+    }
+    Ok(arn)
+}
+
+/// Returns the exception for a CA that doesn't exist. A caller from another account gets the same exception
+/// as for a missing permission, and so can't learn which CAs exist.
+fn missing_authority(call: &ApiCall<'_>, arn: &AuthorityArn) -> Exception {
+    if arn.account == call.caller.account {
+        errors::not_found(format!("There is no CA {arn}: ListCertificateAuthorities shows all."))
+    } else {
+        denied(call, call.operation, arn)
     }
 }
 
 fn denied(call: &ApiCall<'_>, action: &str, arn: &AuthorityArn) -> Exception {
     errors::access_denied(format!(
-        "User: {} is not authorized to perform: acm-pca:{action} on resource: {arn}. Its owner decides that with PutPolicy.",
+        "User: {} is not authorized to perform: acm-pca:{action} on resource: {arn}. Its owner decides that \
+         with PutPolicy.",
         call.caller.arn()
     ))
 }

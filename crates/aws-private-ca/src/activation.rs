@@ -1,4 +1,5 @@
-//! An authority's own CSR and certificate.
+//! The operations that activate a CA: getting its certificate signing request (CSR), and importing and
+//! getting its certificate.
 
 use std::sync::Arc;
 
@@ -7,14 +8,15 @@ use serde_json::{Value, json};
 use strongroom_aws::Exception;
 use strongroom_aws_pki::Chain;
 
-use crate::access::{ApiCall, OnlyArn};
+use crate::access::{ApiCall, ArnOnlyInput};
 use crate::records::Bytes;
 use crate::state::Entry;
-use crate::status::{Rule, Status};
+use crate::status::{Status, StatusRule};
 use crate::{PrivateCa, errors};
 
-/// The greatest length of `CertificateChain`, in bytes. Its record must fit into the store.
-const MAX_CHAIN: usize = 192 * 1024;
+/// The maximum length of `CertificateChain`, in bytes. The model allows more, but the chain must fit into one
+/// record of the store.
+const MAX_CHAIN_LEN: usize = 192 * 1024;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -24,18 +26,19 @@ pub(crate) struct ImportInput {
 }
 
 impl PrivateCa {
-    pub(crate) fn get_csr(&self, call: &ApiCall<'_>, _: OnlyArn) -> Result<Value, Exception> {
-        let found = self.find(call, Rule::NOT_DELETED)?;
-        match &found.record().key {
-            _ if found.status == Status::Creating => {
-                Err(errors::in_progress("The CA's key isn't ready. Retry the request."))
-            }
-            Some(key) => Ok(json!({"Csr": key.csr})),
-            None => Err(errors::request_failed(format!(
-                "The CA has no key, because clusters don't have {}: create one with another KeyAlgorithm.",
-                found.record().configuration.key_algorithm
-            ))),
+    pub(crate) fn get_csr(&self, call: &ApiCall<'_>, _: ArnOnlyInput) -> Result<Value, Exception> {
+        let ca = self.find_authority(call, StatusRule::NOT_DELETED)?;
+        if ca.status == Status::Creating {
+            return Err(errors::in_progress("The CA's key isn't ready. Retry the request."));
         }
+
+        let Some(key) = &ca.record().key else {
+            return Err(errors::request_failed(format!(
+                "The CA has no key, because clusters don't have {}: create one with another KeyAlgorithm.",
+                ca.record().configuration.key_algorithm
+            )));
+        };
+        Ok(json!({"Csr": key.csr}))
     }
 
     pub(crate) fn import_certificate(
@@ -43,26 +46,27 @@ impl PrivateCa {
         call: &ApiCall<'_>,
         input: ImportInput,
     ) -> Result<Value, Exception> {
-        let found = self.find(call, Rule::IMPORT)?;
-        let issuer = found.issuer(None);
-        let above = input.certificate_chain.as_ref().map(|chain| &chain.0[..]);
-        if let Some(len) = above.map(<[u8]>::len).filter(|len| *len > MAX_CHAIN) {
-            return Err(errors::validation(format!(
-                "CertificateChain has {len} bytes, and Strongroom accepts {MAX_CHAIN}: give only the certificates from the issuer to the root."
-            )));
-        }
+        let ca = self.find_authority(call, StatusRule::IMPORT)?;
+        let parent_chain = input.certificate_chain.as_ref().map(|chain| chain.0.as_slice());
+        check_chain_len(parent_chain.unwrap_or_default().len())?;
+
+        let issuer = ca.issuer(None);
         let now = call.now.whole_seconds();
         let chain =
-            Arc::new(Chain::import(&input.certificate.0, above, issuer.kind, issuer.public_key_info, now)?);
+            Chain::import(&input.certificate.0, parent_chain, issuer.kind, issuer.public_key_info, now)?;
+        let chain = Arc::new(chain);
+
         self.change(|state| {
-            let found = self.find_in(state, call, Rule::IMPORT)?;
-            let mut record = found.record().clone();
-            let number = record.import.map_or(0, |last| last + 1);
-            record.import = Some(number);
-            if !Rule::IN_USE.allows(found.status) {
+            let ca = self.find_authority_in(state, call, StatusRule::IMPORT)?;
+            let mut record = ca.record().clone();
+            let import_number = record.import.map_or(0, |last| last + 1);
+            record.import = Some(import_number);
+            // Renewing the certificate of an active CA doesn't count as a change of its status.
+            if !StatusRule::IN_USE.allows(ca.status) {
                 record.changed = call.now;
             }
-            let import = Entry::Import(record.id.clone(), number, Some(Arc::clone(&chain)));
+
+            let import = Entry::Import(record.id.clone(), import_number, Some(Arc::clone(&chain)));
             Ok((vec![import, Entry::authority(record)], json!({})))
         })
     }
@@ -70,14 +74,25 @@ impl PrivateCa {
     pub(crate) fn get_authority_certificate(
         &self,
         call: &ApiCall<'_>,
-        _: OnlyArn,
+        _: ArnOnlyInput,
     ) -> Result<Value, Exception> {
-        let found = self.find(call, Rule::WITH_CERTIFICATE)?;
-        let chain = found.chain.expect("these states have a certificate");
-        let mut answer = json!({"Certificate": chain.certificate_text()});
-        if let Some(above) = chain.chain_text() {
-            answer["CertificateChain"] = above.into();
+        let ca = self.find_authority(call, StatusRule::WITH_CERTIFICATE)?;
+        let chain = ca.chain.expect("these states have a certificate");
+
+        let mut response = json!({"Certificate": chain.certificate_text()});
+        if let Some(parent_chain) = chain.chain_text() {
+            response["CertificateChain"] = parent_chain.into();
         }
-        Ok(answer)
+        Ok(response)
     }
+}
+
+fn check_chain_len(len: usize) -> Result<(), Exception> {
+    if len <= MAX_CHAIN_LEN {
+        return Ok(());
+    }
+    Err(errors::validation(format!(
+        "CertificateChain has {len} bytes, and Strongroom accepts {MAX_CHAIN_LEN}: give only the \
+         certificates from the issuer to the root."
+    )))
 }

@@ -1,4 +1,4 @@
-//! The ARNs of authorities and certificates.
+//! Parses and formats the ARNs of CAs and of their certificates.
 
 use std::fmt;
 
@@ -7,46 +7,50 @@ use strongroom_aws_pki::Serial;
 
 use crate::errors;
 
-/// The ARN of an authority.
+/// The ARN of a CA: `arn:PARTITION:acm-pca:REGION:ACCOUNT:certificate-authority/ID`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct AuthorityArn {
     pub(crate) region: Region,
     pub(crate) account: AccountId,
-    /// A UUID.
+    /// The CA's ID, which is a UUID.
     pub(crate) id: String,
 }
 
 impl AuthorityArn {
-    /// Parses the ARN in a member of a request.
-    pub(crate) fn read(member: &str, text: &str) -> Result<Self, Exception> {
-        Self::parse(text).ok_or_else(|| {
+    /// Parses the value of a request's member. The exception for an invalid ARN names `member`.
+    pub(crate) fn from_member(member: &str, arn: &str) -> Result<Self, Exception> {
+        Self::parse(arn).ok_or_else(|| {
             errors::invalid_arn(format!(
-                "{member} isn't the ARN of a CA, such as arn:aws:acm-pca:REGION:ACCOUNT:certificate-authority/UUID."
+                "{member} isn't the ARN of a CA, such as \
+                 arn:aws:acm-pca:REGION:ACCOUNT:certificate-authority/UUID."
             ))
         })
     }
 
-    fn parse(text: &str) -> Option<Self> {
-        let ["arn", partition, "acm-pca", region, account, name] = text.split(':').collect::<Vec<_>>()[..]
-        else {
+    fn parse(arn: &str) -> Option<Self> {
+        let fields: Vec<_> = arn.split(':').collect();
+        let ["arn", partition, "acm-pca", region, account, resource] = fields[..] else { return None };
+
+        let region: Region = region.parse().ok()?;
+        let id = resource.strip_prefix("certificate-authority/")?;
+        if region.partition() != partition || id.contains('/') {
             return None;
-        };
-        let region = region.parse().ok().filter(|region: &Region| region.partition() == partition)?;
-        let id = name.strip_prefix("certificate-authority/").filter(|id| !id.contains('/'))?;
+        }
         Some(Self { region, account: account.parse().ok()?, id: id.to_owned() })
     }
 
-    /// Returns the ARN of one of its certificates.
-    pub(crate) fn of_certificate(&self, serial: Serial) -> String {
+    /// Returns the ARN of a certificate that this CA has issued.
+    pub(crate) fn certificate_arn(&self, serial: Serial) -> String {
         format!("{self}/certificate/{}", serial.to_hex())
     }
 
-    /// Returns the serial number in the ARN of one of its certificates.
-    pub(crate) fn serial_in(&self, text: &str) -> Result<Serial, Exception> {
-        let serial = text.strip_prefix(&format!("{self}/certificate/")).and_then(Serial::read);
+    /// Returns the serial number in a certificate's ARN. Fails if the ARN belongs to another CA.
+    pub(crate) fn parse_certificate_arn(&self, arn: &str) -> Result<Serial, Exception> {
+        let serial = arn.strip_prefix(&format!("{self}/certificate/")).and_then(Serial::read);
         serial.ok_or_else(|| {
             errors::invalid_arn(
-                "CertificateArn isn't the ARN of a certificate of this CA: use what IssueCertificate has returned.",
+                "CertificateArn isn't the ARN of a certificate of this CA: use what IssueCertificate has \
+                 returned.",
             )
         })
     }

@@ -1,4 +1,4 @@
-//! Creates, shows, updates, deletes and restores authorities.
+//! The operations that create, describe, list, update, delete and restore CAs.
 
 use std::collections::BTreeMap;
 
@@ -7,22 +7,22 @@ use serde_json::{Value, json};
 use strongroom_aws::{DAY, Exception, request_id};
 use strongroom_aws_pki::{AuthorityType, Configuration};
 
-use crate::access::{ApiCall, OnlyArn};
+use crate::access::{ApiCall, ArnOnlyInput};
 use crate::arn::AuthorityArn;
 use crate::paging::{Page, Paging};
 use crate::records::{AuthorityRecord, Deletion, UsageMode, is_token_valid};
 use crate::revocation::RevocationConfiguration;
 use crate::state::{Authority, Entry, State};
-use crate::status::{Rule, Status};
+use crate::status::{Status, StatusRule};
 use crate::tags::{Tag, add_tags};
 use crate::view::AuthorityView;
 use crate::{PrivateCa, errors};
 
-/// The greatest number of an account's authorities in a region. Deleted ones count while they can be
-/// restored.
+/// The maximum number of CAs of an account in a region. A deleted CA counts as long as it can be restored.
 const MAX_AUTHORITIES: usize = 200;
-/// How long a deleted authority can be restored by default, in days.
-const RESTORATION_DAYS: i64 = 30;
+/// How long a deleted CA can be restored by default, in days.
+const DEFAULT_RESTORATION_DAYS: i64 = 30;
+const DEFAULT_SECURITY_STANDARD: &str = "FIPS_140_2_LEVEL_3_OR_HIGHER";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -58,34 +58,47 @@ impl PrivateCa {
         call: &ApiCall<'_>,
         input: CreateInput,
     ) -> Result<Value, Exception> {
-        let mut record = new_record(call, input)?;
-        let answer = |arn: AuthorityArn| json!({"CertificateAuthorityArn": arn.to_string()});
-        if let Some(earlier) = earlier_or_room(&self.records.read(), &record)? {
-            return Ok(answer(earlier));
-        }
-        // The records aren't locked meanwhile, because an RSA key can take seconds.
-        record.key = self.keys.generate(&record.arn(), &record.configuration)?;
-        let created = self.change(|state| {
-            Ok(match earlier_or_room(state, &record) {
-                Ok(None) => (vec![Entry::authority(record.clone())], Ok(record.arn())),
-                Ok(Some(earlier)) => (Vec::new(), Ok(earlier)),
-                Err(error) => (Vec::new(), Err(error)),
+        let record = new_record(call, input)?;
+
+        let duplicate = find_duplicate_or_check_quota(&self.records.read(), &record)?;
+        let arn = match duplicate {
+            Some(arn) => arn,
+            None => self.generate_key_and_commit(record)?,
+        };
+        Ok(json!({"CertificateAuthorityArn": arn.to_string()}))
+    }
+
+    /// Generates the key of a new CA, and commits its record. Returns the CA's ARN, or the ARN of the CA that
+    /// a concurrent request with the same idempotency token has created.
+    fn generate_key_and_commit(&self, mut record: AuthorityRecord) -> Result<AuthorityArn, Exception> {
+        let arn = record.arn();
+        // An RSA key can take seconds, so the records aren't locked here, and the commit checks them again.
+        record.key = self.keys.generate(&arn, &record.configuration)?;
+
+        // A rejection is the inner error, and a failure of the store is the outer error. After the latter,
+        // the record may have been written anyway, so the key must not be deleted.
+        let outcome = self.change(|state| {
+            Ok(match find_duplicate_or_check_quota(state, &record) {
+                Ok(None) => (vec![Entry::authority(record.clone())], Ok(arn.clone())),
+                Ok(Some(duplicate)) => (Vec::new(), Ok(duplicate)),
+                Err(rejection) => (Vec::new(), Err(rejection)),
             })
-        });
-        // After a failure of the store the record may exist, so its key stays.
-        let created = created?;
-        if record.key.is_some() && created != Ok(record.arn()) && self.keys.delete(&record.arn()).is_err() {
-            self.keys.discard(&record.arn());
+        })?;
+
+        let is_key_orphaned = record.key.is_some() && outcome.as_ref() != Ok(&arn);
+        if is_key_orphaned && self.keys.delete(&arn).is_err() {
+            self.keys.delete_later(&arn);
         }
-        created.map(answer)
+        outcome
     }
 
     pub(crate) fn describe_authority(
         &self,
         call: &ApiCall<'_>,
-        _: OnlyArn,
+        _: ArnOnlyInput,
     ) -> Result<BTreeMap<&'static str, AuthorityView>, Exception> {
-        Ok(BTreeMap::from([("CertificateAuthority", AuthorityView::from(&self.find(call, Rule::ALWAYS)?))]))
+        let ca = self.find_authority(call, StatusRule::ALWAYS)?;
+        Ok(BTreeMap::from([("CertificateAuthority", AuthorityView::from(&ca))]))
     }
 
     pub(crate) fn list_authorities(
@@ -95,15 +108,21 @@ impl PrivateCa {
     ) -> Result<Page<AuthorityView>, Exception> {
         let wants_own = call.input["ResourceOwner"] != "OTHER_ACCOUNTS";
         let state = self.records.read();
-        let in_list = state.authorities.values().map(|authority| &authority.record).filter(|record| {
-            record.region == call.caller.region && (record.account == call.caller.account) == wants_own
-        });
-        let found = in_list.filter_map(|record| self.lookup(&state, &record.id, call.now));
-        let visible = found.filter(|found| wants_own || found.permits(call, "DescribeCertificateAuthority"));
-        let by_age: BTreeMap<_, _> = visible
-            .map(|found| (format!("{:020}{}", found.record().created.millis(), found.record().id), found))
-            .collect();
-        let views = by_age.into_iter().map(|(key, found)| (key, AuthorityView::from(&found)));
+
+        let mut by_creation = BTreeMap::new();
+        for record in state.authority_records() {
+            let is_own = record.account == call.caller.account;
+            if record.region == call.caller.region
+                && is_own == wants_own
+                && let Some(ca) = self.lookup(&state, &record.id, call.now)
+                && (is_own || ca.permits(call, "DescribeCertificateAuthority"))
+            {
+                // Zero padding makes the sort keys, which are strings, sort in order of creation.
+                by_creation.insert(format!("{:020}{}", record.created.millis(), record.id), ca);
+            }
+        }
+
+        let views = by_creation.into_iter().map(|(sort_key, ca)| (sort_key, AuthorityView::from(&ca)));
         paging.page(call, "CertificateAuthorities", views)
     }
 
@@ -112,20 +131,27 @@ impl PrivateCa {
         call: &ApiCall<'_>,
         input: UpdateInput,
     ) -> Result<Value, Exception> {
-        // The API reference demands ACTIVE or DISABLED for all updates, but AWS does so only for Status: see
-        // test_ca_crud in https://github.com/aws-controllers-k8s/acmpca-controller.
-        let rule = if input.status.is_some() { Rule::SET_STATUS } else { Rule::WITH_KEY };
-        self.edit(call, rule, |found, record| {
+        // The API reference requires the status ACTIVE or DISABLED for every update, but AWS enforces that
+        // only when `Status` changes: see test_ca_crud in
+        // https://github.com/aws-controllers-k8s/acmpca-controller.
+        let rule = if input.status.is_some() { StatusRule::SET_STATUS } else { StatusRule::WITH_KEY };
+
+        self.edit_authority(call, rule, |ca, record| {
             if let Some(revocation) = &input.revocation_configuration {
-                record.revocation = revocation.clone().completed()?;
+                record.revocation = revocation.clone().validated()?;
             }
-            let Some(status) = input.status.filter(|status| *status != found.status) else { return Ok(()) };
-            if !Rule::SET_STATUS.allows(status) {
-                return Err(errors::invalid_args(format!(
-                    "Status must be ACTIVE or DISABLED, and is {status}."
-                )));
+
+            if let Some(status) = input.status
+                && status != ca.status
+            {
+                if !StatusRule::SET_STATUS.allows(status) {
+                    return Err(errors::invalid_args(format!(
+                        "Status must be ACTIVE or DISABLED, and is {status}."
+                    )));
+                }
+                record.is_disabled = status == Status::Disabled;
+                record.changed = call.now;
             }
-            (record.is_disabled, record.changed) = (status == Status::Disabled, call.now);
             Ok(())
         })
     }
@@ -135,10 +161,11 @@ impl PrivateCa {
         call: &ApiCall<'_>,
         input: DeleteInput,
     ) -> Result<Value, Exception> {
-        let days = input.permanent_deletion_time_in_days.unwrap_or(RESTORATION_DAYS);
-        self.edit(call, Rule::DELETE, |found, record| {
+        let days = input.permanent_deletion_time_in_days.unwrap_or(DEFAULT_RESTORATION_DAYS);
+
+        self.edit_authority(call, StatusRule::DELETE, |ca, record| {
             record.changed = call.now;
-            record.deletion = Some(match found.status {
+            record.deletion = Some(match ca.status {
                 Status::Creating | Status::Failed => Deletion::Final,
                 _ => Deletion::RestorableUntil(call.now.plus_seconds(days * DAY)),
             });
@@ -146,34 +173,38 @@ impl PrivateCa {
         })
     }
 
-    pub(crate) fn restore_authority(&self, call: &ApiCall<'_>, _: OnlyArn) -> Result<Value, Exception> {
-        self.edit(call, Rule::RESTORE, |_, record| {
-            (record.deletion, record.changed) = (None, call.now);
+    pub(crate) fn restore_authority(&self, call: &ApiCall<'_>, _: ArnOnlyInput) -> Result<Value, Exception> {
+        self.edit_authority(call, StatusRule::RESTORE, |_, record| {
+            record.deletion = None;
+            record.changed = call.now;
             Ok(())
         })
     }
 }
 
-/// Checks a request, and returns the record of an authority without a key.
+/// Validates a `CreateCertificateAuthority` request, and returns the record of the new CA, still without a
+/// key.
 fn new_record(call: &ApiCall<'_>, input: CreateInput) -> Result<AuthorityRecord, Exception> {
     if input.usage_mode == Some(UsageMode::ServiceAffiliated) || input.service_affiliation.is_some() {
         return Err(errors::invalid_args(
-            "No other AWS service issues certificates here: omit ServiceAffiliation, and use another UsageMode.",
+            "No other AWS service issues certificates here: omit ServiceAffiliation, and use another \
+             UsageMode.",
         ));
     }
     input.certificate_authority_configuration.check()?;
+
     let mut tags = BTreeMap::new();
     add_tags(&mut tags, &input.tags)?;
+    let revocation = input.revocation_configuration.validated()?;
+
     Ok(AuthorityRecord {
         id: request_id(),
         account: call.caller.account.clone(),
         region: call.caller.region.clone(),
         kind: input.certificate_authority_type,
         configuration: input.certificate_authority_configuration,
-        revocation: input.revocation_configuration.completed()?,
-        standard: input
-            .key_storage_security_standard
-            .unwrap_or_else(|| "FIPS_140_2_LEVEL_3_OR_HIGHER".to_owned()),
+        revocation,
+        standard: input.key_storage_security_standard.unwrap_or_else(|| DEFAULT_SECURITY_STANDARD.to_owned()),
         usage_mode: input.usage_mode.unwrap_or(UsageMode::GeneralPurpose),
         created: call.now,
         changed: call.now,
@@ -191,32 +222,40 @@ fn new_record(call: &ApiCall<'_>, input: CreateInput) -> Result<AuthorityRecord,
     })
 }
 
-/// Returns the authority that an earlier call has created with the same idempotency token and configuration.
-/// If there is none, checks that the account may have another.
-fn earlier_or_room(state: &State, new: &AuthorityRecord) -> Result<Option<AuthorityArn>, Exception> {
-    let is_own = |record: &AuthorityRecord| {
-        record.account == new.account && record.region == new.region && !record.is_gone(new.created)
-    };
-    let own: Vec<_> = state.authorities.values().filter(|authority| is_own(&authority.record)).collect();
-    if let Some(earlier) = own.iter().find(|earlier| repeats(new, earlier)) {
-        return Ok(Some(earlier.record.arn()));
+/// Returns the CA that an earlier request with the same idempotency token and configuration has created. If
+/// there is no such CA, checks that the account's quota allows one more.
+fn find_duplicate_or_check_quota(
+    state: &State,
+    new: &AuthorityRecord,
+) -> Result<Option<AuthorityArn>, Exception> {
+    let existing: Vec<_> = state
+        .authorities
+        .values()
+        .filter(|authority| authority.record.account == new.account && authority.record.region == new.region)
+        .filter(|authority| !authority.record.is_permanently_deleted(new.created))
+        .collect();
+
+    if let Some(duplicate) = existing.iter().find(|authority| is_retry_of(new, authority)) {
+        return Ok(Some(duplicate.record.arn()));
     }
-    if own.len() < MAX_AUTHORITIES {
-        return Ok(None);
+    if existing.len() >= MAX_AUTHORITIES {
+        return Err(errors::limit_exceeded(format!(
+            "An account has at most {MAX_AUTHORITIES} CAs in a region, and deleted ones count while they can \
+             be restored. Use another account or region."
+        )));
     }
-    Err(errors::limit_exceeded(format!(
-        "An account has at most {MAX_AUTHORITIES} CAs in a region, and deleted ones count while they can be restored. Use another account or region."
-    )))
+    Ok(None)
 }
 
-/// Returns whether the request for a new authority repeats that for an earlier one.
-fn repeats(new: &AuthorityRecord, earlier: &Authority) -> bool {
-    let record = &earlier.record;
+/// Returns whether the request for `new` is a retry of the request that created `existing`.
+fn is_retry_of(new: &AuthorityRecord, existing: &Authority) -> bool {
+    let record = &existing.record;
     new.token.is_some()
         && new.token == record.token
         && is_token_valid(record.created, new.created)
-        && (new.kind, new.usage_mode) == (record.kind, record.usage_mode)
+        && new.kind == record.kind
+        && new.usage_mode == record.usage_mode
         && new.configuration == record.configuration
         && new.standard == record.standard
-        && new.revocation == earlier.first_revocation
+        && new.revocation == existing.initial_revocation
 }

@@ -1,4 +1,4 @@
-//! Issues, returns and revokes certificates.
+//! `IssueCertificate`, `GetCertificate` and `RevokeCertificate`.
 
 use std::sync::Arc;
 
@@ -10,15 +10,15 @@ use strongroom_aws_pki::{
     certificate_pem,
 };
 
-use crate::access::{ApiCall, Found};
+use crate::access::{ApiCall, ResolvedAuthority};
 use crate::records::{Bytes, CertificateRecord, Revocation, UsageMode, is_token_valid};
 use crate::revocation::CrlIssuer;
 use crate::state::{Entry, State};
-use crate::status::Rule;
+use crate::status::StatusRule;
 use crate::{PrivateCa, errors, serials};
 
-/// The greatest number of an authority's certificates. AWS allows more without a complete CRL, but the daemon
-/// has all in memory.
+/// The maximum number of certificates that one CA can issue. AWS allows more if the CA has no complete CRL,
+/// but the daemon keeps all certificates in memory.
 const MAX_CERTIFICATES: usize = 1_000_000;
 
 #[derive(Deserialize)]
@@ -53,63 +53,51 @@ impl PrivateCa {
         call: &ApiCall<'_>,
         input: IssueInput,
     ) -> Result<Value, Exception> {
-        let found = self.find(call, Rule::ALWAYS)?;
-        let template = template(call, &found, input.template_arn.as_deref())?;
-        let rule = if template.is_root() { Rule::ISSUE_OWN } else { Rule::ISSUE };
-        rule.check(found.status)?;
-        let wants_certificate = input.return_values.as_deref() == Some("CERTIFICATE");
-        if wants_certificate {
-            found.authorize(call, "GetCertificate")?;
+        // The status that the CA needs depends on the template, so the status is checked after the template.
+        let ca = self.find_authority(call, StatusRule::ALWAYS)?;
+        let template = resolve_template(call, &ca, input.template_arn.as_deref())?;
+        let rule = if template.is_root() { StatusRule::ISSUE_OWN } else { StatusRule::ISSUE };
+        rule.check(ca.status)?;
+
+        let returns_certificate = input.return_values.as_deref() == Some("CERTIFICATE");
+        if returns_certificate {
+            ca.authorize(call, "GetCertificate")?;
         }
-        let id = &found.record().id;
-        let earlier = |state: &State| {
-            let key = (call.caller.account.clone(), input.idempotency_token.clone()?);
-            state
-                .issued(id)
-                .tokens
-                .get(&key)
-                .filter(|earlier| is_token_valid(earlier.issued, call.now))
-                .cloned()
-        };
-        let known = earlier(&self.records.read());
-        let record = match known {
-            Some(record) => record,
+
+        let ca_id = &ca.record().id;
+        let duplicate = find_by_token(&self.records.read(), call, ca_id, input.idempotency_token.as_deref());
+        let certificate = match duplicate {
+            Some(certificate) => certificate,
             None => {
-                // The records aren't locked while the cluster signs, so the state and the token are checked
-                // again.
-                let signed = self.sign_certificate(call, &found, template, &input)?;
-                self.change(|state| {
-                    self.find_in(state, call, rule)?;
-                    if let Some(record) = earlier(state) {
-                        return Ok((Vec::new(), record));
-                    }
-                    let record =
-                        Arc::new(CertificateRecord { number: next_number(state, id)?, ..signed.clone() });
-                    Ok((
-                        vec![Entry::Certificate(id.clone(), record.serial, Some(Arc::clone(&record)))],
-                        record,
-                    ))
-                })?
+                let signed = self.sign_certificate(call, &ca, template, &input)?;
+                self.commit_certificate(call, rule, ca_id, &signed)?
             }
         };
-        let mut answer = if wants_certificate { texts(&self.records.read(), id, &record) } else { json!({}) };
-        answer["CertificateArn"] = found.record().arn().of_certificate(record.serial).into();
-        Ok(answer)
+
+        let mut response = if returns_certificate {
+            pem_response(&self.records.read(), ca_id, &certificate)
+        } else {
+            json!({})
+        };
+        response["CertificateArn"] = ca.record().arn().certificate_arn(certificate.serial).into();
+        Ok(response)
     }
 
+    /// Builds a certificate, and has the cluster sign it. The returned record isn't committed yet.
     fn sign_certificate(
         &self,
         call: &ApiCall<'_>,
-        found: &Found,
+        ca: &ResolvedAuthority,
         template: Template,
         input: &IssueInput,
     ) -> Result<CertificateRecord, Exception> {
-        let authority = found.record();
-        let (number, issuer) = {
-            let state = self.records.read();
-            (next_number(&state, &authority.id)?, crl_issuer(&state, found))
-        };
-        let urls = authority.revocation.urls(self.revocation_url.wait(), &authority.id, number, issuer);
+        let authority = ca.record();
+        let state = self.records.read();
+        let number = next_certificate_number(&state, &authority.id)?;
+        let crl_issuer = current_crl_issuer(&state, ca);
+        drop(state);
+
+        let urls = authority.revocation.urls(self.revocation_url.wait(), &authority.id, number, crl_issuer);
         let serial = serials::generate(&authority.id);
         let order = Order {
             csr: &input.csr.0,
@@ -124,8 +112,10 @@ impl PrivateCa {
             crl_url: urls.crl.as_deref(),
             ocsp_url: urls.ocsp.as_deref(),
         };
-        let der =
-            self.keys.sign(&authority.arn(), found.issuer(found.chain.as_deref()).certificate(&order)?)?;
+
+        let unsigned = ca.issuer(ca.chain.as_deref()).certificate(&order)?;
+        let der = self.keys.sign(&authority.arn(), unsigned)?;
+
         Ok(CertificateRecord {
             serial,
             number,
@@ -134,26 +124,53 @@ impl PrivateCa {
             issued: call.now,
             account: call.caller.account.clone(),
             template: template.arn(authority.region.partition()),
-            import: authority.import.filter(|_| !template.is_root()),
+            import: if template.is_root() { None } else { authority.import },
             token: input.idempotency_token.clone(),
             partition: urls.partition,
             revocation: None,
         })
     }
 
+    /// Commits a signed certificate, and returns its record. If a concurrent request with the same
+    /// idempotency token was faster, returns that request's certificate instead.
+    fn commit_certificate(
+        &self,
+        call: &ApiCall<'_>,
+        rule: StatusRule,
+        ca_id: &str,
+        signed: &CertificateRecord,
+    ) -> Result<Arc<CertificateRecord>, Exception> {
+        self.change(|state| {
+            // The records weren't locked while the cluster signed, so the status and the token are checked
+            // again.
+            self.find_authority_in(state, call, rule)?;
+            if let Some(duplicate) = find_by_token(state, call, ca_id, signed.token.as_deref()) {
+                return Ok((Vec::new(), duplicate));
+            }
+
+            let number = next_certificate_number(state, ca_id)?;
+            let record = Arc::new(CertificateRecord { number, ..signed.clone() });
+            Ok((vec![Entry::certificate(ca_id, Arc::clone(&record))], record))
+        })
+    }
+
     pub(crate) fn get_certificate(&self, call: &ApiCall<'_>, input: GetInput) -> Result<Value, Exception> {
         let state = self.records.read();
-        let found = self.find_in(&state, call, Rule::WITH_ISSUED)?;
-        let id = &found.record().id;
-        let serial = found.record().arn().serial_in(&input.certificate_arn)?;
-        let record = certificate(&state, id, serial, "CertificateArn")?;
-        if record.is_placeholder() {
+        let ca = self.find_authority_in(&state, call, StatusRule::WITH_ISSUED)?;
+        let ca_id = &ca.record().id;
+
+        let serial = ca.record().arn().parse_certificate_arn(&input.certificate_arn)?;
+        let Some(certificate) = state.issued(ca_id).certificates.get(&serial) else {
+            return Err(certificate_not_found("CertificateArn", serial));
+        };
+
+        if certificate.is_placeholder() {
             return Err(errors::not_found("The certificate is revoked, and a restore has lost its content."));
         }
-        if self.is_in_progress(record.issued, call.now) {
+        if self.is_in_progress(certificate.issued, call.now) {
             return Err(errors::in_progress("The certificate isn't ready. Retry the request."));
         }
-        Ok(texts(&state, id, record))
+        Ok(pem_response(&state, ca_id, certificate))
     }
 
     pub(crate) fn revoke_certificate(
@@ -162,42 +179,43 @@ impl PrivateCa {
         input: RevokeInput,
     ) -> Result<Value, Exception> {
         self.change(|state| {
-            let found = self.find_in(state, call, Rule::ALWAYS)?;
-            let id = &found.record().id;
-            let record = Serial::read(&input.certificate_serial)
-                .ok_or_else(|| {
-                    errors::invalid_request(format!(
-                        "CertificateSerial must be up to 16 bytes in hexadecimal, with or without colons, and is {}.",
-                        shown(&input.certificate_serial)
-                    ))
-                })
-                .and_then(|serial| {
-                    let known = certificate(state, id, serial, "CertificateSerial").cloned();
-                    known.or_else(|unknown| placeholder(state, call, &found, serial).ok_or(unknown))
-                });
-            // Terraform looks for these words, also when it destroys a root that never became active.
-            if record.as_ref().is_ok_and(|record| record.import.is_none()) {
+            let ca = self.find_authority_in(state, call, StatusRule::ALWAYS)?;
+            let lookup = find_by_serial(state, call, &ca, &input.certificate_serial);
+
+            // This error takes precedence over a wrong status, because Terraform looks for its message even
+            // when it destroys a root CA that never became active.
+            if lookup.as_ref().is_ok_and(|certificate| certificate.import.is_none()) {
                 return Err(errors::invalid_request(
                     "Self-signed certificate can not be revoked. Remove it where clients trust it.",
                 ));
             }
-            Rule::WITH_ISSUED.check(found.status)?;
-            let record = record?;
-            Rule::IN_USE.check(found.status)?;
-            check_revocable(call, &found, &record)?;
-            let number = state.issued(id).revoked.len();
-            let revocation = Some(Revocation { number, time: call.now, reason: input.revocation_reason });
-            let record = Arc::new(CertificateRecord { revocation, ..record });
-            Ok((vec![Entry::Certificate(id.clone(), record.serial, Some(record))], json!({})))
+            StatusRule::WITH_ISSUED.check(ca.status)?;
+            let mut certificate = lookup?;
+            StatusRule::IN_USE.check(ca.status)?;
+            check_revocable(call, &ca, &certificate)?;
+
+            let ca_id = &ca.record().id;
+            let number = state.issued(ca_id).revoked.len();
+            certificate.revocation =
+                Some(Revocation { number, time: call.now, reason: input.revocation_reason });
+            Ok((vec![Entry::certificate(ca_id, Arc::new(certificate))], json!({})))
         })
     }
 }
 
-/// Returns the template that a call names, if the caller may use it.
-fn template(call: &ApiCall<'_>, found: &Found, arn: Option<&str>) -> Result<Template, Exception> {
+/// Returns the template that a request names, or the default template, if the caller may use it.
+fn resolve_template(
+    call: &ApiCall<'_>,
+    ca: &ResolvedAuthority,
+    arn: Option<&str>,
+) -> Result<Template, Exception> {
     let partition = call.caller.region.partition();
-    let template = arn.map(|arn| Template::read(arn, partition)).transpose()?.unwrap_or_default();
-    if template.is_for_other_accounts() || found.record().account == call.caller.account {
+    let template = match arn {
+        Some(arn) => Template::read(arn, partition)?,
+        None => Template::default(),
+    };
+
+    if template.is_for_other_accounts() || ca.record().account == call.caller.account {
         return Ok(template);
     }
     Err(errors::access_denied(format!(
@@ -206,8 +224,22 @@ fn template(call: &ApiCall<'_>, found: &Found, arn: Option<&str>) -> Result<Temp
     )))
 }
 
-fn next_number(state: &State, id: &str) -> Result<usize, Exception> {
-    let number = state.issued(id).certificates.len();
+/// Returns the certificate that the caller's account has requested with an idempotency token, if the token is
+/// still valid.
+fn find_by_token(
+    state: &State,
+    call: &ApiCall<'_>,
+    ca_id: &str,
+    token: Option<&str>,
+) -> Option<Arc<CertificateRecord>> {
+    let key = (call.caller.account.clone(), token?.to_owned());
+    let certificate = state.issued(ca_id).tokens.get(&key);
+    certificate.filter(|certificate| is_token_valid(certificate.issued, call.now)).cloned()
+}
+
+/// Returns the sequence number for a CA's next certificate. Fails if the CA has reached its quota.
+fn next_certificate_number(state: &State, ca_id: &str) -> Result<usize, Exception> {
+    let number = state.issued(ca_id).certificates.len();
     if number < MAX_CERTIFICATES {
         return Ok(number);
     }
@@ -216,47 +248,61 @@ fn next_number(state: &State, id: &str) -> Result<usize, Exception> {
     )))
 }
 
-/// Compares an authority's present certificate with its earlier ones.
-fn crl_issuer(state: &State, found: &Found) -> CrlIssuer {
-    let (id, Some(present)) = (&found.record().id, &found.chain) else { return CrlIssuer::ORIGINAL };
-    let is_same = |import| state.chain(id, Some(import)).is_some_and(|chain| chain.is_same_issuer(present));
-    let latest = found.record().import.unwrap_or_default();
+/// Determines under which issuer identity a CA issues now, by comparing its current certificate with the
+/// certificates that it had before.
+fn current_crl_issuer(state: &State, ca: &ResolvedAuthority) -> CrlIssuer {
+    let Some(current) = &ca.chain else { return CrlIssuer::ORIGINAL };
+    let ca_id = &ca.record().id;
+    let latest_import = ca.record().import.unwrap_or_default();
+
+    let has_same_issuer =
+        |import| state.chain(ca_id, Some(import)).is_some_and(|chain| chain.is_same_issuer(current));
     CrlIssuer {
-        first_import: (0..latest).find(|import| is_same(*import)).unwrap_or(latest),
-        signs_complete_crl: state.issued(id).complete_crl_import.is_none_or(is_same),
+        first_import: (0..latest_import).find(|import| has_same_issuer(*import)).unwrap_or(latest_import),
+        signs_complete_crl: state.issued(ca_id).complete_crl_import.is_none_or(has_same_issuer),
     }
 }
 
-fn certificate<'a>(
-    state: &'a State,
-    id: &str,
-    serial: Serial,
-    member: &str,
-) -> Result<&'a CertificateRecord, Exception> {
-    state.issued(id).certificates.get(&serial).map(Arc::as_ref).ok_or_else(|| {
-        errors::not_found(format!(
-            "{member} has the serial number {}, and this CA has issued no such certificate.",
-            serial.with_colons()
-        ))
-    })
+/// Returns a copy of the record for the certificate that `RevokeCertificate` names, or a placeholder if a
+/// restore may have lost that record.
+fn find_by_serial(
+    state: &State,
+    call: &ApiCall<'_>,
+    ca: &ResolvedAuthority,
+    serial: &str,
+) -> Result<CertificateRecord, Exception> {
+    let Some(serial) = Serial::read(serial) else {
+        return Err(errors::invalid_request(format!(
+            "CertificateSerial must be up to 16 bytes in hexadecimal, with or without colons, and is {}.",
+            shown(serial)
+        )));
+    };
+
+    if let Some(certificate) = state.issued(&ca.record().id).certificates.get(&serial) {
+        return Ok(CertificateRecord::clone(certificate));
+    }
+    placeholder(state, call, ca, serial).ok_or_else(|| certificate_not_found("CertificateSerial", serial))
 }
 
-/// Returns a record for a certificate that the authority may have issued between a backup and its restore.
+/// Returns a placeholder record for a certificate that the CA may have issued between a backup and its
+/// restore. Returns `None` if the CA can't have issued this serial number.
 fn placeholder(
     state: &State,
     call: &ApiCall<'_>,
-    found: &Found,
+    ca: &ResolvedAuthority,
     serial: Serial,
 ) -> Option<CertificateRecord> {
-    let authority = found.record();
+    let authority = ca.record();
     if !authority.revokes_any_serial && !serials::is_own(&authority.id, serial) {
         return None;
     }
+
     Some(CertificateRecord {
         serial,
         number: state.issued(&authority.id).certificates.len(),
         der: Bytes(Vec::new()),
-        not_after: found.chain.as_ref()?.not_after(),
+        // The certificate's real expiry is unknown, so the expiry of the CA's certificate stands in for it.
+        not_after: ca.chain.as_ref()?.not_after(),
         issued: call.now,
         account: authority.account.clone(),
         template: String::new(),
@@ -267,31 +313,46 @@ fn placeholder(
     })
 }
 
-/// Returns the answer with a certificate and its chain.
-fn texts(state: &State, id: &str, record: &CertificateRecord) -> Value {
-    let mut answer = json!({"Certificate": certificate_pem(&record.der.0)});
-    if let Some(chain) = state.chain(id, record.import) {
-        answer["CertificateChain"] = chain.for_issued().into();
-    }
-    answer
-}
-
-fn check_revocable(call: &ApiCall<'_>, found: &Found, record: &CertificateRecord) -> Result<(), Exception> {
-    if ![&found.record().account, &record.account].contains(&&call.caller.account) {
+fn check_revocable(
+    call: &ApiCall<'_>,
+    ca: &ResolvedAuthority,
+    certificate: &CertificateRecord,
+) -> Result<(), Exception> {
+    let account = &call.caller.account;
+    if *account != ca.record().account && *account != certificate.account {
         return Err(errors::access_denied(
-            "CertificateSerial names a certificate of another account. Only that account and the CA's owner can revoke it.",
+            "CertificateSerial names a certificate of another account. Only that account and the CA's owner \
+             can revoke it.",
         ));
     }
-    if let Some(Revocation { time, .. }) = record.revocation {
+
+    if let Some(revocation) = certificate.revocation {
         return Err(errors::already_processed(format!(
             "The certificate was already revoked at {}.",
-            time.to_text()
+            revocation.time.to_text()
         )));
     }
-    if record.not_after < call.now.whole_seconds() {
+    if certificate.not_after < call.now.whole_seconds() {
         return Err(errors::invalid_request(
-            "CertificateSerial names a certificate that has expired. It can't be revoked, and no client accepts it.",
+            "CertificateSerial names a certificate that has expired. It can't be revoked, and no client \
+             accepts it.",
         ));
     }
     Ok(())
+}
+
+/// Returns a response with a certificate and the chain of its issuer, both in PEM.
+fn pem_response(state: &State, ca_id: &str, certificate: &CertificateRecord) -> Value {
+    let mut response = json!({"Certificate": certificate_pem(&certificate.der.0)});
+    if let Some(chain) = state.chain(ca_id, certificate.import) {
+        response["CertificateChain"] = chain.for_issued().into();
+    }
+    response
+}
+
+fn certificate_not_found(member: &str, serial: Serial) -> Exception {
+    errors::not_found(format!(
+        "{member} has the serial number {}, and this CA has issued no such certificate.",
+        serial.with_colons()
+    ))
 }

@@ -1,4 +1,6 @@
-//! The exceptions of the API, apart from those about X.509.
+//! Constructors for the exceptions of the Private CA API. Each function in the table takes the message.
+//!
+//! The exceptions for invalid X.509 structures come from `strongroom_aws_pki::PkiError`.
 
 use strongroom_aws::{Exception, exceptions};
 
@@ -21,7 +23,8 @@ exceptions! {
     validation = "ValidationException";
 }
 
-/// The error for a failure of Strongroom, or of the cluster. Clients repeat the call.
+/// Returns the exception for a failure of Strongroom or of the cluster. Its status 500 makes clients retry
+/// the request.
 pub(crate) fn internal(message: impl Into<String>) -> Exception {
     crate::API.internal(message)
 }

@@ -1,4 +1,4 @@
-//! The authorities' keys, which are in a cluster of their own.
+//! Generates, uses and deletes the private keys of CAs, which are in a cluster that only this service uses.
 
 use std::sync::Arc;
 
@@ -11,111 +11,133 @@ use strongroom_model::{AttributeType as A, CA_CLUSTER, Error, ObjectClass};
 
 use crate::arn::AuthorityArn;
 use crate::errors;
-use crate::model::MAX_PEM;
+use crate::model::MAX_PEM_LEN;
 use crate::records::{Bytes, PublicKey};
 
-/// The crypto user who owns the keys.
+/// The crypto user as which Private CA logs in to its cluster, and who owns the keys of all CAs.
 pub const CA_USER: &str = "causer";
 
-/// How many unused keys wait for their deletion. Further ones stay in the cluster.
-const MAX_UNUSED: usize = 1000;
+/// The maximum number of orphaned keys that wait for their deletion. Further orphans stay in the cluster.
+const MAX_ORPHANS: usize = 1000;
 
-/// The keys. The label of each is the ARN of its authority.
-pub(crate) struct Keys {
+/// The key pairs of all CAs. The label of a key in the cluster is the ARN of its CA.
+pub(crate) struct AuthorityKeys {
     hsm: LazyHsm,
-    /// The authorities that weren't created after all, and may have a key.
-    unused: Mutex<Vec<AuthorityArn>>,
+    /// The CAs whose creation failed, and whose keys may still be in the cluster.
+    orphans: Mutex<Vec<AuthorityArn>>,
 }
 
-impl Keys {
+impl AuthorityKeys {
     pub(crate) fn new(hsm: LazyHsm) -> Self {
-        Self { hsm, unused: Mutex::default() }
+        Self { hsm, orphans: Mutex::default() }
     }
 
-    /// Creates the cluster before the first key needs it.
+    /// Creates the cluster without waiting for the first key to need it.
     pub(crate) fn create_cluster(&self) -> Result<(), String> {
         self.hsm.get().map(drop)
     }
 
-    /// Generates the key of a new authority, and its CSR. Returns `None` if clusters don't have the
-    /// algorithm.
+    /// Generates the key pair of a new CA, and signs its certificate signing request (CSR). Returns `None` if
+    /// clusters don't support the CA's key algorithm.
     pub(crate) fn generate(
         &self,
         arn: &AuthorityArn,
         configuration: &Configuration,
     ) -> Result<Option<PublicKey>, Exception> {
         let Some((mechanism, size)) = configuration.key_algorithm.generation() else { return Ok(None) };
-        // The key can exist after an error, too: the cluster's answer may be lost.
-        self.with(arn, |hsm, key| hsm.generate_pair(key, mechanism, size, &[A::VERIFY], &[A::SIGN]))
-            .and_then(|()| self.request(arn, configuration))
-            .map(Some)
-            .inspect_err(|_| self.discard(arn))
+
+        let result = self
+            .with_key(arn, |hsm, key| hsm.generate_pair(key, mechanism, size, &[A::VERIFY], &[A::SIGN]))
+            .and_then(|()| self.sign_csr(arn, configuration));
+        // The key can exist even if its generation reported an error, because the response may have been
+        // lost.
+        if result.is_err() {
+            self.delete_later(arn);
+        }
+        result.map(Some)
     }
 
-    fn request(&self, arn: &AuthorityArn, configuration: &Configuration) -> Result<PublicKey, Exception> {
-        let info = self.with(arn, Hsm::public_key)?.to_vec();
-        let csr = to_pem(PemKind::Request, &self.sign(arn, configuration.request(&info)?)?);
-        if csr.len() > MAX_PEM {
+    /// Returns the public key of a CA, together with a CSR for it.
+    fn sign_csr(&self, arn: &AuthorityArn, configuration: &Configuration) -> Result<PublicKey, Exception> {
+        let public_key_info = self.with_key(arn, Hsm::public_key)?.to_vec();
+        let der = self.sign(arn, configuration.request(&public_key_info)?)?;
+
+        let csr = to_pem(PemKind::Request, &der);
+        if csr.len() > MAX_PEM_LEN {
             return Err(errors::invalid_args(format!(
-                "CertificateAuthorityConfiguration gives a CSR of {} bytes, and IssueCertificate accepts {MAX_PEM}: shorten Subject or CsrExtensions.",
+                "CertificateAuthorityConfiguration gives a CSR of {} bytes, and IssueCertificate accepts \
+                 {MAX_PEM_LEN}: shorten Subject or CsrExtensions.",
                 csr.len()
             )));
         }
-        Ok(PublicKey { info: Bytes(info), csr })
+        Ok(PublicKey { info: Bytes(public_key_info), csr })
     }
 
-    /// Signs something with an authority's key, and returns its DER.
+    /// Signs a CSR, a certificate, a CRL or an OCSP response with a CA's key, and returns the result in DER.
     pub(crate) fn sign(&self, arn: &AuthorityArn, unsigned: Unsigned) -> Result<Vec<u8>, Exception> {
         let ToSign { mechanism, data, digested } = unsigned.to_sign();
-        let signature = self.with(arn, |hsm, key| hsm.sign(key, &mechanism, &data, digested))?;
+        let signature = self.with_key(arn, |hsm, key| hsm.sign(key, &mechanism, &data, digested))?;
         Ok(unsigned.finish(&signature)?)
     }
 
-    /// Deletes an authority's key, if it exists.
+    /// Deletes a CA's key pair, if it exists.
     pub(crate) fn delete(&self, arn: &AuthorityArn) -> Result<(), Exception> {
-        self.with(arn, Hsm::delete)
+        self.with_key(arn, Hsm::delete)
     }
 
-    /// Notes that an authority wasn't created after all, for [`Self::delete_unused`].
-    pub(crate) fn discard(&self, arn: &AuthorityArn) {
-        let mut unused = self.unused.lock();
-        if unused.len() < MAX_UNUSED {
-            unused.push(arn.clone());
+    /// Queues the key of a CA whose creation failed, so that the worker deletes it with
+    /// [`Self::delete_next_orphan`].
+    pub(crate) fn delete_later(&self, arn: &AuthorityArn) {
+        let mut orphans = self.orphans.lock();
+        if orphans.len() < MAX_ORPHANS {
+            orphans.push(arn.clone());
         }
     }
 
-    /// Deletes one key that no authority has. Returns whether there was one to try.
-    pub(crate) fn delete_unused(&self) -> Result<bool, Exception> {
-        let Some(arn) = self.unused.lock().pop() else { return Ok(false) };
-        self.delete(&arn).map(|()| true).inspect_err(|_| self.discard(&arn))
+    /// Deletes one queued key, and returns `false` if the queue was empty. A key that can't be deleted is
+    /// queued again.
+    pub(crate) fn delete_next_orphan(&self) -> Result<bool, Exception> {
+        let Some(arn) = self.orphans.lock().pop() else { return Ok(false) };
+
+        if let Err(error) = self.delete(&arn) {
+            self.delete_later(&arn);
+            return Err(error);
+        }
+        Ok(true)
     }
 
-    fn with<T>(
+    /// Runs `operation` on a CA's private key, and converts an error of the cluster to an API exception.
+    fn with_key<T>(
         &self,
         arn: &AuthorityArn,
-        call: impl FnOnce(&Hsm, &KeyName) -> Result<T, Error>,
+        operation: impl FnOnce(&Hsm, &KeyName) -> Result<T, Error>,
     ) -> Result<T, Exception> {
         let key = KeyName { class: ObjectClass::PrivateKey, label: arn.to_string(), id: String::new() };
-        call(&*self.hsm()?, &key).map_err(|error| failed(arn, &error))
+        operation(&*self.hsm()?, &key).map_err(|error| cluster_exception(arn, &error))
     }
 
     fn hsm(&self) -> Result<Arc<Hsm>, Exception> {
         self.hsm.get().map_err(|problem| {
             let message = format!("The cluster {CA_CLUSTER} can't be used: {problem}.");
+            // Clients retry internal errors, which is pointless if the cluster's files are gone.
             if self.hsm.is_missing() { errors::request_failed(message) } else { errors::internal(message) }
         })
     }
 }
 
-fn failed(arn: &AuthorityArn, error: &Error) -> Exception {
+/// Logs an error from the cluster, and converts it to an API exception.
+fn cluster_exception(arn: &AuthorityArn, error: &Error) -> Exception {
     tracing::warn!("a call of Private CA to its cluster failed: {error}");
+
     if error.is_missing_object() {
         errors::request_failed(format!(
-            "The key of {arn} isn't in the cluster {CA_CLUSTER} any more: restore a backup of the cluster that has it."
+            "The key of {arn} isn't in the cluster {CA_CLUSTER} any more: restore a backup of the cluster \
+             that has it."
         ))
     } else if is_unreachable(error) {
         errors::internal(format!(
-            "The HSMs of the cluster {CA_CLUSTER} don't respond. Retry the request. If the cluster was removed, restore a backup of it."
+            "The HSMs of the cluster {CA_CLUSTER} don't respond. Retry the request. If the cluster was \
+             removed, restore a backup of it."
         ))
     } else {
         errors::internal(format!("The cluster {CA_CLUSTER} refused: {error}."))

@@ -1,10 +1,10 @@
-//! The AWS Private CA API. Records of authorities and certificates are in a store; the authorities' keys are
-//! in a cluster.
+//! The AWS Private CA API. The records of certificate authorities (CAs) and their certificates are in a
+//! store; the private keys of the CAs are in a cluster.
 //!
-//! [`PrivateCa`] is a service of the AWS API. `model.rs` has the inputs of its operations, and `service.rs`
-//! the table of them. Each operation is a method in the file of its subject. `access.rs` finds the authority
-//! that a call names, and decides whether the caller may use it. `publishing/` serves CRLs and OCSP. The
-//! crate `strongroom-aws-pki` makes and checks everything that is X.509.
+//! [`PrivateCa`] implements the service. `model.rs` describes the input of each operation, and `service.rs`
+//! maps each operation to a method of [`PrivateCa`], which is in the file for its subject. `access.rs` finds
+//! the CA that a request names, and authorizes the caller. `publishing/` serves CRLs and OCSP over HTTP. The
+//! crate `strongroom-aws-pki` builds and validates all X.509 structures.
 
 #![forbid(unsafe_code)]
 
@@ -40,49 +40,49 @@ use strongroom_aws::trail::Trail;
 use strongroom_aws::{CallCounts, Clock, Region, Timestamp, Worker};
 use strongroom_store::{Records, RecordsError, Store};
 
-use keys::Keys;
-use publishing::Published;
-use reports::LastReport;
+use keys::AuthorityKeys;
+use publishing::Publisher;
+use reports::ReportCache;
 use state::State;
 
 pub use keys::CA_USER;
 pub use restoration::Restoration;
-pub use revocation::RevocationUrl;
+pub use revocation::{RevocationUrl, RevocationUrlError};
 pub use service::{API, OPERATIONS, unserved};
 pub use state::RECORD_KINDS;
 
 /// The configuration of Private CA.
 #[derive(Clone, Debug, Default)]
 pub struct PrivateCaConfig {
-    /// The regions that exist. If there are none, all.
+    /// The regions that Private CA serves. An empty list allows every region.
     pub regions: Vec<Region>,
-    /// How long a new authority, certificate or audit report isn't ready, in seconds.
+    /// How long a new CA, certificate or audit report is reported as still in progress, in seconds.
     pub transition_delay_seconds: u32,
-    /// How the URLs of CRLs and OCSP in certificates begin. By default with the address of the API.
+    /// The base of the CRL and OCSP URLs in certificates. The default is the address of the API server.
     pub revocation_url: Option<RevocationUrl>,
 }
 
-/// The authorities of all accounts and regions, with their certificates.
+/// The Private CA service, with the CAs and certificates of all accounts and regions.
 pub struct PrivateCa {
     records: Records<State>,
-    keys: Keys,
+    keys: AuthorityKeys,
     clock: Arc<dyn Clock>,
     config: PrivateCaConfig,
-    /// Set by [`Self::listens_at`].
+    /// The base of the CRL and OCSP URLs in certificates. It's unset until [`Self::listens_at`] is called.
     revocation_url: OnceLock<RevocationUrl>,
-    published: Published,
-    last_report: LastReport,
+    publisher: Publisher,
+    report_cache: ReportCache,
     trail: Arc<Trail>,
     worker: Worker,
     calls: CallCounts,
 }
 
 impl PrivateCa {
-    /// Reads the records of a store, which may be empty.
+    /// Loads the service from a store, which may be empty. `hsm` is the cluster that holds the CAs' keys.
     ///
     /// # Errors
     ///
-    /// [`RecordsError`].
+    /// Fails if the store or one of its records can't be read.
     pub fn open(
         store: Arc<dyn Store>,
         hsm: LazyHsm,
@@ -92,27 +92,29 @@ impl PrivateCa {
     ) -> Result<Self, RecordsError> {
         Ok(Self {
             records: Records::open(store, State::default())?,
-            keys: Keys::new(hsm),
+            keys: AuthorityKeys::new(hsm),
             clock,
             trail,
             config,
             revocation_url: OnceLock::new(),
-            published: Published::default(),
-            last_report: LastReport::default(),
+            publisher: Publisher::default(),
+            report_cache: ReportCache::default(),
             worker: Worker::default(),
             calls: CallCounts::default(),
         })
     }
 
-    /// Tells the service the address of its server. No certificate is issued before, because certificates can
-    /// name that address.
+    /// Sets the address of the API server. `IssueCertificate` blocks until this method has been called,
+    /// because the CRL and OCSP URLs in a certificate can contain the address.
     pub fn listens_at(&self, address: SocketAddr) {
         let configured = self.config.revocation_url.clone();
         self.revocation_url.get_or_init(|| configured.unwrap_or_else(|| RevocationUrl::from(address)));
     }
 
-    /// Returns whether something that was created at a time isn't ready yet.
+    /// Returns whether a CA, certificate or audit report is still within the transition delay after its
+    /// creation.
     fn is_in_progress(&self, created: Timestamp, now: Timestamp) -> bool {
-        (created..created.plus_seconds(i64::from(self.config.transition_delay_seconds))).contains(&now)
+        let ready = created.plus_seconds(i64::from(self.config.transition_delay_seconds));
+        (created..ready).contains(&now)
     }
 }

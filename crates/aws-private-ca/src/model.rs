@@ -1,5 +1,7 @@
-//! The inputs of all operations in the API's published model: members, types and limits, in one table
+//! The members, types and limits of each operation's input, as in the API's published model
 //! (<https://github.com/boto/botocore>, botocore/data/acm-pca/2017-08-22/service-2.json).
+//!
+//! The API server validates each request against these tables before it calls the operation.
 
 use strongroom_aws::tags::{MAX_TAGS, TAG_CHARACTERS, TAG_PATTERN};
 use strongroom_aws::{Member, Shape, Text, optional, required, texts};
@@ -10,30 +12,51 @@ use crate::records::{ReportFormat, UsageMode};
 use crate::revocation::CrlType;
 use crate::status::Status;
 
+// The string types. The arguments are the minimum length, the maximum length, a pattern, and a description of
+// the pattern for error messages.
 texts! {
-    ARN = Text::new(5, 200, Some("(?-u)arn:[\\w+=/,.@-]+:acm-pca:[\\w+=/,.@-]*:[0-9]*:[\\w+=,.@-]+(/[\\w+=,.@-]+)*"), "an ARN of acm-pca");
-    ASSOCIATED_ARN = Text::new(5, 256, Some("arn:[a-z0-9][a-z0-9-]*:[a-z0-9-]+:[a-z0-9-]*:([0-9]{0,12}|o-[a-z0-9]{10,32}):.+"), "an ARN");
+    ARN = Text::new(
+        5, 200, Some("(?-u)arn:[\\w+=/,.@-]+:acm-pca:[\\w+=/,.@-]*:[0-9]*:[\\w+=,.@-]+(/[\\w+=,.@-]+)*"),
+        "an ARN of acm-pca",
+    );
+    ASSOCIATED_ARN = Text::new(
+        5, 256, Some("arn:[a-z0-9][a-z0-9-]*:[a-z0-9-]+:[a-z0-9-]*:([0-9]{0,12}|o-[a-z0-9]{10,32}):.+"),
+        "an ARN",
+    );
     ACCOUNT = Text::new(12, 12, Some("[0-9]+"), "an account, twelve digits");
     AFFILIATION = Text::new(1, 128, Some("[A-Z][A-Z0-9_]*"), "capital letters, digits and _ only");
     BUCKET = Text::new(3, 63, None, "");
     CLIENT_TOKEN = Text::new(1, 64, Some("[!-~]+"), "printable ASCII characters only");
-    CNAME = Text::new(0, 253, Some("[-a-zA-Z0-9;/?:@&=+$,%_.!~*()']*"), "a host name, which may have a port and a path");
-    CRL_BUCKET = Text::new(3, 255, Some("[-a-zA-Z0-9._/]+"), "letters, digits and the characters - . _ / only");
-    CRL_PATH = Text::new(0, 253, Some("/|[-a-zA-Z0-9;?:@&=+$,%_.!~*()']+(/[-a-zA-Z0-9;?:@&=+$,%_.!~*()']+)*"), "a path without a slash at its ends, or one slash");
+    CNAME = Text::new(
+        0, 253, Some("[-a-zA-Z0-9;/?:@&=+$,%_.!~*()']*"),
+        "a host name, which may have a port and a path",
+    );
+    CRL_BUCKET = Text::new(
+        3, 255, Some("[-a-zA-Z0-9._/]+"),
+        "letters, digits and the characters - . _ / only",
+    );
+    CRL_PATH = Text::new(
+        0, 253, Some("/|[-a-zA-Z0-9;?:@&=+$,%_.!~*()']+(/[-a-zA-Z0-9;?:@&=+$,%_.!~*()']+)*"),
+        "a path without a slash at its ends, or one slash",
+    );
     NEXT_TOKEN = Text::new(1, 43_739, None, "");
     POLICY = Text::new(1, 81_920, Some("[\\x09\\x0A\\x0D\\x20-\\u{FF}]+"), "a policy in Latin-1 characters");
     PRINCIPAL = Text::new(0, 128, Some("[^*]+"), "the name of a service, without *");
     REGION = Text::new(1, 64, Some("([a-z]+-){2,3}[0-9]+"), "a region, such as us-east-1");
-    REPORT_ID = Text::new(36, 36, Some("[a-z0-9]{8}(-[a-z0-9]{4}){3}-[a-z0-9]{12}"), "the id of an audit report");
+    REPORT_ID = Text::new(
+        36, 36, Some("[a-z0-9]{8}(-[a-z0-9]{4}){3}-[a-z0-9]{12}"),
+        "the id of an audit report",
+    );
     SERIAL = Text::new(0, 128, None, "");
     TAG_KEY = Text::new(1, 128, Some(TAG_PATTERN), TAG_CHARACTERS);
     TAG_VALUE = Text::new(0, 256, Some(TAG_PATTERN), TAG_CHARACTERS);
     TOKEN = Text::new(1, 36, Some("[\\x09\\x0A\\x0D\\x20-\\u{FF}]*"), "Latin-1 characters only");
 }
 
-/// The greatest length of a CSR and of an imported certificate, in bytes.
-pub(crate) const MAX_PEM: usize = 32 * 1024;
+/// The maximum length of a certificate signing request or of an imported certificate, in bytes.
+pub(crate) const MAX_PEM_LEN: usize = 32 * 1024;
 
+// The members and shapes from which the inputs are composed.
 const AUTHORITY: Member = required("CertificateAuthorityArn", Shape::Text(&ARN));
 const RESOURCE: Member = required("ResourceArn", Shape::Text(&ARN));
 const IDEMPOTENCY_TOKEN: Member = optional("IdempotencyToken", Shape::Text(&TOKEN));
@@ -67,7 +90,7 @@ const REVOCATION: Member = optional(
     Shape::Structure(&[optional("CrlConfiguration", CRL), optional("OcspConfiguration", OCSP)]),
 );
 
-const STANDARD: Shape = Shape::Choice(&[
+const SECURITY_STANDARD: Shape = Shape::Choice(&[
     "FIPS_140_2_LEVEL_2_OR_HIGHER",
     "FIPS_140_2_LEVEL_3_OR_HIGHER",
     "CCPC_LEVEL_1_OR_HIGHER",
@@ -87,6 +110,7 @@ const REPLICA: Shape = Shape::Structure(&[
     required("IdempotencyToken", Shape::Text(&CLIENT_TOKEN)),
 ]);
 
+// The inputs of the operations. The table in `service.rs` assigns them to the operations.
 pub(crate) static ONE_AUTHORITY: &[Member] = &[AUTHORITY];
 pub(crate) static ONE_RESOURCE: &[Member] = &[RESOURCE];
 pub(crate) static PAGE_OF_AUTHORITY: &[Member] = &[MAX_RESULTS, PAGE_TOKEN, AUTHORITY];
@@ -99,7 +123,7 @@ pub(crate) static CREATE_AUTHORITY: &[Member] = &[
     REVOCATION,
     required("CertificateAuthorityType", Shape::Choice(AuthorityType::TEXTS)),
     IDEMPOTENCY_TOKEN,
-    optional("KeyStorageSecurityStandard", STANDARD),
+    optional("KeyStorageSecurityStandard", SECURITY_STANDARD),
     optional("Tags", TAGS),
     optional("UsageMode", Shape::Choice(UsageMode::TEXTS)),
     optional(
@@ -130,13 +154,13 @@ pub(crate) static DESCRIBE_REPORT: &[Member] =
 pub(crate) static GET_CERTIFICATE: &[Member] = &[AUTHORITY, required("CertificateArn", Shape::Text(&ARN))];
 pub(crate) static IMPORT: &[Member] = &[
     AUTHORITY,
-    required("Certificate", Shape::Bytes(1, MAX_PEM)),
+    required("Certificate", Shape::Bytes(1, MAX_PEM_LEN)),
     optional("CertificateChain", Shape::Bytes(0, 2 * 1024 * 1024)),
 ];
 pub(crate) static ISSUE: &[Member] = &[
     optional("ApiPassthrough", API_PASSTHROUGH),
     AUTHORITY,
-    required("Csr", Shape::Bytes(1, MAX_PEM)),
+    required("Csr", Shape::Bytes(1, MAX_PEM_LEN)),
     required("SigningAlgorithm", Shape::Choice(SigningAlgorithm::TEXTS)),
     optional("TemplateArn", Shape::Text(&ARN)),
     required("Validity", VALIDITY),

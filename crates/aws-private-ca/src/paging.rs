@@ -1,4 +1,4 @@
-//! The pages of lists.
+//! Splits the results of list operations into pages, with `MaxResults` and `NextToken`.
 
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
@@ -8,10 +8,10 @@ use strongroom_aws::paging::{List, take_page};
 use crate::access::ApiCall;
 use crate::errors;
 
-/// The greatest number of items in a page, whatever `MaxResults` is.
-const MAX_PAGE: usize = 100;
+/// The maximum number of items on a page, even if `MaxResults` is larger.
+const MAX_PAGE_SIZE: usize = 100;
 
-/// The page that a request asks for.
+/// The members with which a request selects one page of a list.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Paging {
@@ -19,40 +19,46 @@ pub(crate) struct Paging {
     next_token: Option<String>,
 }
 
-/// The answer with a page.
+/// The response of a list operation.
 pub(crate) struct Page<T> {
-    /// The member with the items.
-    name: &'static str,
+    /// The name of the response member that holds the items.
+    member: &'static str,
     items: Vec<T>,
     next_token: Option<String>,
 }
 
 impl Paging {
-    /// Returns a page of a list. `items` are sorted by their keys.
+    /// Returns the requested page, whose items go into the response member `member`. `items` is the whole
+    /// list, in order, with a unique sort key for each item.
     pub(crate) fn page<T>(
         &self,
         call: &ApiCall<'_>,
-        name: &'static str,
+        member: &'static str,
         items: impl IntoIterator<Item = (String, T)>,
     ) -> Result<Page<T>, Exception> {
-        let (caller, of) = (call.caller, &call.input["CertificateAuthorityArn"]);
-        let list = List(format!("{name} {} {} {of}", caller.account, caller.region));
+        // A token is bound to this identity of the list, so the token of another list is rejected.
+        let authority_arn = &call.input["CertificateAuthorityArn"];
+        let list = List(format!("{member} {} {} {authority_arn}", call.caller.account, call.caller.region));
         let after = self.next_token.as_deref().map(|token| list.key(token)).transpose().map_err(|_| {
             errors::invalid_next_token("NextToken belongs to another request: use that of the previous page.")
         })?;
-        let rest = items.into_iter().filter(|(key, _)| after.as_ref().is_none_or(|after| key > after));
-        let (items, last) = take_page(rest, self.max_results.unwrap_or(MAX_PAGE).min(MAX_PAGE));
-        Ok(Page { name, items, next_token: last.map(|key| list.token(&key)) })
+
+        let remaining = items.into_iter().filter(|(key, _)| after.as_ref().is_none_or(|after| key > after));
+        let page_size = self.max_results.unwrap_or(MAX_PAGE_SIZE).min(MAX_PAGE_SIZE);
+        let (items, last_key) = take_page(remaining, page_size);
+        Ok(Page { member, items, next_token: last_key.map(|key| list.token(&key)) })
     }
 }
 
 impl<T: Serialize> Serialize for Page<T> {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let mut members = to.serialize_map(Some(1 + usize::from(self.next_token.is_some())))?;
-        members.serialize_entry(self.name, &self.items)?;
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let member_count = 1 + usize::from(self.next_token.is_some());
+        let mut map = serializer.serialize_map(Some(member_count))?;
+
+        map.serialize_entry(self.member, &self.items)?;
         if let Some(token) = &self.next_token {
-            members.serialize_entry("NextToken", token)?;
+            map.serialize_entry("NextToken", token)?;
         }
-        members.end()
+        map.end()
     }
 }

@@ -1,4 +1,7 @@
-//! The stored records. Their JSON is a stored format: add only members with a default.
+//! The records that Private CA stores.
+//!
+//! Records are stored as JSON, so the names of their fields and variants are a stored format. A new field
+//! must have a default, so that older records stay readable.
 
 use std::collections::BTreeMap;
 
@@ -11,29 +14,29 @@ use strongroom_aws_pki::{AuthorityType, Configuration, RevocationReason, Revoked
 use crate::arn::AuthorityArn;
 use crate::revocation::RevocationConfiguration;
 
-/// How long an idempotency token stands for the same authority or certificate, in seconds.
-const TOKEN_LIFE: i64 = 5 * 60;
+/// How long a request with the same idempotency token returns the same CA or certificate, in seconds.
+const TOKEN_LIFETIME: i64 = 5 * 60;
 
 choices! {
-    /// What an authority issues.
+    /// The kind of certificates that a CA issues.
     UsageMode {
-        /// Any certificate.
+        /// Certificates with any validity period.
         GeneralPurpose = "GENERAL_PURPOSE",
-        /// Certificates for at most seven days.
+        /// Certificates that are valid for at most seven days.
         ShortLived = "SHORT_LIVED_CERTIFICATE",
-        /// Certificates for another service of AWS. No authority here has this mode.
+        /// Certificates for another AWS service. Strongroom rejects new CAs with this mode.
         ServiceAffiliated = "SERVICE_AFFILIATED",
     }
     /// The format of an audit report.
     ReportFormat {
-        /// A list of objects.
+        /// An array with one object for each certificate.
         Json = "JSON",
-        /// A table.
+        /// Comma-separated values, with one line for each certificate.
         Csv = "CSV",
     }
 }
 
-/// An authority.
+/// The record of a certificate authority (CA).
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct AuthorityRecord {
     pub(crate) id: String,
@@ -42,97 +45,103 @@ pub(crate) struct AuthorityRecord {
     pub(crate) kind: AuthorityType,
     pub(crate) configuration: Configuration,
     pub(crate) revocation: RevocationConfiguration,
-    /// `KeyStorageSecurityStandard`, which has no effect here.
+    /// The CA's `KeyStorageSecurityStandard`, which is only reported back and has no effect.
     pub(crate) standard: String,
     pub(crate) usage_mode: UsageMode,
     pub(crate) created: Timestamp,
-    /// The time of the latest call that changed its state.
+    /// The time of the latest request that changed the CA's status.
     pub(crate) changed: Timestamp,
+    /// The idempotency token of the request that created the CA.
     pub(crate) token: Option<String>,
-    /// `None` if clusters don't have its algorithm.
+    /// The CA's public key. It's `None` if clusters don't support the CA's key algorithm.
     pub(crate) key: Option<PublicKey>,
-    /// The number of the [`ImportRecord`] with its certificate.
+    /// The import number of the CA's current certificate: see [`ImportRecord`].
     pub(crate) import: Option<u32>,
     pub(crate) is_disabled: bool,
     pub(crate) deletion: Option<Deletion>,
     pub(crate) tags: BTreeMap<String, String>,
     pub(crate) policy: Option<String>,
     pub(crate) permission: Option<Permission>,
-    /// The latest audit reports, the oldest first.
+    /// The CA's latest audit reports, oldest first.
     pub(crate) reports: Vec<Report>,
-    /// No CRL of it has had a higher number.
+    /// An upper bound for the numbers of all CRLs that the CA has published.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) crl_number: Option<u64>,
-    /// Whether a restore may have lost certificates whose serial numbers have no check digits.
+    /// Whether the CA accepts any serial number for revocation. This is set when a restore may have lost
+    /// certificates whose serial numbers have no check digits, and so can't be recognized.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) revokes_any_serial: bool,
 }
 
-/// What is public of an authority's key.
+/// The public parts of a CA's key pair.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct PublicKey {
     /// The SubjectPublicKeyInfo, in DER.
     pub(crate) info: Bytes,
-    /// The CSR, in PEM.
+    /// The certificate signing request, in PEM.
     pub(crate) csr: String,
 }
 
-/// The deletion of an authority.
+/// The stage of a CA's deletion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Deletion {
     RestorableUntil(Timestamp),
-    /// Its key and its records are being removed. It doesn't return if the clock moves back.
+    /// The worker is removing the CA's key and records. The CA stays deleted even if the clock is set back.
     Final,
 }
 
-/// The permission of AWS Certificate Manager.
+/// The permission that allows AWS Certificate Manager to renew certificates with a CA.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Permission {
     pub(crate) created: Timestamp,
     pub(crate) actions: Vec<String>,
 }
 
-/// An audit report. Its content follows from the records of certificates.
+/// The metadata of an audit report. The content isn't stored, but rebuilt from the certificates' records.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Report {
     pub(crate) id: String,
     pub(crate) bucket: String,
     pub(crate) format: ReportFormat,
     pub(crate) created: Timestamp,
-    /// How many certificates the authority had issued then.
+    /// The number of certificates that the CA had issued when the report was created.
     pub(crate) certificates: usize,
-    /// How many it had revoked.
+    /// The number of certificates that the CA had revoked when the report was created.
     pub(crate) revocations: usize,
 }
 
-/// An imported certificate of an authority. Earlier ones stay, as the chains of what the authority has issued
-/// with them.
+/// A certificate that has been imported for a CA, and the chain above it, both in PEM.
+///
+/// A CA's imports are numbered from 0. An import is kept after a renewal, because it remains the chain of the
+/// certificates that the CA has issued under it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct ImportRecord {
     pub(crate) certificate: String,
     pub(crate) chain: Option<String>,
 }
 
-/// An issued certificate.
+/// The record of a certificate that a CA has issued.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct CertificateRecord {
     pub(crate) serial: Serial,
-    /// How many certificates the authority had issued before.
+    /// The number of certificates that the CA had issued before this one.
     pub(crate) number: usize,
-    /// Empty in a placeholder.
+    /// The certificate. It's empty in a [placeholder](Self::is_placeholder).
     pub(crate) der: Bytes,
-    /// In seconds since 1970.
+    /// The end of the certificate's validity, in seconds since 1970.
     pub(crate) not_after: i64,
     pub(crate) issued: Timestamp,
-    /// The account that ordered it.
+    /// The account that requested the certificate.
     pub(crate) account: AccountId,
-    /// The ARN of its template.
+    /// The ARN of the certificate's template.
     pub(crate) template: String,
-    /// The number of the [`ImportRecord`] with its issuer's certificate; `None` if it's self-signed.
+    /// The import number of the CA certificate that issued this certificate. It's `None` if the certificate
+    /// is self-signed.
     pub(crate) import: Option<u32>,
+    /// The idempotency token of the request.
     pub(crate) token: Option<String>,
-    /// The URL of the partition of the CRL that it names.
+    /// The URL of the CRL partition that the certificate names as its distribution point, if any.
     pub(crate) partition: Option<String>,
     pub(crate) revocation: Option<Revocation>,
 }
@@ -140,14 +149,16 @@ pub(crate) struct CertificateRecord {
 /// The revocation of a certificate.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Revocation {
-    /// How many certificates the authority had revoked before.
+    /// The number of certificates that the CA had revoked before this one.
     pub(crate) number: usize,
     pub(crate) time: Timestamp,
     pub(crate) reason: RevocationReason,
 }
 
-/// Public bytes, which records and requests have in Base64. A start decodes all certificates, so this
-/// doesn't use the slower decoder that takes constant time.
+/// Bytes that aren't secret, which records and requests encode in Base64.
+///
+/// The daemon decodes every certificate when it starts, so this type uses a fast decoder instead of the
+/// slower constant-time one.
 #[derive(Debug, Clone)]
 pub(crate) struct Bytes(pub(crate) Vec<u8>);
 
@@ -156,8 +167,8 @@ impl AuthorityRecord {
         AuthorityArn { region: self.region.clone(), account: self.account.clone(), id: self.id.clone() }
     }
 
-    /// Returns whether it's deleted, and can't be restored.
-    pub(crate) fn is_gone(&self, now: Timestamp) -> bool {
+    /// Returns whether the CA is deleted, and can no longer be restored.
+    pub(crate) fn is_permanently_deleted(&self, now: Timestamp) -> bool {
         match self.deletion {
             None => false,
             Some(Deletion::RestorableUntil(end)) => end <= now,
@@ -167,34 +178,38 @@ impl AuthorityRecord {
 }
 
 impl CertificateRecord {
-    /// Returns whether it only holds the revocation of a certificate whose record a restore has lost. Nobody
-    /// knows that certificate's issuer name and partition, so the revocation counts for all.
+    /// Returns whether this record only holds the revocation of a certificate whose real record was lost in a
+    /// restore. The issuer name and the CRL partition of that certificate are unknown, so the revocation
+    /// applies under every issuer name and in every partition.
     pub(crate) const fn is_placeholder(&self) -> bool {
         self.der.0.is_empty()
     }
 
-    /// Returns its entry for a CRL, if it's revoked. Clients may ignore a revocation with a date in the
-    /// future, which a wrong clock leaves.
-    pub(crate) fn revoked(&self, now: Timestamp) -> Option<Revoked> {
+    /// Returns the entry for a CRL or an OCSP response, if the certificate is revoked.
+    ///
+    /// The entry's time is never after `now`. A clock that was ahead can leave a revocation with a future
+    /// date, and clients may ignore such a revocation.
+    pub(crate) fn revocation_entry(&self, now: Timestamp) -> Option<Revoked> {
         let Revocation { time, reason, .. } = self.revocation?;
         Some(Revoked { serial: self.serial, time: time.min(now).whole_seconds(), reason })
     }
 }
 
-/// Returns whether an idempotency token that was first used at a time is still valid.
-pub(crate) fn is_token_valid(used: Timestamp, now: Timestamp) -> bool {
-    // A concurrent call can have a later time than this one.
-    (used.plus_seconds(-TOKEN_LIFE)..used.plus_seconds(TOKEN_LIFE)).contains(&now)
+/// Returns whether an idempotency token that was first used at `first_use` is still valid.
+pub(crate) fn is_token_valid(first_use: Timestamp, now: Timestamp) -> bool {
+    // The window also reaches back, because a concurrent request that committed first can have read the clock
+    // later than this request.
+    (first_use.plus_seconds(-TOKEN_LIFETIME)..first_use.plus_seconds(TOKEN_LIFETIME)).contains(&now)
 }
 
 impl Serialize for Bytes {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(&BASE64_STANDARD.encode(&self.0))
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&BASE64_STANDARD.encode(&self.0))
     }
 }
 
 impl<'de> Deserialize<'de> for Bytes {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        BASE64_STANDARD.decode(String::deserialize(from)?).map(Self).map_err(D::Error::custom)
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        BASE64_STANDARD.decode(String::deserialize(deserializer)?).map(Self).map_err(D::Error::custom)
     }
 }

@@ -1,23 +1,29 @@
-//! What a restore changes in the records, because the authorities have gone on since the backup.
+//! Adjusts the records of a backup when they are restored. A CA may have published CRLs and issued
+//! certificates after the backup was made, and clients may still hold those.
 
 use strongroom_aws::stored::{decode, encode};
 
 use crate::records::AuthorityRecord;
+use crate::state::AUTHORITY_KIND;
 
-/// A restore of the records.
+/// The circumstances of a restore, which determine how the records are adjusted.
 #[derive(Clone, Copy, Debug)]
 pub struct Restoration {
-    /// The system's time in milliseconds since 1970. CRLs since the backup have had lower numbers.
+    /// The system's time, in milliseconds since 1970. CRL numbers follow the time, so every CRL since the
+    /// backup has a lower number than this.
     pub millis: u64,
-    /// Whether the backup is of a version whose serial numbers had no check digits.
+    /// Whether the backup comes from a version of Strongroom whose serial numbers had no check digits.
     pub may_lack_check_digits: bool,
 }
 
 impl Restoration {
-    /// Returns the value to store for a record of the backup.
+    /// Returns the value to store for a record of the backup. Only the records of CAs change.
     pub fn adapt(self, key: &[u8], value: Vec<u8>) -> Vec<u8> {
-        let authority = key.starts_with(b"a").then(|| decode::<AuthorityRecord>(&value)).flatten();
-        let Some(mut record) = authority else { return value };
+        if key.first() != Some(&AUTHORITY_KIND) {
+            return value;
+        }
+        let Some(mut record) = decode::<AuthorityRecord>(&value) else { return value };
+
         record.crl_number = record.crl_number.max(Some(self.millis));
         record.revokes_any_serial |= self.may_lack_check_digits;
         encode(&record)

@@ -1,28 +1,33 @@
-//! Serial numbers that an authority recognizes without a record, so that it can revoke what it has issued
-//! after its backup, and still refuses a mistyped number. The check digits are no secret: only the
-//! authority's owner can use them.
+//! Certificate serial numbers with check digits, by which a CA recognizes its own serial numbers without a
+//! record.
+//!
+//! After a restore, the CA can therefore revoke certificates that it issued after the backup, and still
+//! reject a mistyped serial number. The check digits needn't be secret, because only the CA's owner can
+//! revoke a certificate that has no record.
 
 use sha2::{Digest, Sha256};
 use strongroom_aws_pki::Serial;
 use strongroom_crypto::random;
 
-/// The number of random bytes. The CA/Browser Forum's Baseline Requirements, section 7.1, ask for eight.
+/// The number of random bytes in a serial number; the remaining bytes are check digits. Section 7.1 of the
+/// CA/Browser Forum's Baseline Requirements requires at least eight.
 const RANDOM_LEN: usize = 12;
 
-/// Generates a serial number for a certificate of the authority with this ID.
-pub(crate) fn generate(authority: &str) -> Serial {
-    with_check_digits(authority, Serial(random::bytes()))
+/// Generates the serial number for a new certificate of the CA `ca_id`.
+pub(crate) fn generate(ca_id: &str) -> Serial {
+    with_check_digits(ca_id, Serial(random::bytes()))
 }
 
-/// Returns whether [`generate`] can have returned a serial number.
-pub(crate) fn is_own(authority: &str, serial: Serial) -> bool {
-    with_check_digits(authority, serial) == serial
+/// Returns whether [`generate`] could have returned `serial` for the CA `ca_id`.
+pub(crate) fn is_own(ca_id: &str, serial: Serial) -> bool {
+    with_check_digits(ca_id, serial) == serial
 }
 
-fn with_check_digits(authority: &str, Serial(mut bytes): Serial) -> Serial {
-    let (random, check) = bytes.split_at_mut(RANDOM_LEN);
-    let digest = Sha256::new().chain_update(authority).chain_update(random).finalize();
-    check.copy_from_slice(&digest[..check.len()]);
+/// Overwrites the end of a serial number with a digest of the CA's ID and the random bytes.
+fn with_check_digits(ca_id: &str, Serial(mut bytes): Serial) -> Serial {
+    let (random, check_digits) = bytes.split_at_mut(RANDOM_LEN);
+    let digest = Sha256::new().chain_update(ca_id).chain_update(random).finalize();
+    check_digits.copy_from_slice(&digest[..check_digits.len()]);
     Serial(bytes)
 }
 

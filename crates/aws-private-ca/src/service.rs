@@ -1,4 +1,5 @@
-//! The API as a service of the server: the table of operations, and the record of each call.
+//! Connects Private CA to the API server and the daemon: the table of operations, the steps around every
+//! call, and the hooks for background work, backups and status.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -12,15 +13,16 @@ use strongroom_aws::{
     Access, Api, CallCounts, Caller, Exception, HostedService, KeyMaterial, MaterialVersion, Operation,
     Protocol, Service, ServiceTrouble, Unserved, Worker, operations, request_id,
 };
-use strongroom_http::HttpResponse;
-use strongroom_model::CA_CLUSTER;
+use strongroom_http::{HttpRequest, HttpResponse};
+use strongroom_model::{CA_CLUSTER, ISSUED_CERTIFICATE};
 use strongroom_store::{Export, RecordsError, Store};
 
 use crate::access::ApiCall;
+use crate::publishing::is_file_request;
 use crate::worker::POLL_INTERVAL;
 use crate::{PrivateCa, errors, model};
 
-/// The names of the API.
+/// The names that identify Private CA on the wire, and the names of its generic exceptions.
 pub static API: Api = Api {
     name: "acm-pca",
     target: "ACMPrivateCA",
@@ -32,14 +34,18 @@ pub static API: Api = Api {
     message_member: "message",
 };
 
-/// The encoded response to a call, and the same for the trail if the operation changes something.
-struct Answer {
+/// The response of a successful call.
+struct Response {
+    /// The response in the protocol of the request.
     body: Vec<u8>,
-    recorded: Value,
+    /// The response as JSON for the CloudTrail event. It's null for an operation that changes nothing.
+    for_trail: Value,
 }
 
+// Each row has the operation's name, its method of `PrivateCa`, its input in `model.rs`, and whether it
+// changes anything.
 operations! {
-    fn dispatch(&PrivateCa, (&ApiCall<'_>, Operation, Protocol)) -> Answer = invoke;
+    fn dispatch(&PrivateCa, (&ApiCall<'_>, Operation, Protocol)) -> Response = invoke;
 
     BatchCreateCertificateAuthorityReplica create_replica CREATE_REPLICAS true,
     CreateCertificateAuthority create_authority CREATE_AUTHORITY true,
@@ -72,9 +78,10 @@ operations! {
     UpdateCertificateAuthority update_authority UPDATE_AUTHORITY true,
 }
 
-/// Returns a stand-in for the API, which fails every call with this cause.
+/// Returns a stand-in for a Private CA that couldn't be started. It fails every call, and names `cause` in
+/// the error.
 pub fn unserved(cause: String) -> Arc<dyn Service> {
-    Arc::new(Unserved::new(&API, OPERATIONS, cause).with_files(crate::publishing::is_for_file))
+    Arc::new(Unserved::new(&API, OPERATIONS, cause).with_files(is_file_request))
 }
 
 impl Service for PrivateCa {
@@ -98,20 +105,18 @@ impl Service for PrivateCa {
         protocol: Protocol,
     ) -> Result<Vec<u8>, Exception> {
         let call = ApiCall { caller, operation: operation.name, input: &input, now: self.clock.now() };
-        let outcome = self
-            .check_current()
-            .and_then(|()| caller.region.check_among(&self.config.regions).map_err(errors::validation))
-            .and_then(|()| dispatch(self, operation.name, (&call, operation, protocol)));
-        self.record(caller, operation, &input, outcome.as_ref().map(|answer| &answer.recorded));
-        outcome.map(|answer| answer.body)
+        let outcome = self.execute(&call, operation, protocol);
+
+        self.log_call(caller, operation, &input, outcome.as_ref().map(|response| &response.for_trail));
+        outcome.map(|response| response.body)
     }
 
     fn refused(&self, caller: &Caller, operation: Operation, exception: &Exception) {
-        self.record(caller, operation, &Value::Null, Err(exception));
+        self.log_call(caller, operation, &Value::Null, Err(exception));
     }
 
-    fn fetch(&self, request: &strongroom_http::HttpRequest<'_>, access: &Access) -> Option<HttpResponse> {
-        self.fetch_report(request, access).or_else(|| self.publish(request))
+    fn fetch(&self, request: &HttpRequest<'_>, access: &Access) -> Option<HttpResponse> {
+        self.serve_report(request, access).or_else(|| self.serve_revocation_request(request))
     }
 }
 
@@ -134,49 +139,56 @@ impl HostedService for PrivateCa {
 
     fn work(&self) -> Result<Duration, Exception> {
         self.trail.expire(&*self.clock);
-        Ok(if self.remove_next()? { Duration::ZERO } else { POLL_INTERVAL })
+        Ok(if self.clean_up_step()? { Duration::ZERO } else { POLL_INTERVAL })
     }
 
     fn troubles(&self) -> Vec<ServiceTrouble> {
         Vec::from_iter(self.worker.trouble(CA_CLUSTER, "Private CA can't do its background work"))
     }
 
-    /// Returns those of the authorities that are neither disabled nor deleted.
+    /// Returns the validity periods of the certificates of all CAs that are neither disabled nor deleted.
     fn certificate_validities(&self) -> Vec<(String, RangeInclusive<i64>)> {
         let state = self.records.read();
-        let records = state.authorities.values().map(|authority| &authority.record);
-        let in_use = records.filter(|record| !record.is_disabled && record.deletion.is_none());
-        let ends = in_use.filter_map(|record| {
-            let chain = state.chain(&record.id, record.import)?;
-            Some((record.arn().to_string(), chain.not_before()..=chain.not_after()))
-        });
-        ends.collect()
+        state
+            .authority_records()
+            .filter(|record| !record.is_disabled && record.deletion.is_none())
+            .filter_map(|record| {
+                let chain = state.chain(&record.id, record.import)?;
+                Some((record.arn().to_string(), chain.not_before()..=chain.not_after()))
+            })
+            .collect()
     }
 
+    /// Returns the CAs that aren't deleted, and their certificates that aren't revoked. Callers can't name
+    /// either, so all names are empty.
     fn resources(&self) -> Vec<(&'static str, String)> {
         let state = self.records.read();
-        let mut kinds = Vec::new();
-        for (id, _) in state.authorities.iter().filter(|(_, authority)| authority.record.deletion.is_none()) {
-            let issued = state.issued(id);
-            let valid = issued.certificates.keys().filter(|serial| !issued.revoked.contains(serial));
-            kinds.extend(valid.map(|_| strongroom_model::ISSUED_CERTIFICATE).chain(["private CA"]));
+
+        let mut resources = Vec::new();
+        for record in state.authority_records().filter(|record| record.deletion.is_none()) {
+            let issued = state.issued(&record.id);
+            let unrevoked = issued.certificates.keys().filter(|serial| !issued.revoked.contains(serial));
+            resources.extend(unrevoked.map(|_| (ISSUED_CERTIFICATE, String::new())));
+            resources.push(("private CA", String::new()));
         }
-        kinds.into_iter().map(|kind| (kind, String::new())).collect()
+        resources
     }
 
     fn key_material(&self) -> Vec<KeyMaterial> {
         let state = self.records.read();
-        let records = state.authorities.values().map(|authority| &authority.record);
-        let in_use = records.filter(|record| record.key.is_some() && record.deletion.is_none());
-        let of = |arn: String| KeyMaterial {
-            label: arn.clone(),
-            arn,
-            cluster: CA_CLUSTER.to_owned(),
-            id: String::new(),
-            version: MaterialVersion::Current,
-            is_imported: false,
-        };
-        in_use.map(|record| of(record.arn().to_string())).collect()
+        state
+            .authority_records()
+            .filter(|record| record.key.is_some() && record.deletion.is_none())
+            .map(|record| record.arn().to_string())
+            .map(|arn| KeyMaterial {
+                label: arn.clone(),
+                arn,
+                cluster: CA_CLUSTER.to_owned(),
+                id: String::new(),
+                version: MaterialVersion::Current,
+                is_imported: false,
+            })
+            .collect()
     }
 
     fn create_cluster(&self) -> Result<(), String> {
@@ -184,13 +196,25 @@ impl HostedService for PrivateCa {
     }
 
     fn unused_cluster(&self) -> Option<&'static str> {
-        self.records.read().authorities.is_empty().then_some(CA_CLUSTER)
+        if self.records.read().authorities.is_empty() { Some(CA_CLUSTER) } else { None }
     }
 }
 
 impl PrivateCa {
-    /// Writes the record of a call to the trail.
-    fn record(
+    /// Runs the operation of a call, and returns its response.
+    fn execute(
+        &self,
+        call: &ApiCall<'_>,
+        operation: Operation,
+        protocol: Protocol,
+    ) -> Result<Response, Exception> {
+        self.check_current()?;
+        call.caller.region.check_among(&self.config.regions).map_err(errors::validation)?;
+        dispatch(self, operation.name, (call, operation, protocol))
+    }
+
+    /// Writes the CloudTrail event of a call.
+    fn log_call(
         &self,
         caller: &Caller,
         operation: Operation,
@@ -199,19 +223,21 @@ impl PrivateCa {
     ) {
         let now = self.clock.now();
         let request = parameters(operation.input, input);
-        self.trail.write(
-            &CompletedCall { api: &API, caller, operation, now, request, outcome }.record(&request_id()),
-        );
+        let call = CompletedCall { api: &API, caller, operation, now, request, outcome };
+        self.trail.write(&call.record(&request_id()));
     }
 }
 
+/// Deserializes the request into the input type of an operation's method, calls the method, and serializes
+/// its output.
 fn invoke<I: DeserializeOwned, O: Serialize>(
     service: &PrivateCa,
     (call, operation, protocol): (&ApiCall<'_>, Operation, Protocol),
     method: fn(&PrivateCa, &ApiCall<'_>, I) -> Result<O, Exception>,
-) -> Result<Answer, Exception> {
+) -> Result<Response, Exception> {
     let output = method(service, call, API.read(call.input)?)?;
-    let recorded =
-        operation.changes.then(|| serde_json::to_value(&output).ok()).flatten().unwrap_or_default();
-    Ok(Answer { body: protocol.write(&output).map_err(errors::internal)?, recorded })
+
+    let for_trail =
+        if operation.changes { serde_json::to_value(&output).unwrap_or_default() } else { Value::Null };
+    Ok(Response { body: protocol.write(&output).map_err(errors::internal)?, for_trail })
 }

@@ -1,22 +1,24 @@
-//! Policies for other accounts, and the permission of AWS Certificate Manager (AWS Private CA User Guide,
-//! "Resource-based policies": <https://docs.aws.amazon.com/privateca/latest/userguide/pca-rbp.html>).
+//! The two ways to share a CA: a resource policy for other accounts, and a permission for AWS Certificate
+//! Manager (ACM). See the AWS Private CA User Guide, "Resource-based policies":
+//! <https://docs.aws.amazon.com/privateca/latest/userguide/pca-rbp.html>.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_aws::policy::Policy;
-use strongroom_aws::{AccountId, Exception, Region, shown};
+use strongroom_aws::{AccountId, Exception, shown};
 
-use crate::access::{ApiCall, OnlyArn};
+use crate::access::{ApiCall, ArnOnlyInput};
 use crate::paging::{Page, Paging};
 use crate::records::{AuthorityRecord, Permission};
-use crate::status::Rule;
-use crate::view::Time;
+use crate::status::StatusRule;
+use crate::view::WireTime;
 use crate::{PrivateCa, errors};
 
-/// The operations that a policy can allow.
-const SHARED: [&str; 7] = [
+/// The actions that a resource policy can allow.
+const SHAREABLE_ACTIONS: [&str; 7] = [
     "acm-pca:DescribeCertificateAuthority",
     "acm-pca:GetCertificate",
     "acm-pca:GetCertificateAuthorityCertificate",
@@ -25,10 +27,10 @@ const SHARED: [&str; 7] = [
     "acm-pca:ListTags",
     "acm-pca:RevokeCertificate",
 ];
-/// The only principal of permissions.
+/// The service principal of ACM, which is the only principal that a permission can name.
 const ACM: &str = "acm.amazonaws.com";
-/// The actions that each permission must have.
-const RENEWAL: [&str; 3] = ["IssueCertificate", "GetCertificate", "ListPermissions"];
+/// The actions that ACM needs to renew certificates. A permission must include all of them.
+const RENEWAL_ACTIONS: [&str; 3] = ["IssueCertificate", "GetCertificate", "ListPermissions"];
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -36,22 +38,23 @@ pub(crate) struct PolicyInput {
     policy: String,
 }
 
+/// The input of `CreatePermission` and `DeletePermission`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct PermissionInput {
     principal: String,
     source_account: Option<AccountId>,
-    /// Only in requests to create.
+    /// The actions for `CreatePermission`. The list is empty for `DeletePermission`.
     #[serde(default)]
     actions: Vec<String>,
 }
 
-/// The shape `Permission`.
+/// The `Permission` structure in the response of `ListPermissions`.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct PermissionView {
     certificate_authority_arn: String,
-    created_at: Time,
+    created_at: WireTime,
     principal: &'static str,
     source_account: AccountId,
     actions: Vec<String>,
@@ -60,29 +63,33 @@ pub(crate) struct PermissionView {
 
 impl PrivateCa {
     pub(crate) fn put_policy(&self, call: &ApiCall<'_>, input: PolicyInput) -> Result<Value, Exception> {
-        let policy = read_policy(&input.policy, &call.caller.region)
-            .map_err(|violation| errors::invalid_policy(format!("Policy {violation}.")));
-        self.edit(call, Rule::WITH_KEY, |_, record| {
-            let (policy, arn) = (policy.as_ref().map_err(Clone::clone)?, record.arn().to_string());
+        // The policy is parsed before the records are locked, but errors about the CA take precedence.
+        let parsed = parse_policy(call, &input.policy);
+
+        self.edit_authority(call, StatusRule::WITH_KEY, |_, record| {
+            let policy = parsed.as_ref().map_err(Clone::clone)?;
+            let arn = record.arn().to_string();
             if policy.resources().any(|resource| resource != arn) {
                 return Err(errors::invalid_policy(format!(
                     "Policy names a resource other than its CA: give each statement only the Resource {arn}."
                 )));
             }
+
             record.policy = Some(input.policy.clone());
             Ok(())
         })
     }
 
-    pub(crate) fn get_policy(&self, call: &ApiCall<'_>, _: OnlyArn) -> Result<Value, Exception> {
-        match &self.find(call, Rule::NOT_DELETED)?.record().policy {
+    pub(crate) fn get_policy(&self, call: &ApiCall<'_>, _: ArnOnlyInput) -> Result<Value, Exception> {
+        let ca = self.find_authority(call, StatusRule::NOT_DELETED)?;
+        match &ca.record().policy {
             Some(policy) => Ok(json!({"Policy": policy})),
             None => Err(errors::not_found("The CA has no policy. PutPolicy gives it one.")),
         }
     }
 
-    pub(crate) fn delete_policy(&self, call: &ApiCall<'_>, _: OnlyArn) -> Result<Value, Exception> {
-        self.edit(call, Rule::ALWAYS, |_, record| {
+    pub(crate) fn delete_policy(&self, call: &ApiCall<'_>, _: ArnOnlyInput) -> Result<Value, Exception> {
+        self.edit_authority(call, StatusRule::ALWAYS, |_, record| {
             record.policy = None;
             Ok(())
         })
@@ -93,11 +100,15 @@ impl PrivateCa {
         call: &ApiCall<'_>,
         input: PermissionInput,
     ) -> Result<Value, Exception> {
-        self.edit(call, Rule::WITH_KEY, |_, record| {
-            input.check_new(record)?;
-            let new = || Permission { created: call.now, actions: input.actions.clone() };
-            let permission = record.permission.get_or_insert_with(new);
-            if BTreeSet::from_iter(&permission.actions) != BTreeSet::from_iter(&input.actions) {
+        self.edit_authority(call, StatusRule::WITH_KEY, |_, record| {
+            input.check_new_permission(record)?;
+
+            let Some(existing) = &record.permission else {
+                record.permission = Some(Permission { created: call.now, actions: input.actions.clone() });
+                return Ok(());
+            };
+            // Creating the same permission again succeeds, and changes nothing.
+            if BTreeSet::from_iter(&existing.actions) != BTreeSet::from_iter(&input.actions) {
                 return Err(errors::permission_exists(format!(
                     "{ACM} has a permission with other Actions: call DeletePermission first."
                 )));
@@ -111,10 +122,11 @@ impl PrivateCa {
         call: &ApiCall<'_>,
         paging: Paging,
     ) -> Result<Page<PermissionView>, Exception> {
-        let found = self.find(call, Rule::NOT_DELETED)?;
-        let record = found.record();
-        let views = record.permission.iter().map(|permission| (ACM.to_owned(), view(record, permission)));
-        paging.page(call, "Permissions", views)
+        let ca = self.find_authority(call, StatusRule::NOT_DELETED)?;
+        let record = ca.record();
+
+        let view = record.permission.as_ref().map(|permission| PermissionView::new(record, permission));
+        paging.page(call, "Permissions", view.map(|view| (ACM.to_owned(), view)))
     }
 
     pub(crate) fn delete_permission(
@@ -122,29 +134,36 @@ impl PrivateCa {
         call: &ApiCall<'_>,
         input: PermissionInput,
     ) -> Result<Value, Exception> {
-        self.edit(call, Rule::NOT_DELETED, |_, record| match record.permission.take() {
-            Some(_) if input.is_for_acm(record) => Ok(()),
-            _ => Err(errors::not_found(
-                "The CA has no permission for this Principal and SourceAccount: ListPermissions shows all.",
-            )),
+        self.edit_authority(call, StatusRule::NOT_DELETED, |_, record| {
+            if record.permission.is_none() || !input.names_acm_of(record) {
+                return Err(errors::not_found(
+                    "The CA has no permission for this Principal and SourceAccount: ListPermissions shows \
+                     all.",
+                ));
+            }
+
+            record.permission = None;
+            Ok(())
         })
     }
 }
 
 impl PermissionInput {
-    fn check_new(&self, record: &AuthorityRecord) -> Result<(), Exception> {
+    fn check_new_permission(&self, authority: &AuthorityRecord) -> Result<(), Exception> {
         if self.principal != ACM {
             return Err(errors::validation(format!(
                 "Principal must be {ACM}. Use PutPolicy for other accounts."
             )));
         }
-        if !RENEWAL.iter().all(|needed| self.actions.iter().any(|action| action == needed)) {
+
+        if !RENEWAL_ACTIONS.iter().all(|required| self.actions.iter().any(|action| action == required)) {
             return Err(errors::validation(format!(
                 "Actions must contain all three actions that a renewal needs: {}.",
-                RENEWAL.join(", ")
+                RENEWAL_ACTIONS.join(", ")
             )));
         }
-        if !self.is_for_acm(record) {
+
+        if !self.names_acm_of(authority) {
             return Err(errors::invalid_request(
                 "SourceAccount must be the CA's account. Use PutPolicy for other accounts.",
             ));
@@ -152,53 +171,70 @@ impl PermissionInput {
         Ok(())
     }
 
-    fn is_for_acm(&self, record: &AuthorityRecord) -> bool {
-        self.principal == ACM && self.source_account.as_ref().is_none_or(|account| *account == record.account)
+    /// Returns whether the request's principal is ACM in the CA's own account.
+    fn names_acm_of(&self, authority: &AuthorityRecord) -> bool {
+        self.principal == ACM
+            && self.source_account.as_ref().is_none_or(|account| *account == authority.account)
     }
 }
 
-/// Parses and checks a new policy. The error continues a sentence that begins with "Policy".
-fn read_policy(text: &str, region: &Region) -> Result<Policy, String> {
-    let policy = Policy::read(text, region)?;
+impl PermissionView {
+    fn new(authority: &AuthorityRecord, permission: &Permission) -> Self {
+        let arn = authority.arn().to_string();
+        let actions: Vec<_> = permission.actions.iter().map(|action| format!("acm-pca:{action}")).collect();
+        let statement = json!({
+            "Sid": "1",
+            "Effect": "Allow",
+            "Principal": {"Service": ACM},
+            "Action": actions,
+            "Resource": arn,
+            "Condition": {"StringEquals": {"aws:SourceAccount": authority.account}},
+        });
+
+        Self {
+            certificate_authority_arn: arn,
+            created_at: WireTime(permission.created),
+            principal: ACM,
+            source_account: authority.account.clone(),
+            actions: permission.actions.clone(),
+            policy: json!({"Version": "2012-10-17", "Statement": [statement]}).to_string(),
+        }
+    }
+}
+
+/// Parses a new resource policy, which must consist of complete `Allow` statements for shareable actions.
+fn parse_policy(call: &ApiCall<'_>, document: &str) -> Result<Policy, Exception> {
+    let region = &call.caller.region;
+    let policy = Policy::read(document, region).map_err(invalid_policy)?;
+
     if let Some(statement) = policy.denials().next() {
-        return Err(format!(
+        return Err(invalid_policy(format!(
             "has the statement {} with the Effect Deny, and can only allow: remove it, and allow less",
             shown(statement)
-        ));
+        )));
     }
-
     if let Some(violation) = policy.invalid_principal(region) {
-        return Err(format!("has a principal that can't call: {violation}"));
+        return Err(invalid_policy(format!("has a principal that can't call: {violation}")));
     }
     if let Some(statement) = policy.without_effect().next() {
-        return Err(format!(
+        return Err(invalid_policy(format!(
             "has the statement {}, which needs a Principal, an Action and a Resource",
             shown(statement)
-        ));
+        )));
     }
-    let is_shared = |action: &&str| SHARED.iter().any(|shared| shared.eq_ignore_ascii_case(action));
-    if let Some(action) = policy.allowed_actions().find(|action| !is_shared(action)) {
-        return Err(format!("allows {}, and can only allow {}", shown(action), SHARED.join(", ")));
+
+    if let Some(action) = policy.allowed_actions().find(|action| !is_shareable(action)) {
+        let shareable = SHAREABLE_ACTIONS.join(", ");
+        return Err(invalid_policy(format!("allows {}, and can only allow {}", shown(action), shareable)));
     }
     Ok(policy)
 }
 
-fn view(record: &AuthorityRecord, permission: &Permission) -> PermissionView {
-    let arn = record.arn().to_string();
-    let statement = json!({
-        "Sid": "1",
-        "Effect": "Allow",
-        "Principal": {"Service": ACM},
-        "Action": permission.actions.iter().map(|action| format!("acm-pca:{action}")).collect::<Vec<_>>(),
-        "Resource": arn,
-        "Condition": {"StringEquals": {"aws:SourceAccount": record.account}},
-    });
-    PermissionView {
-        certificate_authority_arn: arn,
-        created_at: Time(permission.created),
-        principal: ACM,
-        source_account: record.account.clone(),
-        actions: permission.actions.clone(),
-        policy: json!({"Version": "2012-10-17", "Statement": [statement]}).to_string(),
-    }
+fn is_shareable(action: &str) -> bool {
+    SHAREABLE_ACTIONS.iter().any(|shareable| shareable.eq_ignore_ascii_case(action))
+}
+
+/// Returns an `InvalidPolicyException` whose message is "Policy", followed by `violation`.
+fn invalid_policy(violation: impl Display) -> Exception {
+    errors::invalid_policy(format!("Policy {violation}."))
 }

@@ -1,4 +1,10 @@
-//! All records of Private CA in memory, and their keys in the store.
+//! The in-memory state of Private CA, and the conversion of its records to and from the store.
+//!
+//! | key in the store | record |
+//! |---|---|
+//! | `aCA_ID` | [`AuthorityRecord`] |
+//! | `iCA_ID/NUMBER` | [`ImportRecord`] |
+//! | `cCA_ID/SERIAL` | [`CertificateRecord`] |
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -13,47 +19,63 @@ use crate::records::{AuthorityRecord, CertificateRecord, ImportRecord};
 use crate::revocation::RevocationConfiguration;
 use crate::{PrivateCa, errors};
 
-/// The records in memory, by the ids of their authorities.
+// The first byte of a record's key in the store gives the kind of the record.
+pub(crate) const AUTHORITY_KIND: u8 = b'a';
+const IMPORT_KIND: u8 = b'i';
+const CERTIFICATE_KIND: u8 = b'c';
+
+/// The kinds of records that stand for a customer's resources: the name of each kind in reports, and the
+/// first byte of its keys in the store.
+pub const RECORD_KINDS: RecordKinds = &[("authorities", AUTHORITY_KIND), ("certificates", CERTIFICATE_KIND)];
+
+/// All records of Private CA, and the indexes that are derived from them.
 #[derive(Default)]
 pub(crate) struct State {
+    /// The CAs, by ID.
     pub(crate) authorities: BTreeMap<String, Arc<Authority>>,
+    /// Every certificate that has been imported for a CA, by the CA's ID and the import number.
     pub(crate) imports: BTreeMap<(String, u32), Arc<Chain>>,
-    issued: HashMap<String, Issued>,
-    /// The ids of authorities, by the hashes of their keys that OCSP requests have.
+    /// The certificates that each CA has issued, by the CA's ID.
+    issued: HashMap<String, IssuedCertificates>,
+    /// An index from the hashes of a CA's public key to the CA's ID. OCSP requests name the issuer by a hash.
     pub(crate) key_hashes: HashMap<Vec<u8>, String>,
 }
 
-/// An authority, with its parsed policy.
+/// The record of a CA, with its parsed resource policy.
 #[derive(Debug)]
 pub(crate) struct Authority {
     pub(crate) record: AuthorityRecord,
     pub(crate) policy: Option<Policy>,
-    /// Its configuration when it was created or loaded. A repeated creation has this one, also after an
-    /// update.
-    pub(crate) first_revocation: RevocationConfiguration,
+    /// The revocation configuration that the CA had when it was created or loaded. A retried
+    /// `CreateCertificateAuthority` is compared with this value, because an update may have changed the
+    /// record.
+    pub(crate) initial_revocation: RevocationConfiguration,
 }
 
-/// The certificates of an authority.
-pub(crate) struct Issued {
+/// The certificates that one CA has issued, with indexes.
+pub(crate) struct IssuedCertificates {
     pub(crate) certificates: BTreeMap<Serial, Arc<CertificateRecord>>,
     pub(crate) revoked: BTreeSet<Serial>,
-    /// The latest certificate that an account has ordered with an idempotency token.
+    /// The latest certificate that each account has requested with each idempotency token.
     pub(crate) tokens: BTreeMap<(AccountId, String), Arc<CertificateRecord>>,
-    /// The partitions of its CRL, by their file names.
+    /// The partitions of the CA's CRL, by the file name in their URL.
     pub(crate) partitions: BTreeMap<String, Partition>,
-    /// The latest import that has issued a certificate without a partition. It signs the complete CRL.
+    /// The import number of the CA certificate under which the complete CRL is signed: the latest that has
+    /// issued a certificate outside any partition.
     pub(crate) complete_crl_import: Option<u32>,
 }
 
-/// A partition of a CRL.
+/// One partition of a CA's CRL.
 #[derive(Default)]
 pub(crate) struct Partition {
     pub(crate) url: String,
-    /// The latest import that has issued a certificate in it. It signs the partition.
+    /// The import number of the CA certificate under which the partition is signed: the latest that has
+    /// issued a certificate in the partition.
     pub(crate) import: Option<u32>,
 }
 
-/// A change of one record. Its first member is the authority's id, and `None` deletes the record.
+/// A write or a deletion of one record. The first field is the CA's ID. The last field is the new value, or
+/// `None` to delete the record.
 pub(crate) enum Entry {
     Authority(String, Option<Box<AuthorityRecord>>),
     Import(String, u32, Option<Arc<Chain>>),
@@ -64,90 +86,88 @@ impl Entry {
     pub(crate) fn authority(record: AuthorityRecord) -> Self {
         Self::Authority(record.id.clone(), Some(Box::new(record)))
     }
+
+    pub(crate) fn certificate(ca_id: &str, record: Arc<CertificateRecord>) -> Self {
+        Self::Certificate(ca_id.to_owned(), record.serial, Some(record))
+    }
 }
 
 impl PrivateCa {
-    /// Makes the changes that `plan` decides on, by one commit, and returns its result. Changes wait for each
-    /// other. If another machine was faster, `plan` decides again.
+    /// Atomically commits the entries that `plan` returns, and returns the value that comes with them.
+    ///
+    /// Changes run one at a time. If another machine commits first, `plan` runs again on the new state.
     pub(crate) fn change<T>(
         &self,
         plan: impl FnMut(&State) -> Result<(Vec<Entry>, T), Exception>,
     ) -> Result<T, Exception> {
-        self.records.change_once(plan).map_err(|error| match error {
-            RecordsError::Store(StoreError::TooLarge { .. }) => errors::invalid_args(format!(
-                "The result is too large to be stored ({error}): use fewer extensions."
-            )),
-            error => {
-                tracing::error!("the records of Private CA can't be written: {error}");
-                errors::internal(format!("The records of Private CA can't be written: {error}."))
-            }
-        })?
+        self.records.change_once(plan).map_err(commit_exception)?
     }
 
-    /// Checks that the records are those of all machines.
+    /// Fails if this machine may have missed changes that other machines made to the records.
     pub(crate) fn check_current(&self) -> Result<(), Exception> {
         self.records.check_current().map_err(|error| errors::internal(format!("{error}.")))
     }
 }
 
+fn commit_exception(error: RecordsError) -> Exception {
+    if matches!(error, RecordsError::Store(StoreError::TooLarge { .. })) {
+        return errors::invalid_args(format!(
+            "The result is too large to be stored ({error}): use fewer extensions."
+        ));
+    }
+
+    tracing::error!("the records of Private CA can't be written: {error}");
+    errors::internal(format!("The records of Private CA can't be written: {error}."))
+}
+
 impl State {
-    /// Returns the certificates of an authority.
-    pub(crate) fn issued(&self, id: &str) -> &Issued {
-        static NONE: Issued = Issued::new();
-        self.issued.get(id).unwrap_or(&NONE)
+    pub(crate) fn authority_records(&self) -> impl Iterator<Item = &AuthorityRecord> {
+        self.authorities.values().map(|authority| &authority.record)
     }
 
-    /// Returns an imported certificate of an authority.
-    pub(crate) fn chain(&self, id: &str, import: Option<u32>) -> Option<Arc<Chain>> {
-        self.imports.get(&(id.to_owned(), import?)).cloned()
+    /// Returns the certificates that a CA has issued. The result is empty for an unknown CA.
+    pub(crate) fn issued(&self, ca_id: &str) -> &IssuedCertificates {
+        static EMPTY: IssuedCertificates = IssuedCertificates::new();
+        self.issued.get(ca_id).unwrap_or(&EMPTY)
     }
 
-    fn set_authority(&mut self, record: AuthorityRecord) -> Result<(), RecordsError> {
-        let policy = record.policy.as_ref().map(|text| Policy::read(text, &record.region));
+    /// Returns the CA certificate, with its chain, that has the given import number.
+    pub(crate) fn chain(&self, ca_id: &str, import: Option<u32>) -> Option<Arc<Chain>> {
+        self.imports.get(&(ca_id.to_owned(), import?)).cloned()
+    }
+
+    fn insert_authority(&mut self, record: AuthorityRecord) -> Result<(), RecordsError> {
+        let policy = record.policy.as_ref().map(|document| Policy::read(document, &record.region));
         let policy = policy.transpose().map_err(|_| RecordsError::Unreadable(format!("a{}", record.id)))?;
-        self.key_hashes.extend(hashes(&record).into_iter().map(|hash| (hash, record.id.clone())));
-        let known = self.authorities.get(&record.id);
-        let first_revocation = known.map_or(&record.revocation, |known| &known.first_revocation).clone();
-        self.authorities.insert(record.id.clone(), Arc::new(Authority { record, policy, first_revocation }));
+
+        for hash in public_key_hashes(&record) {
+            self.key_hashes.insert(hash, record.id.clone());
+        }
+
+        let initial_revocation = match self.authorities.get(&record.id) {
+            Some(previous) => previous.initial_revocation.clone(),
+            None => record.revocation.clone(),
+        };
+        self.authorities
+            .insert(record.id.clone(), Arc::new(Authority { record, policy, initial_revocation }));
         Ok(())
     }
 
-    fn remove_authority(&mut self, id: &str) {
-        self.issued.remove(id);
-        for hash in self.authorities.remove(id).iter().flat_map(|authority| hashes(&authority.record)) {
+    fn remove_authority(&mut self, ca_id: &str) {
+        self.issued.remove(ca_id);
+
+        let Some(authority) = self.authorities.remove(ca_id) else { return };
+        for hash in public_key_hashes(&authority.record) {
             self.key_hashes.remove(&hash);
         }
     }
 }
 
-impl Exportable for State {
-    fn entries(&self) -> impl Iterator<Item = Entry> + use<> {
-        // The pattern names every member, so that no new kind of record can be missing from backups.
-        let Self { authorities, imports, issued, key_hashes: _ } = self;
-        let certificates = |(id, issued): (&String, &Issued)| {
-            let id = id.clone();
-            let all = Vec::from_iter(issued.certificates.values().cloned()).into_iter();
-            all.map(move |record| Entry::Certificate(id.clone(), record.serial, Some(record)))
-        };
-        (authorities.clone().into_values().map(|authority| Entry::authority(authority.record.clone())))
-            .chain(
-                imports
-                    .clone()
-                    .into_iter()
-                    .map(|((id, number), chain)| Entry::Import(id, number, Some(chain))),
-            )
-            .chain(Vec::from_iter(issued.iter().map(certificates)).into_iter().flatten())
-    }
-}
-
-/// The things of value among the records.
-pub const RECORD_KINDS: RecordKinds = &[("authorities", b'a'), ("certificates", b'c')];
-
-fn hashes(record: &AuthorityRecord) -> Vec<Vec<u8>> {
+fn public_key_hashes(record: &AuthorityRecord) -> Vec<Vec<u8>> {
     record.key.as_ref().map(|key| key_hashes(&key.info.0)).unwrap_or_default()
 }
 
-impl Issued {
+impl IssuedCertificates {
     const fn new() -> Self {
         Self {
             certificates: BTreeMap::new(),
@@ -158,26 +178,55 @@ impl Issued {
         }
     }
 
+    /// Adds or replaces a certificate, and updates the indexes. The result doesn't depend on the order of the
+    /// calls, because the store doesn't return records in the order of their issuance.
     fn insert(&mut self, record: Arc<CertificateRecord>) {
         if record.revocation.is_some() {
             self.revoked.insert(record.serial);
         }
+
         if let Some(token) = &record.token {
-            let latest = self.tokens.entry((record.account.clone(), token.clone()));
-            let latest = latest.or_insert_with(|| Arc::clone(&record));
-            if latest.number <= record.number {
-                *latest = Arc::clone(&record);
+            let key = (record.account.clone(), token.clone());
+            if self.tokens.get(&key).is_none_or(|latest| latest.number <= record.number) {
+                self.tokens.insert(key, Arc::clone(&record));
             }
         }
-        if let Some((url, (_, file))) =
-            record.partition.as_ref().and_then(|url| Some((url, url.rsplit_once('/')?)))
+
+        if let Some(url) = &record.partition
+            && let Some((_, file_name)) = url.rsplit_once('/')
         {
-            let partition = self.partitions.entry(file.to_owned()).or_default();
-            *partition = Partition { url: url.clone(), import: partition.import.max(record.import) };
+            let partition = self.partitions.entry(file_name.to_owned()).or_default();
+            partition.url.clone_from(url);
+            partition.import = partition.import.max(record.import);
         } else if !record.is_placeholder() {
             self.complete_crl_import = self.complete_crl_import.max(record.import);
         }
+
         self.certificates.insert(record.serial, record);
+    }
+
+    /// Returns an entry for each certificate. The iterator works on a snapshot, and doesn't borrow `self`.
+    fn entries(&self, ca_id: String) -> impl Iterator<Item = Entry> + use<> {
+        let snapshot = Vec::from_iter(self.certificates.values().cloned());
+        snapshot.into_iter().map(move |record| Entry::certificate(&ca_id, record))
+    }
+}
+
+impl Exportable for State {
+    fn entries(&self) -> impl Iterator<Item = Entry> + use<> {
+        // The pattern has no `..`, so a new kind of record doesn't compile until backups include it.
+        let Self { authorities, imports, issued, key_hashes: _ } = self;
+
+        // The iterator must not borrow the state, so it works on a snapshot.
+        let authorities = authorities.clone().into_values();
+        let imports = imports.clone().into_iter();
+        let certificates: Vec<_> =
+            issued.iter().map(|(ca_id, issued)| issued.entries(ca_id.clone())).collect();
+
+        authorities
+            .map(|authority| Entry::authority(authority.record.clone()))
+            .chain(imports.map(|((ca_id, number), chain)| Entry::Import(ca_id, number, Some(chain))))
+            .chain(certificates.into_iter().flatten())
     }
 }
 
@@ -190,63 +239,82 @@ impl RecordSet for State {
     }
 
     fn encode(entry: &Entry) -> Write {
-        let import = |chain: &Arc<Chain>| {
-            let certificate = chain.certificate_text().to_owned();
-            encode(&ImportRecord { certificate, chain: chain.chain_text().map(str::to_owned) })
-        };
-        let (key, value) = match entry {
-            Entry::Authority(id, record) => (format!("a{id}"), record.as_ref().map(encode)),
-            Entry::Import(id, number, chain) => (format!("i{id}/{number}"), chain.as_ref().map(import)),
-            Entry::Certificate(id, serial, record) => {
-                (format!("c{id}/{}", serial.to_hex()), record.as_deref().map(encode))
+        let (kind, name, value) = match entry {
+            Entry::Authority(ca_id, record) => (AUTHORITY_KIND, ca_id.clone(), record.as_ref().map(encode)),
+            Entry::Import(ca_id, number, chain) => {
+                (IMPORT_KIND, format!("{ca_id}/{number}"), chain.as_deref().map(encode_import))
+            }
+            Entry::Certificate(ca_id, serial, record) => {
+                (CERTIFICATE_KIND, format!("{ca_id}/{}", serial.to_hex()), record.as_deref().map(encode))
             }
         };
-        Write { key: key.into_bytes(), value }
+
+        Write { key: [&[kind], name.as_bytes()].concat(), value }
     }
 
     fn receive(&mut self, write: Write) -> Result<(), RecordsError> {
-        self.apply(read(&write).ok_or_else(|| RecordsError::unreadable(&write.key))?)
+        self.apply(decode_entry(&write).ok_or_else(|| RecordsError::unreadable(&write.key))?)
     }
 
     fn apply(&mut self, entry: Entry) -> Result<(), RecordsError> {
         match entry {
-            Entry::Authority(_, Some(record)) => self.set_authority(*record)?,
-            Entry::Authority(id, None) => self.remove_authority(&id),
-            Entry::Import(id, number, Some(chain)) => drop(self.imports.insert((id, number), chain)),
-            Entry::Import(id, number, None) => drop(self.imports.remove(&(id, number))),
-            Entry::Certificate(id, _, Some(record)) => {
-                self.issued.entry(id).or_insert_with(Issued::new).insert(record)
+            Entry::Authority(_, Some(record)) => self.insert_authority(*record)?,
+            Entry::Authority(ca_id, None) => self.remove_authority(&ca_id),
+            Entry::Import(ca_id, number, Some(chain)) => {
+                self.imports.insert((ca_id, number), chain);
             }
-            // Certificates are deleted only with their authority, whose removal drops the rest of `Issued`.
-            Entry::Certificate(id, serial, None) => {
-                drop(self.issued.get_mut(&id).map(|issued| issued.certificates.remove(&serial)));
+            Entry::Import(ca_id, number, None) => {
+                self.imports.remove(&(ca_id, number));
+            }
+            Entry::Certificate(ca_id, _, Some(record)) => {
+                self.issued.entry(ca_id).or_insert_with(IssuedCertificates::new).insert(record);
+            }
+            // The indexes needn't be updated: certificates are deleted only together with their CA, and
+            // `remove_authority` drops the indexes.
+            Entry::Certificate(ca_id, serial, None) => {
+                if let Some(issued) = self.issued.get_mut(&ca_id) {
+                    issued.certificates.remove(&serial);
+                }
             }
         }
         Ok(())
     }
 }
 
-/// Returns the change that a write of the store makes; `None` if this version doesn't know it.
-fn read(write: &Write) -> Option<Entry> {
-    /// Returns `Some(None)` for a deletion.
-    fn value<T>(write: &Write, read: impl Fn(&[u8]) -> Option<T>) -> Option<Option<T>> {
-        write.value.as_deref().map_or(Some(None), |value| read(value).map(Some))
-    }
-    let import = |value: &[u8]| {
-        let ImportRecord { certificate, chain } = decode(value)?;
-        Chain::restore(&certificate, chain.as_deref()).ok().map(Arc::new)
-    };
-    let (kind, name) = str::from_utf8(&write.key).ok()?.split_at_checked(1)?;
+/// Decodes a write or a deletion from the store. Returns `None` if the kind of record is unknown, or the
+/// record is corrupt.
+fn decode_entry(write: &Write) -> Option<Entry> {
+    let (&kind, name) = write.key.split_first()?;
+    let name = str::from_utf8(name).ok()?;
+
     Some(match (kind, name.split_once('/')) {
-        ("a", None) => Entry::Authority(name.to_owned(), value(write, decode)?),
-        ("i", Some((id, number))) => {
-            Entry::Import(id.to_owned(), number.parse().ok()?, value(write, import)?)
+        (AUTHORITY_KIND, None) => Entry::Authority(name.to_owned(), decode_value(write, decode)?),
+        (IMPORT_KIND, Some((ca_id, number))) => {
+            Entry::Import(ca_id.to_owned(), number.parse().ok()?, decode_value(write, decode_import)?)
         }
-        ("c", Some((id, serial))) => {
-            Entry::Certificate(id.to_owned(), Serial::read(serial)?, value(write, decode)?)
+        (CERTIFICATE_KIND, Some((ca_id, serial))) => {
+            Entry::Certificate(ca_id.to_owned(), Serial::read(serial)?, decode_value(write, decode)?)
         }
         _ => return None,
     })
+}
+
+/// Decodes the value of a write. Returns `Some(None)` for a deletion, and `None` for a corrupt value.
+fn decode_value<T>(write: &Write, decode: impl Fn(&[u8]) -> Option<T>) -> Option<Option<T>> {
+    match &write.value {
+        Some(value) => decode(value).map(Some),
+        None => Some(None),
+    }
+}
+
+fn encode_import(chain: &Chain) -> Vec<u8> {
+    let certificate = chain.certificate_text().to_owned();
+    encode(&ImportRecord { certificate, chain: chain.chain_text().map(str::to_owned) })
+}
+
+fn decode_import(value: &[u8]) -> Option<Arc<Chain>> {
+    let ImportRecord { certificate, chain } = decode(value)?;
+    Chain::restore(&certificate, chain.as_deref()).ok().map(Arc::new)
 }
 
 #[cfg(test)]
@@ -303,7 +371,7 @@ mod tests {
             write("cID/000102030405060708090a0b0c0d0e0f", CERTIFICATE),
             Write { key: b"iID/3".into(), value: None },
         ] {
-            assert_eq!(State::encode(&read(&stored).unwrap()), stored);
+            assert_eq!(State::encode(&decode_entry(&stored).unwrap()), stored);
         }
         for unknown in [
             write("xID", AUTHORITY),

@@ -1,75 +1,87 @@
-//! An authority as answers show it.
+//! The representation of a CA, and of timestamps, in responses.
 
 use serde::{Serialize, Serializer};
 use strongroom_aws::{AccountId, Timestamp, wire};
 use strongroom_aws_pki::{AuthorityType, Configuration};
 
-use crate::access::Found;
+use crate::access::ResolvedAuthority;
 use crate::records::{Deletion, UsageMode};
 use crate::revocation::RevocationConfiguration;
 use crate::status::Status;
 
-/// A time in an answer. CBOR has a tag for it, so an answer with a time can't be a [`serde_json::Value`].
+/// A timestamp in a response.
+///
+/// In the CBOR protocol a timestamp has a tag, which [`serde_json::Value`] can't represent. A response with a
+/// timestamp must therefore be a struct that uses this type.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Time(pub(crate) Timestamp);
+pub(crate) struct WireTime(pub(crate) Timestamp);
 
-/// The shape `CertificateAuthority`.
+impl Serialize for WireTime {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        wire::serialize(&Some(self.0), serializer)
+    }
+}
+
+/// The `CertificateAuthority` structure, which describes a CA in a response.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct AuthorityView {
     arn: String,
     owner_account: AccountId,
-    created_at: Time,
-    last_state_change_at: Time,
+    created_at: WireTime,
+    last_state_change_at: WireTime,
     r#type: AuthorityType,
     #[serde(skip_serializing_if = "Option::is_none")]
     serial: Option<String>,
     status: Status,
     #[serde(skip_serializing_if = "Option::is_none")]
-    not_before: Option<Time>,
+    not_before: Option<WireTime>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    not_after: Option<Time>,
+    not_after: Option<WireTime>,
     #[serde(skip_serializing_if = "Option::is_none")]
     failure_reason: Option<&'static str>,
     certificate_authority_configuration: Configuration,
     revocation_configuration: RevocationConfiguration,
     #[serde(skip_serializing_if = "Option::is_none")]
-    restorable_until: Option<Time>,
+    restorable_until: Option<WireTime>,
     key_storage_security_standard: String,
     usage_mode: UsageMode,
 }
 
-impl From<&Found> for AuthorityView {
-    fn from(found: &Found) -> Self {
-        let (record, chain) = (found.record(), found.chain.as_deref());
-        let time = |seconds| Time(Timestamp::from_seconds(seconds));
-        let not_after = chain.map(|chain| time(chain.not_after()));
-        let expiry = not_after.filter(|_| found.status == Status::Expired);
+impl From<&ResolvedAuthority> for AuthorityView {
+    fn from(ca: &ResolvedAuthority) -> Self {
+        let record = ca.record();
+        let chain = ca.chain.as_deref();
+        let not_before = chain.map(|chain| Timestamp::from_seconds(chain.not_before()));
+        let not_after = chain.map(|chain| Timestamp::from_seconds(chain.not_after()));
+
+        // The expiry of the certificate changes the CA's status, but not its record.
+        let last_state_change = match not_after {
+            Some(expiry) if ca.status == Status::Expired => expiry.max(record.changed),
+            _ => record.changed,
+        };
+        let failure_reason = if ca.status == Status::Failed { Some("UNSUPPORTED_ALGORITHM") } else { None };
+        let restorable_until = match record.deletion {
+            Some(Deletion::RestorableUntil(end)) => Some(WireTime(end)),
+            Some(Deletion::Final) | None => None,
+        };
+
         Self {
             arn: record.arn().to_string(),
             owner_account: record.account.clone(),
-            created_at: Time(record.created),
-            last_state_change_at: Time(expiry.map_or(record.changed, |expiry| expiry.0.max(record.changed))),
+            created_at: WireTime(record.created),
+            last_state_change_at: WireTime(last_state_change),
             r#type: record.kind,
             serial: chain.map(|chain| chain.serial()),
-            status: found.status,
-            not_before: chain.map(|chain| time(chain.not_before())),
-            not_after,
-            failure_reason: (found.status == Status::Failed).then_some("UNSUPPORTED_ALGORITHM"),
+            status: ca.status,
+            not_before: not_before.map(WireTime),
+            not_after: not_after.map(WireTime),
+            failure_reason,
             certificate_authority_configuration: record.configuration.clone(),
             revocation_configuration: record.revocation.clone(),
-            restorable_until: match record.deletion {
-                Some(Deletion::RestorableUntil(end)) => Some(Time(end)),
-                _ => None,
-            },
+            restorable_until,
             key_storage_security_standard: record.standard.clone(),
             usage_mode: record.usage_mode,
         }
-    }
-}
-
-impl Serialize for Time {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        wire::serialize(&Some(self.0), to)
     }
 }

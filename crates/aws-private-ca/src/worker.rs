@@ -1,9 +1,8 @@
-//! What Private CA does by itself: it removes unused keys, and the authorities that can't be restored any
-//! more.
+//! The background work of Private CA: removing orphaned keys, and deleted CAs that can no longer be restored.
 
 use std::time::Duration;
 
-use strongroom_aws::Exception;
+use strongroom_aws::{Exception, Timestamp};
 
 use crate::PrivateCa;
 use crate::records::{AuthorityRecord, Deletion};
@@ -11,56 +10,75 @@ use crate::state::{Entry, State};
 
 /// How often the worker looks for something to do.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The greatest number of records that one commit deletes. Calls wait for each commit.
-const BATCH_SIZE: usize = 1000;
+/// The maximum number of records that one commit deletes. API calls that change records wait for each commit,
+/// so a CA with many certificates is removed in batches.
+const MAX_BATCH_SIZE: usize = 1000;
 
 impl PrivateCa {
-    /// Does one step of a removal. Returns whether there was one to do.
-    pub(crate) fn remove_next(&self) -> Result<bool, Exception> {
-        if self.keys.delete_unused()? {
+    /// Performs one step of the pending cleanup. Returns `false` if there was nothing to do.
+    pub(crate) fn clean_up_step(&self) -> Result<bool, Exception> {
+        if self.keys.delete_next_orphan()? {
             return Ok(true);
         }
         if self.check_current().is_err() || !self.records.leads() {
             return Ok(false);
         }
+
+        // A removal can't be undone, so it must not follow a clock that has just jumped ahead.
         let now = self.clock.confirmed();
-        let due = |state: &State| {
-            state
-                .authorities
-                .values()
-                .map(|authority| &authority.record)
-                .find(|record| record.is_gone(now))
-                .cloned()
-        };
-        let Some(record) = due(&self.records.read()) else { return Ok(false) };
-        if record.deletion != Some(Deletion::Final) {
-            // Somebody may have restored it since.
-            let end =
-                |record| Entry::authority(AuthorityRecord { deletion: Some(Deletion::Final), ..record });
-            return self.change(|state| Ok((due(state).into_iter().map(end).collect(), true)));
+        let Some(authority) = next_to_remove(&self.records.read(), now) else { return Ok(false) };
+
+        if authority.deletion == Some(Deletion::Final) {
+            self.continue_removal(&authority)?;
+        } else {
+            self.start_removal(now)?;
         }
-        let has_parts = self.change(|state| {
-            let deletions = parts(state, &record.id);
-            let has_parts = !deletions.is_empty();
-            Ok((deletions, has_parts))
+        Ok(true)
+    }
+
+    /// Marks the deletion of one CA as final, so that it can't be restored while its records are removed.
+    fn start_removal(&self, now: Timestamp) -> Result<(), Exception> {
+        self.change(|state| {
+            // The search is repeated in the commit, because a caller may have restored the CA in the
+            // meantime.
+            let Some(mut authority) = next_to_remove(state, now) else { return Ok((Vec::new(), ())) };
+            authority.deletion = Some(Deletion::Final);
+            Ok((vec![Entry::authority(authority)], ()))
+        })
+    }
+
+    /// Deletes one batch of a CA's certificates and imports. When none are left, deletes the CA's key and
+    /// then its record.
+    fn continue_removal(&self, authority: &AuthorityRecord) -> Result<(), Exception> {
+        let has_deleted_batch = self.change(|state| {
+            let batch = deletion_batch(state, &authority.id);
+            let has_entries = !batch.is_empty();
+            Ok((batch, has_entries))
         })?;
-        if has_parts {
-            return Ok(true);
+        if has_deleted_batch {
+            return Ok(());
         }
-        if record.key.is_some() {
-            self.keys.delete(&record.arn())?;
+
+        if authority.key.is_some() {
+            self.keys.delete(&authority.arn())?;
         }
-        self.change(|_| Ok((vec![Entry::Authority(record.id.clone(), None)], true)))
+        self.change(|_| Ok((vec![Entry::Authority(authority.id.clone(), None)], ())))
     }
 }
 
-/// Returns the deletions of some certificates and imports of an authority.
-fn parts(state: &State, id: &str) -> Vec<Entry> {
-    let certificates = state.issued(id).certificates.keys();
-    let imports = state.imports.range((id.to_owned(), 0)..=(id.to_owned(), u32::MAX));
-    certificates
-        .map(|serial| Entry::Certificate(id.to_owned(), *serial, None))
-        .chain(imports.map(|((_, number), _)| Entry::Import(id.to_owned(), *number, None)))
-        .take(BATCH_SIZE)
+/// Returns a copy of the record of the first CA that is deleted and can't be restored.
+fn next_to_remove(state: &State, now: Timestamp) -> Option<AuthorityRecord> {
+    state.authority_records().find(|record| record.is_permanently_deleted(now)).cloned()
+}
+
+/// Returns the entries that delete up to [`MAX_BATCH_SIZE`] of a CA's certificates and imports.
+fn deletion_batch(state: &State, ca_id: &str) -> Vec<Entry> {
+    let serials = state.issued(ca_id).certificates.keys();
+    let imports = state.imports.range((ca_id.to_owned(), 0)..=(ca_id.to_owned(), u32::MAX));
+
+    serials
+        .map(|serial| Entry::Certificate(ca_id.to_owned(), *serial, None))
+        .chain(imports.map(|((_, number), _)| Entry::Import(ca_id.to_owned(), *number, None)))
+        .take(MAX_BATCH_SIZE)
         .collect()
 }

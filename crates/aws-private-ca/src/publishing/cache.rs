@@ -1,4 +1,4 @@
-//! Signed answers that can be sent again.
+//! A cache of signed CRLs and OCSP responses, which saves the cluster a signature for each request.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -11,81 +11,99 @@ use strongroom_aws_pki::Revoked;
 use strongroom_http::{HttpRequest, HttpResponse};
 use strongroom_model::hex;
 
-/// The greatest number of answers. Then all are dropped.
-const MAX_ANSWERS: usize = 10_000;
+/// The maximum number of entries in a cache. A full cache is emptied completely.
+const MAX_ENTRIES: usize = 10_000;
 
-/// Answers, by their questions.
-pub(super) struct Cache<K>(Mutex<HashMap<K, Arc<Signed>>>);
+/// Signed responses, by a key that identifies the request.
+pub(super) struct Cache<K>(Mutex<HashMap<K, Arc<SignedResponse>>>);
 
-/// A signed answer.
-pub(super) struct Signed {
+/// A signed CRL or OCSP response.
+pub(super) struct SignedResponse {
     der: Vec<u8>,
-    made: Timestamp,
-    basis: Basis,
-    /// Its entity tag.
-    version: String,
-    /// Whether no other answer to the same request has the same `Last-Modified`.
+    signed_at: Timestamp,
+    inputs: ResponseInputs,
+    /// The HTTP entity tag.
+    etag: String,
+    /// Whether `Last-Modified` identifies this response. It doesn't if a different response to the same
+    /// request may have been signed in the same second.
     has_unique_date: bool,
 }
 
-/// What an answer depends on. The records give it for each request, so changes on other machines count, too.
+/// The values on which a response depends. A cached response is outdated if any of them has changed.
+///
+/// Each request reads these values from the records, so it also notices changes that other machines made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Basis {
-    /// The number of the authority's certificate.
+pub(super) struct ResponseInputs {
+    /// The import number of the CA certificate under which the response is signed.
     pub(super) import: Option<u32>,
-    /// How many of the certificates in question are revoked. A revocation is final, so this only grows.
+    /// The number of revoked certificates that are relevant to the response. A revocation can't be undone, so
+    /// an equal number means an equal set.
     pub(super) revocations: usize,
-    /// How long the answer is valid, in seconds.
-    pub(super) life: i64,
+    /// How long the response is valid, in seconds.
+    pub(super) lifetime: i64,
 }
 
-impl Signed {
-    /// Creates an answer that reports these revocations.
-    pub(super) fn new(der: Vec<u8>, made: Timestamp, basis: Basis, revoked: &[Revoked]) -> Self {
-        // Clients of S3 take a tag without a hyphen for an MD5 digest, and check it.
-        let version = format!("sha256-{}", hex(&Sha256::digest(&der)));
-        // Another machine may have answered in the same second, just before a revocation.
-        let has_unique_date = revoked.iter().all(|revoked| revoked.time < made.whole_seconds());
-        Self { der, made, basis, version, has_unique_date }
+impl SignedResponse {
+    /// Wraps a response in DER. `revoked` has the revocations that the response reports.
+    pub(super) fn new(
+        der: Vec<u8>,
+        signed_at: Timestamp,
+        inputs: ResponseInputs,
+        revoked: &[Revoked],
+    ) -> Self {
+        // The tag needs a hyphen: S3 clients treat a tag without one as an MD5 digest, and verify it.
+        let etag = format!("sha256-{}", hex(&Sha256::digest(&der)));
+        // If a certificate was revoked in this second, another machine may have signed a response in the same
+        // second, just before the revocation.
+        let has_unique_date = revoked.iter().all(|entry| entry.time < signed_at.whole_seconds());
+        Self { der, signed_at, inputs, etag, has_unique_date }
     }
 
-    /// Returns the end of its validity.
+    /// Returns the time at which the response expires.
     pub(super) fn next_update(&self) -> Timestamp {
-        self.made.plus_seconds(self.basis.life)
+        self.signed_at.plus_seconds(self.inputs.lifetime)
     }
 
-    /// Returns the response with the answer, or the status 304 if the client has it.
+    /// Returns the HTTP response, which has the status 304 if the client already has this version.
     pub(super) fn respond(&self, request: &HttpRequest<'_>, content_type: &'static str) -> HttpResponse {
         let object = s3::Object {
             content: &self.der,
             content_type,
-            version: &self.version,
-            modified: self.made,
+            version: &self.etag,
+            modified: self.signed_at,
             has_unique_date: self.has_unique_date,
         };
         object.respond(request)
     }
+
+    /// Returns whether the response is in the first half of its lifetime.
+    fn is_fresh(&self, now: Timestamp) -> bool {
+        (self.signed_at..self.signed_at.plus_seconds(self.inputs.lifetime / 2)).contains(&now)
+    }
 }
 
 impl<K: Eq + Hash> Cache<K> {
-    /// Returns an answer that is still true, and in the first half of its life.
-    pub(super) fn get(&self, access_request: &K, basis: Basis, now: Timestamp) -> Option<Arc<Signed>> {
-        let signed = self.0.lock().get(access_request).cloned()?;
-        let fresh = signed.made..signed.made.plus_seconds(basis.life / 2);
-        (signed.basis == basis && fresh.contains(&now)).then_some(signed)
+    /// Returns the cached response for `key`, if it was built from `inputs` and is still fresh.
+    pub(super) fn get(&self, key: &K, inputs: ResponseInputs, now: Timestamp) -> Option<Arc<SignedResponse>> {
+        let cached = self.0.lock().get(key).cloned();
+        cached.filter(|response| response.inputs == inputs && response.is_fresh(now))
     }
 
-    pub(super) fn put(&self, access_request: K, mut signed: Signed) -> Arc<Signed> {
-        let mut all = self.0.lock();
-        let second = signed.made.whole_seconds();
-        signed.has_unique_date &=
-            all.get(&access_request).is_none_or(|former| former.made.whole_seconds() < second);
-        let signed = Arc::new(signed);
-        if all.len() >= MAX_ANSWERS {
-            all.clear();
+    /// Adds a response, replacing any previous response for `key`, and returns it.
+    pub(super) fn insert(&self, key: K, mut response: SignedResponse) -> Arc<SignedResponse> {
+        let mut entries = self.0.lock();
+        if let Some(previous) = entries.get(&key)
+            && previous.signed_at.whole_seconds() >= response.signed_at.whole_seconds()
+        {
+            response.has_unique_date = false;
         }
-        all.insert(access_request, Arc::clone(&signed));
-        signed
+
+        if entries.len() >= MAX_ENTRIES {
+            entries.clear();
+        }
+        let response = Arc::new(response);
+        entries.insert(key, Arc::clone(&response));
+        response
     }
 }
 

@@ -1,124 +1,180 @@
-//! Answers requests for CRLs.
+//! Serves certificate revocation lists (CRLs), and builds each one when a request first needs it.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use strongroom_aws::{Exception, Timestamp, s3};
-use strongroom_aws_pki::Crl;
+use strongroom_aws_pki::{Crl, Revoked};
 use strongroom_http::{HttpRequest, HttpResponse};
 
-use super::Unanswered;
-use super::cache::{Basis, Signed};
+use super::PublishError;
+use super::cache::{ResponseInputs, SignedResponse};
 use crate::PrivateCa;
-use crate::access::Found;
+use crate::access::ResolvedAuthority;
 use crate::records::AuthorityRecord;
 use crate::state::{Entry, State};
-use crate::status::Rule;
+use crate::status::StatusRule;
 
-/// How much earlier than its signature a CRL is valid, in seconds, for clients whose clocks are late.
-const BACKDATED: i64 = 3600;
-/// How long a request waits for other CRLs that are being made.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How far a CRL's `thisUpdate` lies before its signing, in seconds, so that clients with slow clocks accept
+/// it.
+const BACKDATING: i64 = 3600;
+/// How long a request waits for another request to finish building a CRL.
+const BUILD_LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The CRL that a request names.
-struct Named {
-    found: Found,
-    /// The authority's id, and the URL of the partition.
-    key: (String, Option<String>),
-    basis: Basis,
+/// The identity of a CRL: a CA's complete CRL, or one of its partitions.
+#[derive(PartialEq, Eq, Hash)]
+pub(super) struct CrlId {
+    ca_id: String,
+    /// The URL of the partition. It's `None` for the complete CRL.
+    partition_url: Option<String>,
+}
+
+/// The CRL that a request's path names.
+struct RequestedCrl {
+    ca: ResolvedAuthority,
+    id: CrlId,
+    inputs: ResponseInputs,
 }
 
 impl PrivateCa {
-    /// Answers as S3 does, because AWS's CRLs are in a bucket.
-    pub(super) fn answer_crl(&self, request: &HttpRequest<'_>, path: &str) -> HttpResponse {
-        match self.crl(path) {
-            Ok(crl) => crl.respond(request, "application/pkix-crl"),
-            Err(Unanswered::Unknown) => {
-                s3::refusal(&Exception::new(404, "NoSuchKey", "There is no such CRL."))
+    /// Responds to a request for a CRL in the same way as S3, because AWS publishes CRLs in an S3 bucket.
+    pub(super) fn serve_crl(&self, request: &HttpRequest<'_>, path: &str) -> HttpResponse {
+        let exception = match self.cached_or_new_crl(path) {
+            Ok(crl) => return crl.respond(request, "application/pkix-crl"),
+            Err(PublishError::NotFound) => Exception::new(404, "NoSuchKey", "There is no such CRL."),
+            Err(PublishError::Unavailable) => {
+                Exception::new(503, "ServiceUnavailable", "The CRL isn't available. Retry the request.")
             }
-            Err(Unanswered::Unavailable) => s3::refusal(&Exception::new(
-                503,
-                "ServiceUnavailable",
-                "The CRL isn't available. Retry the request.",
-            )),
-        }
+        };
+        s3::refusal(&exception)
     }
 
-    fn crl(&self, path: &str) -> Result<Arc<Signed>, Unanswered> {
-        self.check_current().map_err(|_| Unanswered::Unavailable)?;
-        let (crls, now) = (&self.published.crls, self.clock.now());
-        let named = self.named_crl(&self.records.read(), path, now).ok_or(Unanswered::Unknown)?;
-        if let Some(crl) = crls.get(&named.key, named.basis, now) {
-            return Ok(crl);
-        }
-        let mut unsaved = self.published.making.try_lock_for(PATIENCE).ok_or(Unanswered::Unavailable)?;
+    fn cached_or_new_crl(&self, path: &str) -> Result<Arc<SignedResponse>, PublishError> {
+        self.check_current().map_err(|_| PublishError::Unavailable)?;
+        let publisher = &self.publisher;
+
         let now = self.clock.now();
-        let named = self.named_crl(&self.records.read(), path, now).ok_or(Unanswered::Unknown)?;
-        if let Some(crl) = crls.get(&named.key, named.basis, now) {
+        let requested = self.resolve_crl(&self.records.read(), path, now).ok_or(PublishError::NotFound)?;
+        if let Some(crl) = publisher.crls.get(&requested.id, requested.inputs, now) {
             return Ok(crl);
         }
-        // A wrong clock must neither raise the number nor drop entries.
-        let certain = if self.clock.is_in_doubt() { self.clock.confirmed() } else { now };
-        // The number comes first, so that no CRL lacks a revocation that one with a lower number has.
-        let number = self.next_crl_number(named.found.record(), certain, &mut unsaved);
-        let (state, now) = (self.records.read(), self.clock.now());
-        let Named { found, key, basis } = self.named_crl(&state, path, now).ok_or(Unanswered::Unknown)?;
-        let (issued, partition, seconds) = (state.issued(&key.0), &key.1, now.whole_seconds());
-        let revoked: Vec<_> = (issued.revoked.iter())
-            .filter_map(|serial| issued.certificates.get(serial))
-            .filter(|certificate| {
-                partition.is_none() || certificate.partition == *partition || certificate.is_placeholder()
-            })
-            // An expired certificate is in one more CRL (RFC 5280 section 3.3).
-            .filter(|certificate| certain.whole_seconds() <= certificate.not_after + basis.life)
-            .filter_map(|certificate| certificate.revoked(now))
-            .collect();
-        let chain = state.chain(&key.0, basis.import);
+
+        let mut unsaved_number =
+            publisher.unsaved_crl_number.try_lock_for(BUILD_LOCK_TIMEOUT).ok_or(PublishError::Unavailable)?;
+
+        // Another request may have built this CRL while it held the lock.
+        let now = self.clock.now();
+        let requested = self.resolve_crl(&self.records.read(), path, now).ok_or(PublishError::NotFound)?;
+        if let Some(crl) = publisher.crls.get(&requested.id, requested.inputs, now) {
+            return Ok(crl);
+        }
+
+        // An unconfirmed jump of the clock must neither inflate the CRL number nor drop entries as expired.
+        let trusted_time = if self.clock.is_in_doubt() { self.clock.confirmed() } else { now };
+        // The number is reserved before the revocations are read. Otherwise a CRL could be missing a
+        // revocation that a CRL with a lower number has.
+        let number = self.reserve_crl_number(requested.ca.record(), trusted_time, &mut unsaved_number);
+        self.build_crl(path, number, trusted_time)
+    }
+
+    /// Builds the CRL at `path` from the latest records, has the cluster sign it, and caches it.
+    fn build_crl(
+        &self,
+        path: &str,
+        number: u64,
+        trusted_time: Timestamp,
+    ) -> Result<Arc<SignedResponse>, PublishError> {
+        let state = self.records.read();
+        let now = self.clock.now();
+        let requested = self.resolve_crl(&state, path, now).ok_or(PublishError::NotFound)?;
+        let revoked = crl_entries(&state, &requested, trusted_time, now);
+        let chain = state.chain(&requested.id.ca_id, requested.inputs.import);
         drop(state);
+
+        let RequestedCrl { ca, id, inputs } = requested;
         let crl = Crl {
             number,
-            this_update: seconds - BACKDATED,
-            next_update: seconds + basis.life,
-            partition_url: partition.as_deref(),
+            this_update: now.whole_seconds() - BACKDATING,
+            next_update: now.whole_seconds() + inputs.lifetime,
+            partition_url: id.partition_url.as_deref(),
             revoked: &revoked,
         };
-        let der = self.sign_published(&found, found.issuer(chain.as_deref()).crl(&crl))?;
-        Ok(crls.put(key, Signed::new(der, now, basis, &revoked)))
+        let der = self.sign_revocation_data(&ca, ca.issuer(chain.as_deref()).crl(&crl))?;
+
+        Ok(self.publisher.crls.insert(id, SignedResponse::new(der, now, inputs, &revoked)))
     }
 
-    /// Returns a higher number than any CRL of the authority has had (RFC 5280 section 5.2.3), and stores it.
-    /// It follows the time, so that a restore can go on above the numbers that it has lost.
-    fn next_crl_number(&self, authority: &AuthorityRecord, time: Timestamp, unsaved: &mut u64) -> u64 {
-        let after = |record: &AuthorityRecord| {
-            let last = record.crl_number.unwrap_or_default().max(*unsaved);
-            last.saturating_add(1).max(time.millis().unsigned_abs())
-        };
+    /// Returns and stores a CRL number that is higher than any that the CA has used (RFC 5280 section 5.2.3).
+    ///
+    /// A full disk must not stop the CRLs, so a number that can't be stored is kept in `unsaved_number`.
+    fn reserve_crl_number(
+        &self,
+        authority: &AuthorityRecord,
+        time: Timestamp,
+        unsaved_number: &mut u64,
+    ) -> u64 {
         let saved = self.change(|state| {
-            let Some(present) = state.authorities.get(&authority.id) else { return Ok((Vec::new(), 0)) };
-            let number = after(&present.record);
-            let record = AuthorityRecord { crl_number: Some(number), ..present.record.clone() };
+            let Some(latest) = state.authorities.get(&authority.id) else { return Ok((Vec::new(), 0)) };
+            let number = next_crl_number(&latest.record, *unsaved_number, time);
+            let record = AuthorityRecord { crl_number: Some(number), ..latest.record.clone() };
             Ok((vec![Entry::authority(record)], number))
         });
-        // A full disk must not stop the CRLs.
-        let number = saved.clone().unwrap_or_else(|_| after(authority));
-        if saved.is_err() {
-            *unsaved = number;
+        if let Ok(number) = saved {
+            return number;
         }
-        number
+
+        *unsaved_number = next_crl_number(authority, *unsaved_number, time);
+        *unsaved_number
     }
 
-    /// Returns the CRL at a path that ends with `AUTHORITY.crl` or `AUTHORITY/PARTITION.crl`.
-    fn named_crl(&self, state: &State, path: &str, now: Timestamp) -> Option<Named> {
-        let mut parts = path.rsplit('/');
-        let (file, folder) = (parts.next()?, parts.next()?);
-        let partition = state.issued(folder).partitions.get(file);
-        let id = if partition.is_some() { folder } else { file.strip_suffix(".crl")? };
-        let found = self.lookup(state, id, now).filter(|found| Rule::IN_USE.allows(found.status))?;
-        let record = found.record();
-        // The authority's present certificate can have another subject than the one that issued these.
-        let import = partition.map_or(state.issued(id).complete_crl_import, |partition| partition.import);
-        let (import, life) = (import.or(record.import), record.revocation.crl_life()?);
-        let basis = Basis { import, revocations: state.issued(id).revoked.len(), life };
-        Some(Named { found, key: (id.to_owned(), partition.map(|partition| partition.url.clone())), basis })
+    /// Finds the CRL for a path that ends with `CA_ID.crl` or `CA_ID/PARTITION.crl`.
+    fn resolve_crl(&self, state: &State, path: &str, now: Timestamp) -> Option<RequestedCrl> {
+        let mut segments = path.rsplit('/');
+        let file_name = segments.next()?;
+        let directory = segments.next()?;
+        let partition = state.issued(directory).partitions.get(file_name);
+        let ca_id = if partition.is_some() { directory } else { file_name.strip_suffix(".crl")? };
+
+        let ca = self.lookup(state, ca_id, now).filter(|ca| StatusRule::IN_USE.allows(ca.status))?;
+        let issued = state.issued(ca_id);
+
+        // The CRL is signed under the CA certificate that issued the certificates that it covers, because the
+        // CA's current certificate can have a different subject.
+        let issuing_import = partition.map_or(issued.complete_crl_import, |partition| partition.import);
+        let inputs = ResponseInputs {
+            import: issuing_import.or(ca.record().import),
+            revocations: issued.revoked.len(),
+            lifetime: ca.record().revocation.crl_lifetime()?,
+        };
+        let id = CrlId {
+            ca_id: ca_id.to_owned(),
+            partition_url: partition.map(|partition| partition.url.clone()),
+        };
+        Some(RequestedCrl { ca, id, inputs })
     }
+}
+
+/// Returns the CRL number that follows a CA's last one. The number is at least the time in milliseconds, so
+/// that a CA that is restored from a backup can continue above the numbers that it has lost.
+fn next_crl_number(authority: &AuthorityRecord, unsaved_number: u64, time: Timestamp) -> u64 {
+    let last = authority.crl_number.unwrap_or_default().max(unsaved_number);
+    last.saturating_add(1).max(time.millis().unsigned_abs())
+}
+
+/// Returns the revocations that belong in a CRL.
+fn crl_entries(state: &State, crl: &RequestedCrl, trusted_time: Timestamp, now: Timestamp) -> Vec<Revoked> {
+    let issued = state.issued(&crl.id.ca_id);
+    let partition_url = &crl.id.partition_url;
+
+    issued
+        .revoked
+        .iter()
+        .filter_map(|serial| issued.certificates.get(serial))
+        .filter(|certificate| {
+            partition_url.is_none() || certificate.partition == *partition_url || certificate.is_placeholder()
+        })
+        // An expired certificate stays listed for one more CRL period (RFC 5280 section 3.3).
+        .filter(|certificate| trusted_time.whole_seconds() <= certificate.not_after + crl.inputs.lifetime)
+        .filter_map(|certificate| certificate.revocation_entry(now))
+        .collect()
 }

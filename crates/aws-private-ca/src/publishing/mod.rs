@@ -1,8 +1,8 @@
-//! Serves CRLs and OCSP over HTTP.
+//! Serves certificate revocation lists (CRLs) and OCSP responses over HTTP.
 //!
-//! Anybody can send these requests. So a refusal never says why, and the cluster signs only for a request
-//! that names an authority's random id or a certificate's random serial number, and only if no earlier answer
-//! is still true.
+//! These requests aren't authenticated, so a rejection never gives its reason, and signing is limited: the
+//! cluster signs only for a request that has a CA's random ID or a certificate's random serial number, and
+//! only if no cached response is still valid.
 
 mod cache;
 mod crl;
@@ -14,65 +14,72 @@ use strongroom_aws_pki::{OcspRequest, PkiError, Unsigned};
 use strongroom_http::{HttpRequest, HttpResponse};
 
 use crate::PrivateCa;
-use crate::access::Found;
-use crate::reports::FOLDER;
+use crate::access::ResolvedAuthority;
+use crate::reports::REPORT_PREFIX;
 use cache::Cache;
+use crl::CrlId;
 
-/// The CRLs and OCSP answers that are signed already.
+/// The state of the CRL and OCSP endpoints.
 #[derive(Default)]
-pub(crate) struct Published {
-    /// By the id of the authority, and the URL of the partition.
-    crls: Cache<(String, Option<String>)>,
-    /// Held while a CRL is made, so that requests at the same time share it. It has the highest number that
-    /// the records couldn't take.
-    making: Mutex<u64>,
-    ocsp: Cache<OcspRequest>,
+pub(crate) struct Publisher {
+    crls: Cache<CrlId>,
+    /// The highest CRL number that was used but couldn't be stored.
+    ///
+    /// This lock is also held while a CRL is built, so that concurrent requests wait and then share the CRL.
+    unsaved_crl_number: Mutex<u64>,
+    ocsp_responses: Cache<OcspRequest>,
 }
 
-/// Why a request has no signed answer.
+/// The reason why a request gets no CRL or signed OCSP response.
 #[derive(Debug, Clone, Copy)]
-enum Unanswered {
-    /// It names nothing that is published.
-    Unknown,
-    /// The cluster or etcd doesn't answer.
+enum PublishError {
+    /// No CA publishes the requested CRL or certificate status.
+    NotFound,
+    /// The cluster or etcd is unavailable, so the client should retry.
     Unavailable,
 }
 
 impl PrivateCa {
-    /// Answers a request for a CRL or of OCSP; `None` if it's another request.
+    /// Responds to a request for a CRL, or to an OCSP request. Returns `None` for any other request.
     ///
-    /// The authority's configuration and proxies can put anything at the start of the path, so only its end
-    /// counts.
-    pub(crate) fn publish(&self, request: &HttpRequest<'_>) -> Option<HttpResponse> {
+    /// Only the end of the path counts, because a CA's configuration and HTTP proxies can add any prefix.
+    pub(crate) fn serve_revocation_request(&self, request: &HttpRequest<'_>) -> Option<HttpResponse> {
         let path = percent_decoded(request.path.as_bytes());
         let mut response = match request.method {
-            "GET" | "HEAD" if path.ends_with(".crl") => self.answer_crl(request, &path),
-            _ => self.answer_ocsp(request, &path)?,
+            "GET" | "HEAD" if path.ends_with(".crl") => self.serve_crl(request, &path),
+            _ => self.serve_ocsp(request, &path)?,
         };
-        // A revocation must show at once, also behind a proxy.
+
+        // Clients must see a revocation immediately, even behind a caching proxy.
         if response.headers.iter().all(|(name, _)| *name != "cache-control") {
             response.headers.push(("cache-control", "no-cache".to_owned()));
         }
         Some(response)
     }
 
-    fn sign_published(
+    /// Signs a CRL or an OCSP response. Logs the reason for a failure, because the client doesn't learn it.
+    fn sign_revocation_data(
         &self,
-        found: &Found,
+        ca: &ResolvedAuthority,
         unsigned: Result<Unsigned, PkiError>,
-    ) -> Result<Vec<u8>, Unanswered> {
-        let arn = found.record().arn();
+    ) -> Result<Vec<u8>, PublishError> {
+        let arn = ca.record().arn();
         let signed = unsigned.map_err(Exception::from).and_then(|unsigned| self.keys.sign(&arn, unsigned));
+
         signed.map_err(|error| {
             tracing::warn!("{arn} can't sign a CRL or an OCSP response: {error}");
-            Unanswered::Unavailable
+            PublishError::Unavailable
         })
     }
 }
 
-/// Returns whether a request is for a CRL or an audit report, or one of OCSP.
-pub(crate) fn is_for_file(request: &HttpRequest<'_>) -> bool {
+/// Returns whether a request is for a CRL, an OCSP response or an audit report, and so isn't an API call.
+pub(crate) fn is_file_request(request: &HttpRequest<'_>) -> bool {
     let path = percent_decoded(request.path.as_bytes());
-    let is_named = || path.ends_with(".crl") || path.contains(FOLDER) || ocsp::in_path(&path).is_some();
-    ocsp::is_meant(request, &path) || (matches!(request.method, "GET" | "HEAD") && is_named())
+    if ocsp::is_addressed_to_ocsp(request, &path) {
+        return true;
+    }
+
+    matches!(request.method, "GET" | "HEAD")
+        && (path.ends_with(".crl") || path.contains(REPORT_PREFIX) || ocsp::request_in_path(&path).is_some())
 }

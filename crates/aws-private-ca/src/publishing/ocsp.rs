@@ -1,80 +1,111 @@
-//! Answers requests of OCSP, in its profile for many clients (RFC 5019): one certificate for each request,
-//! and no nonce.
+//! An OCSP responder with the lightweight profile of RFC 5019: each request is about one certificate, and
+//! responses have no nonce, so they can be cached.
 
 use std::sync::Arc;
 
 use base64ct::{Base64, Encoding};
+use strongroom_aws::Timestamp;
 use strongroom_aws::s3::http_date;
-use strongroom_aws_pki::{OcspRequest, OcspResponseStatus};
+use strongroom_aws_pki::{Chain, OcspRequest, OcspResponseStatus};
 use strongroom_http::{HttpRequest, HttpResponse};
 
-use super::Unanswered;
-use super::cache::{Basis, Signed};
+use super::PublishError;
+use super::cache::{ResponseInputs, SignedResponse};
 use crate::PrivateCa;
-use crate::status::Rule;
+use crate::access::ResolvedAuthority;
+use crate::records::CertificateRecord;
+use crate::status::StatusRule;
 
 const CONTENT_TYPE: &str = "application/ocsp-response";
-/// How long an answer is valid, in seconds.
-const LIFE: i64 = 3600;
-/// How many places in a path are tried as the start of a request.
-const MAX_STARTS: usize = 4;
+/// How long a response is valid, in seconds.
+const RESPONSE_LIFETIME: i64 = 3600;
+/// The maximum number of positions in a path at which decoding an OCSP request is attempted.
+const MAX_DECODE_ATTEMPTS: usize = 4;
+
+/// The certificate that an OCSP request is about.
+struct QueriedCertificate {
+    certificate: Arc<CertificateRecord>,
+    ca: ResolvedAuthority,
+    /// The CA certificate that the request names as the issuer.
+    issuer_chain: Arc<Chain>,
+}
 
 impl PrivateCa {
-    /// Returns `None` if the request isn't one of OCSP.
-    pub(super) fn answer_ocsp(&self, request: &HttpRequest<'_>, path: &str) -> Option<HttpResponse> {
-        let is_meant = is_meant(request, path);
-        let access_request = match request.method {
-            "POST" if is_meant => OcspRequest::read(request.body),
-            "GET" | "HEAD" => in_path(path),
+    /// Responds to an OCSP request. Returns `None` if the HTTP request isn't one.
+    pub(super) fn serve_ocsp(&self, request: &HttpRequest<'_>, path: &str) -> Option<HttpResponse> {
+        let is_addressed = is_addressed_to_ocsp(request, path);
+        let ocsp_request = match request.method {
+            "POST" if is_addressed => OcspRequest::read(request.body),
+            "GET" | "HEAD" => request_in_path(path),
             _ => return None,
         };
-        let body = match access_request.map(|access_request| self.ocsp(access_request)) {
-            Some(Ok(signed)) => return Some(authoritative(request, &signed)),
-            Some(Err(Unanswered::Unknown)) => OcspResponseStatus::Unauthorized.der(),
-            Some(Err(Unanswered::Unavailable)) => OcspResponseStatus::TryLater.der(),
-            None if is_meant => OcspResponseStatus::MalformedRequest.der(),
+
+        let error_status = match ocsp_request {
+            Some(ocsp_request) => match self.cached_or_new_ocsp_response(ocsp_request) {
+                Ok(signed) => return Some(successful_response(request, &signed)),
+                Err(PublishError::NotFound) => OcspResponseStatus::Unauthorized,
+                Err(PublishError::Unavailable) => OcspResponseStatus::TryLater,
+            },
+            None if is_addressed => OcspResponseStatus::MalformedRequest,
             None => return None,
         };
-        Some(HttpResponse { status: 200, headers: vec![("content-type", CONTENT_TYPE.to_owned())], body })
+
+        // OCSP reports errors in the body, with the HTTP status 200.
+        let headers = vec![("content-type", CONTENT_TYPE.to_owned())];
+        Some(HttpResponse { status: 200, headers, body: error_status.der() })
     }
 
-    fn ocsp(&self, access_request: OcspRequest) -> Result<Arc<Signed>, Unanswered> {
-        self.check_current().map_err(|_| Unanswered::Unavailable)?;
+    fn cached_or_new_ocsp_response(&self, request: OcspRequest) -> Result<Arc<SignedResponse>, PublishError> {
+        self.check_current().map_err(|_| PublishError::Unavailable)?;
         let now = self.clock.now();
-        let named = || {
-            let state = self.records.read();
-            let id = state.key_hashes.get(access_request.issuer_key_hash())?;
-            let found = self.lookup(&state, id, now)?;
-            let certificate = Arc::clone(state.issued(id).certificates.get(&access_request.serial()?)?);
-            // The authority's present certificate can have another subject than the one that issued this.
-            let last = certificate.import?;
-            let imports = if certificate.is_placeholder() { 0..=last } else { last..=last };
-            let mut chains = imports.rev().filter_map(|import| state.chain(id, Some(import)));
-            let chain = chains.find(|chain| access_request.names_issuer(chain))?;
-            (Rule::IN_USE.allows(found.status) && found.record().revocation.has_ocsp()).then_some((
-                found,
-                certificate,
-                chain,
-            ))
+        let QueriedCertificate { certificate, ca, issuer_chain } =
+            self.find_queried_certificate(&request, now).ok_or(PublishError::NotFound)?;
+
+        let revoked = certificate.revocation_entry(now);
+        let inputs = ResponseInputs {
+            import: certificate.import,
+            revocations: usize::from(revoked.is_some()),
+            lifetime: RESPONSE_LIFETIME,
         };
-        let (found, certificate, chain) = named().ok_or(Unanswered::Unknown)?;
-        let revoked = certificate.revoked(now);
-        let basis =
-            Basis { import: certificate.import, revocations: usize::from(revoked.is_some()), life: LIFE };
-        if let Some(signed) = self.published.ocsp.get(&access_request, basis, now) {
-            return Ok(signed);
+        let cache = &self.publisher.ocsp_responses;
+        if let Some(cached) = cache.get(&request, inputs, now) {
+            return Ok(cached);
         }
-        let seconds = now.whole_seconds();
+
+        let this_update = now.whole_seconds();
+        let next_update = this_update + RESPONSE_LIFETIME;
         let unsigned =
-            found.issuer(Some(&chain)).ocsp(&access_request, revoked, seconds, seconds + LIFE, seconds);
-        let der = self.sign_published(&found, unsigned)?;
-        Ok(self.published.ocsp.put(access_request, Signed::new(der, now, basis, revoked.as_slice())))
+            ca.issuer(Some(&issuer_chain)).ocsp(&request, revoked, this_update, next_update, this_update);
+        let der = self.sign_revocation_data(&ca, unsigned)?;
+        Ok(cache.insert(request, SignedResponse::new(der, now, inputs, revoked.as_slice())))
+    }
+
+    /// Returns `None` if no CA has issued the certificate, or if its CA doesn't serve OCSP.
+    fn find_queried_certificate(&self, request: &OcspRequest, now: Timestamp) -> Option<QueriedCertificate> {
+        let state = self.records.read();
+        let ca_id = state.key_hashes.get(request.issuer_key_hash())?;
+        let ca = self.lookup(&state, ca_id, now)?;
+        if !StatusRule::IN_USE.allows(ca.status) || !ca.record().revocation.has_ocsp() {
+            return None;
+        }
+        let certificate = Arc::clone(state.issued(ca_id).certificates.get(&request.serial()?)?);
+
+        // The request must name the CA certificate that issued the certificate, whose subject can differ from
+        // the CA's current one. For a placeholder the issuer is unknown, so any import up to its own matches.
+        let import = certificate.import?;
+        let first_import = if certificate.is_placeholder() { 0 } else { import };
+        let issuer_chain = (first_import..=import)
+            .rev()
+            .filter_map(|import| state.chain(ca_id, Some(import)))
+            .find(|chain| request.names_issuer(chain))?;
+
+        Some(QueriedCertificate { certificate, ca, issuer_chain })
     }
 }
 
-/// Returns the response with a signed answer. RFC 5019 section 6.2 forbids `no-cache` for it, but with
-/// `max-age=0` a proxy still shows a revocation at once.
-fn authoritative(request: &HttpRequest<'_>, signed: &Signed) -> HttpResponse {
+/// Returns the HTTP response for a signed OCSP response. RFC 5019 section 6.2 forbids `no-cache` here, but
+/// `max-age=0` also makes a proxy show a revocation immediately.
+fn successful_response(request: &HttpRequest<'_>, signed: &SignedResponse) -> HttpResponse {
     let mut response = signed.respond(request, CONTENT_TYPE);
     response.headers.extend([
         ("cache-control", "max-age=0, public, no-transform, must-revalidate".to_owned()),
@@ -83,15 +114,19 @@ fn authoritative(request: &HttpRequest<'_>, signed: &Signed) -> HttpResponse {
     response
 }
 
-/// Returns whether the path or the media type of a request is that of OCSP.
-pub(super) fn is_meant(request: &HttpRequest<'_>, path: &str) -> bool {
-    let kind = request.headers.get("content-type").map(|kind| kind.as_bytes().to_ascii_lowercase());
-    path.starts_with("/ocsp/") || kind.is_some_and(|kind| kind.starts_with(b"application/ocsp-request"))
+/// Returns whether the path or the media type marks an HTTP request as OCSP, even if its content is
+/// malformed.
+pub(super) fn is_addressed_to_ocsp(request: &HttpRequest<'_>, path: &str) -> bool {
+    let media_type = request.headers.get("content-type").map(|value| value.as_bytes().to_ascii_lowercase());
+    path.starts_with("/ocsp/")
+        || media_type.is_some_and(|value| value.starts_with(b"application/ocsp-request"))
 }
 
-/// Returns the request at the end of a path, in Base64 (RFC 6960 appendix A.1). Some clients don't escape its
-/// slashes, so it can begin after any slash. DER's first byte makes it begin with `M`.
-pub(super) fn in_path(path: &str) -> Option<OcspRequest> {
-    let mut starts = path.match_indices("/M").take(MAX_STARTS);
-    starts.find_map(|(at, _)| OcspRequest::read(&Base64::decode_vec(&path[at + 1..]).ok()?))
+/// Decodes the OCSP request that a GET request has at the end of its path, in Base64 (RFC 6960 appendix A.1).
+///
+/// Some clients don't escape the slashes in the Base64, so the OCSP request can start after any slash. Its
+/// first character is always `M`, which encodes the start of DER's `SEQUENCE` tag.
+pub(super) fn request_in_path(path: &str) -> Option<OcspRequest> {
+    let mut candidates = path.match_indices("/M").take(MAX_DECODE_ATTEMPTS);
+    candidates.find_map(|(slash, _)| OcspRequest::read(&Base64::decode_vec(&path[slash + 1..]).ok()?))
 }

@@ -1,4 +1,4 @@
-//! The content of an audit report.
+//! Renders an audit report as JSON or CSV, with one row for each certificate.
 
 use std::sync::Arc;
 
@@ -23,58 +23,84 @@ const COLUMNS: [&str; 11] = [
     "templateArn",
 ];
 
+/// The values for [`COLUMNS`]. JSON omits an absent value, and CSV leaves its field empty.
 type Row = [Option<String>; COLUMNS.len()];
 
-/// Writes a report with the certificates and the revocations that there were when it was created.
-pub(super) fn write(
+/// Renders a report from a CA's `certificates`. Certificates and revocations that are newer than the report
+/// are left out.
+pub(super) fn render(
     arn: &AuthorityArn,
     report: &Report,
     mut certificates: Vec<Arc<CertificateRecord>>,
 ) -> Result<Vec<u8>, Exception> {
     certificates.retain(|certificate| certificate.number < report.certificates);
     certificates.sort_unstable_by_key(|certificate| certificate.number);
-    let (start, line, between, end): (_, fn(&Row) -> String, _, _) = match report.format {
-        ReportFormat::Json => ("[\n".to_owned(), json, ",\n", "\n]\n"),
-        ReportFormat::Csv => (COLUMNS.join(",") + "\n", csv, "", ""),
+
+    let rows = certificates.iter().map(|certificate| row(arn, report, certificate));
+    let text = match report.format {
+        ReportFormat::Json => render_json(rows)?,
+        ReportFormat::Csv => render_csv(rows)?,
     };
-    let mut text = start;
-    for (index, certificate) in certificates.iter().enumerate() {
-        text.push_str(if index == 0 { "" } else { between });
-        text.push_str(&line(&row(arn, report, certificate)?));
-    }
-    Ok((text + end).into_bytes())
+    Ok(text.into_bytes())
 }
 
 fn row(arn: &AuthorityArn, report: &Report, certificate: &CertificateRecord) -> Result<Row, Exception> {
-    let summary = (!certificate.is_placeholder()).then(|| Summary::of(&certificate.der.0)).transpose()?;
+    // A placeholder has no certificate, so the columns that describe the issuance stay empty.
+    let is_known = !certificate.is_placeholder();
+    let summary = if is_known { Some(Summary::of(&certificate.der.0)?) } else { None };
     let revocation = certificate.revocation.filter(|revocation| revocation.number < report.revocations);
-    let time = |time: Timestamp| time.to_text().replace('Z', "+0000");
+
     Ok([
         Some(certificate.account.to_string()),
+        // No AWS service requests certificates here.
         None,
-        Some(arn.of_certificate(certificate.serial)),
+        Some(arn.certificate_arn(certificate.serial)),
         Some(certificate.serial.with_colons()),
         summary.as_ref().map(|summary| summary.subject.clone()),
-        summary.as_ref().map(|summary| time(Timestamp::from_seconds(summary.not_before))),
-        summary.as_ref().map(|summary| time(Timestamp::from_seconds(summary.not_after))),
-        summary.as_ref().map(|_| time(certificate.issued)),
-        revocation.map(|revocation| time(revocation.time)),
+        summary.as_ref().map(|summary| format_time(Timestamp::from_seconds(summary.not_before))),
+        summary.as_ref().map(|summary| format_time(Timestamp::from_seconds(summary.not_after))),
+        if is_known { Some(format_time(certificate.issued)) } else { None },
+        revocation.map(|revocation| format_time(revocation.time)),
         revocation.map(|revocation| revocation.reason.to_string()),
-        summary.as_ref().map(|_| certificate.template.clone()),
+        if is_known { Some(certificate.template.clone()) } else { None },
     ])
 }
 
-fn json(row: &Row) -> String {
-    let members = COLUMNS.iter().zip(row).filter_map(|(name, value)| Some((*name, value.as_deref()?)));
-    Value::from_iter(members).to_string()
+/// Formats a time in ISO 8601 with the offset `+0000` instead of `Z`.
+fn format_time(time: Timestamp) -> String {
+    time.to_text().replace('Z', "+0000")
 }
 
-/// Returns a line by RFC 4180. A subject begins with the name of an attribute, so no spreadsheet takes it for
-/// a formula.
-fn csv(row: &Row) -> String {
-    let field = |value: &Option<String>| match value.as_deref().unwrap_or_default() {
-        text if text.contains([',', '"', '\r', '\n']) => format!("\"{}\"", text.replace('"', "\"\"")),
-        text => text.to_owned(),
-    };
-    row.iter().map(field).collect::<Vec<_>>().join(",") + "\n"
+/// Renders a JSON array with one object on each line.
+fn render_json(rows: impl Iterator<Item = Result<Row, Exception>>) -> Result<String, Exception> {
+    let mut text = "[\n".to_owned();
+    for (index, row) in rows.enumerate() {
+        let members = COLUMNS.into_iter().zip(row?).filter_map(|(name, value)| Some((name, value?)));
+        if index > 0 {
+            text.push_str(",\n");
+        }
+        text.push_str(&Value::from_iter(members).to_string());
+    }
+
+    Ok(text + "\n]\n")
+}
+
+/// Renders CSV with a header line.
+fn render_csv(rows: impl Iterator<Item = Result<Row, Exception>>) -> Result<String, Exception> {
+    let mut text = COLUMNS.join(",") + "\n";
+    for row in rows {
+        let fields = row?.map(|value| csv_field(value.unwrap_or_default()));
+        text.push_str(&fields.join(","));
+        text.push('\n');
+    }
+
+    Ok(text)
+}
+
+/// Quotes a field if RFC 4180 requires it.
+///
+/// Spreadsheet formulas need no escaping, because the only free text is a certificate's subject, which always
+/// starts with the name of an attribute.
+fn csv_field(value: String) -> String {
+    if value.contains([',', '"', '\r', '\n']) { format!("\"{}\"", value.replace('"', "\"\"")) } else { value }
 }

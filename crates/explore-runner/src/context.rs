@@ -12,10 +12,11 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use strongroom_os::terminal::quoted_path;
 
-use crate::out::Out;
+use crate::cancellation::{Reason, Stop};
+use crate::output_directory::Out;
 use crate::progress::Progress;
-use crate::stop::{Reason, Stop};
-use crate::{Host, Options, Outcome, RunnerError, exploration, job, links, stacks};
+use crate::workspace::links;
+use crate::{Host, Options, Outcome, RunnerError, exploration, job, stacks};
 
 /// How often signals, the budget and the progress are looked at.
 const TICK: Duration = Duration::from_millis(50);

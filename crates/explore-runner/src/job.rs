@@ -17,8 +17,9 @@ use strongroom_explore::Ended;
 
 use crate::error::RunnerError;
 use crate::supervisor::{Program, Request};
-use crate::workdir::Workdir;
-use crate::{Context, Environment, TRACE_VARIABLE, own_clusters, tree};
+use crate::workspace::tree;
+use crate::workspace::workdir::Workdir;
+use crate::{Context, Environment, TRACE_VARIABLE, own_clusters};
 
 /// A job.
 #[derive(Debug)]

@@ -14,7 +14,8 @@ use strongroom_explore::plan_source;
 pub(crate) use strongroom_wire::token_gate::EXPLORE_VARIABLE as VARIABLE;
 
 use crate::error::RunnerError;
-use crate::{control, file_failure, tree};
+use crate::workspace::tree;
+use crate::{control, file_failure};
 
 /// The file with the plan of `--faults`.
 const BASE_FILE: &str = "base.toml";

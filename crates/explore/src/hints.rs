@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::caller_rules::add_broken;
 use crate::findings::groups;
 use crate::report::{Hint, count};
-use crate::rules::add_broken;
 use crate::{BrokenRule, Judged, Known, RunResult, Span};
 
 /// How the IDs of hints begin.

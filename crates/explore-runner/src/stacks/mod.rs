@@ -17,7 +17,8 @@ use strongroom_stacks::{BREAKPOINT_PREFIX, CRASH_PREFIX, FAILED_PREFIX, VARIABLE
 use self::symbols::Binary;
 use crate::error::RunnerError;
 use crate::job::Job;
-use crate::{Context, file_failure, tree};
+use crate::workspace::tree;
+use crate::{Context, file_failure};
 
 const FOLDER: &str = "stacks";
 /// The longest file that is read, in bytes.

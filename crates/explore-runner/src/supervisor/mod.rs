@@ -26,7 +26,7 @@ use strongroom_daemon_control::Status;
 use strongroom_daemon_home::Home;
 
 use crate::error::RunnerError;
-use crate::tree;
+use crate::workspace::tree;
 pub(crate) use children::Orphans;
 pub(crate) use program::{MAX_WRITTEN, Program};
 use server::Server;

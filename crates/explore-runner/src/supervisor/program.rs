@@ -17,7 +17,7 @@ use super::children;
 use super::output::{self, Stream, read};
 use super::server::Server;
 use crate::error::RunnerError;
-use crate::tree;
+use crate::workspace::tree;
 
 /// The most bytes that a run may print, and the most that it may write to files.
 pub(crate) const MAX_WRITTEN: u64 = 1 << 30;

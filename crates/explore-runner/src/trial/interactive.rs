@@ -18,7 +18,7 @@ use super::{Run, Trial};
 use crate::debugger::{Debugger, GDB_SCRIPT, simple_command};
 use crate::job::Job;
 use crate::supervisor::{Orphans, Request, ServerState};
-use crate::template::Template;
+use crate::workspace::template::Template;
 use crate::{Context, RunnerError, file_failure, stacks};
 
 /// How often the debugger and the present request are looked at.

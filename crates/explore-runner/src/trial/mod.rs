@@ -24,8 +24,9 @@ use self::test_results::count_failed;
 use crate::error::RunnerError;
 use crate::job::{self, Job};
 use crate::supervisor::{Program, Request};
-use crate::template::Template;
-use crate::{Context, TRACE_VARIABLE, control, file_failure, own_clusters, stacks, tokens, tree};
+use crate::workspace::template::Template;
+use crate::workspace::tree;
+use crate::{Context, TRACE_VARIABLE, control, file_failure, own_clusters, softhsm, stacks};
 
 /// The recording, in a job's folder.
 const RECORDING: &str = "calls.jsonl";
@@ -160,7 +161,7 @@ impl<'a> Run<'a> {
     ) -> Result<(Observed, ClusterStatus, bool), RunnerError> {
         let (run, calls) = self.observation(ended, server)?;
         control::fault_plan(&self.job.home, self.cluster(), FaultPlanCommand::Clear)?;
-        tokens::replace_plans(self.context, self.job, "");
+        softhsm::replace_plans(self.context, self.job, "");
         let (state, has_written) = self.state()?;
 
         let cluster = control::cluster_in(call(&self.job.home, ControlRequest::Status)?, self.cluster())?;
@@ -221,14 +222,14 @@ impl<'a> Run<'a> {
     }
 
     fn observe_command(&mut self) -> Result<Observed, RunnerError> {
-        let in_tokens = tokens::objects(self.context, self.job);
+        let in_tokens = softhsm::objects(self.context, self.job);
         let begun = SystemTime::now();
         let ended = self.job.run(self.recorded(self.trial.words, self.trial.time_limit))?;
         let (mut observed, cluster, has_written) = self.collect(ended, None)?;
         let run = &mut observed.run;
         let has_changed_token = cluster.revision != self.revision
             || run.recording.changes_aws()
-            || tokens::objects(self.context, self.job) != in_tokens;
+            || softhsm::objects(self.context, self.job) != in_tokens;
         run.failed_tests = self
             .context
             .options
@@ -255,7 +256,7 @@ impl<'a> Run<'a> {
     fn has_happened(&self) -> Result<bool, RunnerError> {
         let status = control::fault_plan(&self.job.home, self.cluster(), FaultPlanCommand::Status)?;
         let source = Some(plan_source(self.trial.plan.map_or(0, |plan| plan.cluster)));
-        let plans = tokens::plans(self.context, self.job).map(|(_, plan)| plan).chain([status]);
+        let plans = softhsm::plans(self.context, self.job).map(|(_, plan)| plan).chain([status]);
         let mut faults = plans.filter(|plan| plan.source == source).flat_map(|plan| plan.faults);
         Ok(faults.any(|fault| fault.line == self.fault_line && fault.happened > 0))
     }

@@ -5,13 +5,13 @@ use strongroom_explore::Object;
 use strongroom_model::ObjectClass;
 
 use crate::job::Job;
-use crate::{Context, RunnerError, tokens};
+use crate::{Context, RunnerError, softhsm};
 
 /// Returns the token objects and the AWS resources of a job's daemon.
 pub(crate) fn objects(context: &Context, job: &Job) -> Result<Vec<Object>, RunnerError> {
     let request = ControlRequest::Objects { cluster: context.options.cluster.clone() };
     let objects: Vec<ObjectSummary> = call(&job.home, request)?;
-    let objects = objects.into_iter().chain(tokens::objects(context, job)).map(|object| Object {
+    let objects = objects.into_iter().chain(softhsm::objects(context, job)).map(|object| Object {
         class: noun(object.class).to_owned(),
         label: object.label,
         is_aws: false,

@@ -11,7 +11,7 @@ use super::requests::{Requests, Response, Step, Times, together};
 use super::{Observed, RECORDING, Run, objects};
 use crate::error::RunnerError;
 use crate::supervisor::{Request, ServerState};
-use crate::{job, tokens};
+use crate::{job, softhsm};
 
 /// How long a server may take to end after SIGTERM.
 const GRACE: Duration = Duration::from_secs(3);
@@ -85,7 +85,7 @@ impl Run<'_> {
 
     /// Leaves only the faults of `--faults`.
     pub(super) fn end_fault(&self) -> Result<(), RunnerError> {
-        tokens::replace_plans(self.context, self.job, &self.context.options.faults);
+        softhsm::replace_plans(self.context, self.job, &self.context.options.faults);
         self.load("")
     }
 

@@ -7,10 +7,11 @@ mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::caller_rules::add_broken;
 use crate::recording::RecordedCall;
 use crate::report::Printed;
-use crate::rules::add_broken;
-use crate::{BrokenRule, Observation, Recording, RuleChecker, ServerRun, detail, digest, functions};
+use crate::report::detail;
+use crate::{BrokenRule, Observation, Recording, RuleChecker, ServerRun, digest, functions};
 pub(crate) use output::{ExpectedOutput, Strictness, data};
 use requests::ExpectedRequests;
 use sites::Sites;

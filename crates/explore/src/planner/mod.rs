@@ -11,7 +11,7 @@ use strongroom_model::UnusualAnswer;
 
 use self::conditions::{Conditions, numbers};
 pub use self::order::History;
-use crate::catalogue::{Action, Targets};
+use crate::catalog::{Action, Targets};
 use crate::recording::{RecordedCall, Recording};
 use crate::{FailureKind, Plan, Selection, digest, functions};
 

@@ -1,7 +1,7 @@
 //! The calls of a run.
 
 mod call;
-mod holdings;
+mod resources;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Range;
@@ -14,8 +14,8 @@ use strongroom_model::function::Stage;
 use self::call::Outline;
 pub use self::call::RecordedCall;
 pub(crate) use self::call::{Timing, is_failure};
-pub(crate) use self::holdings::Leak;
-pub use self::holdings::{ObjectCounter, ObjectPeak};
+pub(crate) use self::resources::Leak;
+pub use self::resources::{ObjectCounter, ObjectPeak};
 use crate::stack::Depth;
 use crate::{Plan, Stack, digest, functions};
 

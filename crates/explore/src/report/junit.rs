@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use strongroom_text::visible;
 
-use super::standing::{Judged, Standing, judge};
-use super::words::{UNCONFIRMED, fault_clause, reason_or_meaning};
+use super::phrases::{UNCONFIRMED, fault_clause, reason_or_meaning};
+use super::run_status::{Judged, Standing, judge};
 use super::{Hint, Report};
 
 /// A plan as a test case.

@@ -2,11 +2,13 @@
 //!
 //! Every text in it can come from the command or its keys, so each form of the report escapes them.
 
+pub(crate) mod coverage;
+pub(crate) mod detail;
 mod html;
 mod junit;
-mod standing;
+mod phrases;
+mod run_status;
 mod text;
-mod words;
 
 use std::collections::BTreeMap;
 
@@ -16,8 +18,8 @@ use crate::{FailureKind, Frame, Plan, RunResult, Stack};
 
 pub use html::html;
 pub use junit::junit;
+pub use phrases::{count, duration};
 pub use text::{Layout, finding_lines, text};
-pub use words::{count, duration};
 
 /// What an exploration has found.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use strongroom_text::visible;
 
-use super::standing::{Standing, judge, tally};
-use super::words::{UNCONFIRMED, names, reason_or_meaning};
+use super::phrases::{UNCONFIRMED, names, reason_or_meaning};
+use super::run_status::{Standing, judge, tally};
 use super::{Coverage, Finding, Report, count, duration};
 use crate::RunResult;
 

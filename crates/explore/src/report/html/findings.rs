@@ -6,9 +6,9 @@ use regex::Regex;
 
 use super::markup::{Text, chip, code, copyable, each, meaning, run_link, sentence, tone};
 use super::run::{evidence, facts};
-use crate::remedy::section;
-use crate::report::standing::{Judged, Standing};
-use crate::report::words::{UNCONFIRMED, reason_or_meaning};
+use crate::findings::fixes::section;
+use crate::report::phrases::{UNCONFIRMED, reason_or_meaning};
+use crate::report::run_status::{Judged, Standing};
 use crate::report::{Finding, Report, count};
 
 /// The most runs that a card names before it folds their list.

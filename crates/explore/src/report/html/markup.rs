@@ -4,7 +4,7 @@ use std::fmt::{self, Display, Write};
 
 use strongroom_text::is_hidden;
 
-use crate::report::standing::{Judged, Standing};
+use crate::report::run_status::{Judged, Standing};
 use crate::{Plan, RunResult};
 
 /// A line of text that shows as it is, in an element or in an attribute with double quotes.

@@ -9,7 +9,7 @@ mod table;
 mod verdict;
 
 use self::markup::{Text, code, each, list};
-use super::standing::judge;
+use super::run_status::judge;
 use super::{Hint, Report};
 
 /// The page's fixed elements. Their policy forbids everything but its own styles, in case a text ever became markup.

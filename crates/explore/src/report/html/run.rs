@@ -3,8 +3,8 @@
 use super::markup::{Text, chip, code, copyable, each, list, meaning, sentence, subject, tone};
 use super::output::{comparison, printed};
 use crate::recording::is_failure;
-use crate::report::standing::{Judged, Standing};
-use crate::report::words::fault_clause;
+use crate::report::phrases::fault_clause;
+use crate::report::run_status::{Judged, Standing};
 use crate::report::{Report, Run, ShownCall, count, duration};
 use crate::{RunResult, Stack};
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::markup::{Text, chip, code, each, excuse, meaning, sentence, subject, tone, word};
 use crate::report::Report;
-use crate::report::standing::{Judged, Standing};
+use crate::report::run_status::{Judged, Standing};
 use crate::{FailureKind, Plan};
 
 /// A plan, and its run if it has run.

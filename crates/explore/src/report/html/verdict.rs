@@ -1,7 +1,7 @@
 //! The top of the page: the verdict, and the numbers behind it.
 
 use super::markup::{self, Text, code, each, tone};
-use crate::report::standing::{Judged, Standing, tally};
+use crate::report::run_status::{Judged, Standing, tally};
 use crate::report::{Report, count, duration};
 
 /// Returns the verdict, what was done, and a bar with the results.

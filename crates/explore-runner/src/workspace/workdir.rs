@@ -9,11 +9,12 @@ use std::{fs, io};
 
 use strongroom_explore::{FileState, State};
 
+use crate::cancellation::Stop;
 use crate::error::RunnerError;
-use crate::stop::Stop;
 use crate::supervisor::{self, MAX_WRITTEN};
-use crate::tree::{self, Kind, Listing, Stamp};
-use crate::{file_failure, links, out, tokens};
+use crate::workspace::links;
+use crate::workspace::tree::{self, Kind, Listing, Stamp};
+use crate::{file_failure, output_directory, softhsm};
 
 /// The most entries in a working directory.
 const MAX_ENTRIES: usize = 100_000;
@@ -65,7 +66,7 @@ impl Workdir {
         let listing = tree::list(source, |path, stamp| {
             let path = source.join(path);
             let is_ours = reports.contains(&path)
-                || (stamp.kind == Kind::Folder && out::is_result(&path))
+                || (stamp.kind == Kind::Folder && output_directory::is_result(&path))
                 || path
                     .file_name()
                     .is_some_and(|name| name.as_bytes().starts_with(supervisor::PREFIX.as_bytes()));
@@ -183,7 +184,7 @@ impl Workdir {
 
     /// Returns the SoftHSM tokens with which each run begins.
     pub(crate) fn tokens(&self) -> Vec<PathBuf> {
-        tokens::among(&self.clean)
+        softhsm::among(&self.clean)
     }
 
     /// Returns the entries that are new or have changed.
@@ -205,7 +206,7 @@ impl Workdir {
         // Tokens have random names, and their stores have random bytes. Their objects are compared
         // instead.
         let known = self.tokens();
-        let used = tokens::among(&changed);
+        let used = softhsm::among(&changed);
         let has_new_token = used.iter().any(|token| !known.contains(token));
         let is_of_token = |path: &Path| used.iter().chain(&known).any(|token| path.starts_with(token));
         changed.retain(|path, _| !is_of_token(path));

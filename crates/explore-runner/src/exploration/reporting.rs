@@ -7,9 +7,10 @@ use strongroom_explore::report::{BaselineReport, Counts, Report, count};
 use strongroom_explore::{Judged, Plan, RunResult, coverage, findings, hints};
 use strongroom_os::terminal::quoted_path as quoted;
 
-use crate::agenda::Need;
 use crate::exploration::Exploration;
-use crate::{Context, Listing, Outcome, RunnerError, diagnosis};
+use crate::exploration::agenda::Need;
+use crate::exploration::diagnosis;
+use crate::{Context, Listing, Outcome, RunnerError};
 
 /// Makes the report, and saves it with the files of its findings.
 pub(crate) fn report(this: &Exploration<'_>) -> Result<Report, RunnerError> {

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use strongroom_explore::{Judged, Mistake, Plan};
 
+use crate::exploration::waits::Waits;
 use crate::trial::Observed;
-use crate::waits::Waits;
 
 /// The most unconfirmed runs whose output and calls stay in memory.
 const MAX_SUSPECTS: usize = 16;

@@ -4,9 +4,9 @@ use super::cause::{Diagnosis, Mistake};
 use super::location::Location;
 use super::{Case, Verdict, failed_check, judge_command};
 use crate::baseline::Difference;
+use crate::caller_rules::RuleChecker;
 use crate::recording::{Leak, RecordedCall};
 use crate::report::count;
-use crate::rules::RuleChecker;
 use crate::{Exit, Expect, Limit, Load, RunResult, ServerRun, functions};
 
 /// The rule for a count that grows with the requests.

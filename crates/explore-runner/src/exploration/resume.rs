@@ -9,7 +9,7 @@ use strongroom_explore::{Judged, digest};
 
 use crate::error::RunnerError;
 use crate::exploration::Exploration;
-use crate::out::Started;
+use crate::output_directory::Started;
 
 /// Notes how the exploration was started. If it continues one with `--test`, it takes that one's plans.
 pub(crate) fn recognize(this: &mut Exploration<'_>) {

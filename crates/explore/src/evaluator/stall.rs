@@ -6,7 +6,7 @@ use super::cause::{Diagnosis, Mistake};
 use super::location::Location;
 use super::place::Place;
 use super::{Case, Verdict};
-use crate::catalogue::Loss;
+use crate::catalog::Loss;
 use crate::recording::RecordedCall;
 use crate::{Exit, FailedRequest, RunResult, ServerRun, functions};
 

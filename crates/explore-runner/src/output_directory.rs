@@ -12,10 +12,11 @@ use strongroom_explore::{Judged, Stack};
 use strongroom_os::files;
 use strongroom_text::visible;
 
-use crate::agenda::Agenda;
 use crate::error::RunnerError;
+use crate::exploration::agenda::Agenda;
 use crate::trial::Observed;
-use crate::{Options, file_failure, tree};
+use crate::workspace::tree;
+use crate::{Options, file_failure};
 
 /// The file that says how the exploration was started. It marks the folder as ours.
 const STARTED: &str = "exploration.json";

@@ -8,12 +8,12 @@ use parking_lot::RwLock;
 use strongroom_explore::{Baseline, Recording};
 
 use crate::Context;
-use crate::diagnosis::problem;
 use crate::error::RunnerError;
+use crate::exploration::diagnosis::problem;
+use crate::exploration::subject::{self, Subject};
 use crate::job::{self, Job};
-use crate::subject::{self, Subject};
-use crate::template::Template;
 use crate::trial::{self, Again, Observed, Trial};
+use crate::workspace::template::Template;
 
 /// How long a server may take to get ready, without `--timeout`.
 const START_LIMIT: Duration = Duration::from_secs(60);
@@ -55,12 +55,12 @@ impl Baselines<'_> {
         let words = self.context.words_for(test);
         let name = test.map_or_else(|| "the command".to_owned(), |test| format!("the test {test}"));
         let first = self.first(&mut jobs[0], &words, &name, Again::AfterSuccess, survey)?;
-        if !self.context.options.in_place && crate::tokens::are_shared(self.context, &jobs[0]) {
+        if !self.context.options.in_place && crate::softhsm::are_shared(self.context, &jobs[0]) {
             jobs.truncate(1);
-            self.context.note(crate::tokens::SHARED_NOTE);
+            self.context.note(crate::softhsm::SHARED_NOTE);
         }
         if self.context.options.selection.skips_setup(&first.run.recording) {
-            self.context.note(crate::tokens::SETUP_NOTE);
+            self.context.note(crate::softhsm::SETUP_NOTE);
         }
         let baseline = RwLock::new(Baseline::new(&first.run));
         let mut recordings = vec![first.run.recording.clone()];

@@ -1,5 +1,9 @@
 //! Groups runs into findings.
 
+pub(crate) mod fixes;
+mod ids;
+pub(crate) mod legacy_ids;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::Hash;
@@ -8,11 +12,12 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use strongroom_model::AwsService;
 
-use crate::former_ids::run_id;
-use crate::ids::Ids;
-use crate::remedy::remedy;
+use crate::findings::fixes::remedy;
+use crate::findings::ids::Ids;
+use crate::findings::legacy_ids::run_id;
+use crate::report::detail;
 use crate::report::{Detail, Finding, Run};
-use crate::{BrokenRule, Cause, Exit, Known, Mistake, Observation, Plan, Suspicion, Verdict, detail};
+use crate::{BrokenRule, Cause, Exit, Known, Mistake, Observation, Plan, Suspicion, Verdict};
 
 /// The length of an id, in bytes.
 const ID_LENGTH: usize = 6;

@@ -8,7 +8,7 @@ use strongroom_explore::report::{Finding, Report, Run};
 use strongroom_explore::{Plan, RunResult};
 
 use crate::error::RunnerError;
-use crate::out::Out;
+use crate::output_directory::Out;
 
 /// The last exploration.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use strongroom_explore::{Ended, Exit, Limit, Recording, ServerRun};
 
 use crate::Context;
 use crate::error::RunnerError;
-use crate::subject::Subject;
+use crate::exploration::subject::Subject;
 use crate::supervisor::MAX_WRITTEN;
 use crate::trial::Observed;
 

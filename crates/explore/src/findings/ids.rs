@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use crate::former_ids::former_ids;
+use crate::findings::legacy_ids::former_ids;
 use crate::{Cause, Judged, Known, Mistake};
 
 /// The IDs of an exploration's runs.

@@ -1,23 +1,34 @@
 //! The steps of an exploration: template, baselines, plans, runs, report.
 
+pub(crate) mod agenda;
+mod baselines;
+pub(crate) mod diagnosis;
+pub(crate) mod previous;
+mod reporting;
+mod results;
+mod resume;
+mod scheduler;
+mod subject;
+mod waits;
+
 use std::collections::{BTreeSet, HashMap};
 
 use strongroom_explore::report::{count, duration};
 use strongroom_explore::{Effect, History, Planner, Plans, Recording, RunResult, Test};
 
-use crate::agenda::{Agenda, Need};
-use crate::baselines::Baselines;
-use crate::earlier::Earlier;
+use crate::cancellation::Reason;
 use crate::error::RunnerError;
+use crate::exploration::agenda::{Agenda, Need};
+use crate::exploration::baselines::Baselines;
+use crate::exploration::previous::Earlier;
+use crate::exploration::results::Results;
+use crate::exploration::scheduler::Schedule;
+use crate::exploration::subject::Subject;
 use crate::job::Job;
-use crate::out::Started;
-use crate::results::Results;
-use crate::schedule::Schedule;
-use crate::stop::Reason;
-use crate::subject::{self, Subject};
-use crate::template::Template;
+use crate::output_directory::Started;
 use crate::trial::{self, Observed};
-use crate::{Context, Outcome, Replay, diagnosis, reporting, resume, supervisor};
+use crate::workspace::template::Template;
+use crate::{Context, Outcome, Replay, supervisor};
 
 /// An exploration that has its first baseline.
 pub(crate) struct Exploration<'a> {

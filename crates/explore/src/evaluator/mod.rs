@@ -8,18 +8,18 @@ mod exception;
 mod load;
 mod location;
 mod place;
-mod reach;
 mod server;
 mod stall;
 mod state;
+mod unobserved;
 
 use serde::{Deserialize, Serialize};
 
 pub use self::cause::{Cause, Mistake};
 use crate::baseline::{Difference, Strictness};
-use crate::catalogue::CleanError;
+use crate::catalog::CleanError;
+use crate::findings::fixes::duplicate_advice;
 use crate::recording::RecordedCall;
-use crate::remedy::duplicate_advice;
 use crate::report::{Finding, duration};
 use crate::{
     Baseline, BrokenRule, Crash, Effect, Ended, Exit, FailureSpec, Frame, Limit, Observation, Plan,

@@ -9,7 +9,7 @@ use strongroom_softhsm_files::{TOKEN_FILE, TokenDirectory};
 use strongroom_wire::token_gate::CLUSTER;
 
 use crate::job::Job;
-use crate::tree::Listing;
+use crate::workspace::tree::Listing;
 use crate::{Context, control};
 
 /// What the user must know if a token is outside the copies of the working directory.

@@ -2,12 +2,12 @@
 
 use strongroom_model::AwsService;
 
-use crate::catalogue::Loss;
+use crate::catalog::Loss;
 use crate::{Effect, Load, Mistake, Plan};
 
 /// The page that remedies link to.
 const PAGE: &str = "docs/guides/surviving-hsm-failures.md";
-const PAGE_TEXT: &str = include_str!("../../../docs/guides/surviving-hsm-failures.md");
+const PAGE_TEXT: &str = include_str!("../../../../docs/guides/surviving-hsm-failures.md");
 
 /// Returns two sentences, and the link to their section of the manual.
 pub(crate) fn remedy(mistake: Mistake, plan: &Plan) -> (&'static str, String) {

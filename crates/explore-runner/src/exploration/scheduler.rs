@@ -9,14 +9,14 @@ use parking_lot::{Mutex, RwLock};
 use strongroom_explore::{Cause, Judged, Mistake, Observation, Plan, RunResult, Verdict};
 
 use crate::Context;
+use crate::cancellation::Reason;
 use crate::error::RunnerError;
+use crate::exploration::results::Results;
+use crate::exploration::subject::{self, Subject};
+use crate::exploration::waits::holds_despite_short_limit;
 use crate::job::Job;
-use crate::results::Results;
-use crate::stop::Reason;
-use crate::subject::{self, Subject};
-use crate::template::Template;
 use crate::trial::{self, Observed, Trial};
-use crate::waits::holds_despite_short_limit;
+use crate::workspace::template::Template;
 
 /// How often a finding must happen again if chance can explain it. Otherwise once is enough.
 const REPEATS: usize = 3;

@@ -7,11 +7,13 @@ use strongroom_daemon_control::Status;
 use strongroom_explore::Object;
 use strongroom_os::files::remove_in_parallel;
 
+use crate::cancellation::Stop;
 use crate::error::RunnerError;
+use crate::exploration::diagnosis;
 use crate::job::{self, Job};
-use crate::stop::Stop;
 use crate::supervisor::Request;
-use crate::{Context, diagnosis, file_failure, tree, trial, workdir};
+use crate::workspace::{tree, workdir};
+use crate::{Context, file_failure, trial};
 
 /// A stopped home directory and a working directory, in the folder of the first job.
 #[derive(Debug)]

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use strongroom_daemon_home::Home;
-use strongroom_explore::Ended;
+use strongroom_explore::ProgramResult;
 
 use crate::error::RunnerError;
 use crate::supervisor::{Program, Request};
@@ -129,7 +129,7 @@ impl Job {
     }
 
     /// Runs a program.
-    pub(crate) fn run(&mut self, program: Program) -> Result<Ended, RunnerError> {
+    pub(crate) fn run(&mut self, program: Program) -> Result<ProgramResult, RunnerError> {
         self.ask(&Request::Run(program))
     }
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf, absolute};
 use serde::{Deserialize, Serialize};
 use strongroom_daemon_home::files::{PRIVATE, PUBLIC};
 use strongroom_explore::report::{self, Finding, Report};
-use strongroom_explore::{Judged, Stack};
+use strongroom_explore::{EvaluatedRun, Stack};
 use strongroom_os::files;
 use strongroom_text::visible;
 
@@ -140,7 +140,7 @@ impl Out {
     }
 
     /// Returns the runs of the last exploration. A line that a killed process left unfinished doesn't count.
-    pub(crate) fn runs(&self) -> Vec<Judged> {
+    pub(crate) fn runs(&self) -> Vec<EvaluatedRun> {
         let bytes = fs::read(self.path.join(RUNS)).unwrap_or_default();
         bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect()
     }
@@ -157,12 +157,15 @@ impl Out {
     }
 
     /// Replaces the list of runs.
-    pub(crate) fn save_runs<'a>(&self, runs: impl Iterator<Item = &'a Judged>) -> Result<(), RunnerError> {
+    pub(crate) fn save_runs<'a>(
+        &self,
+        runs: impl Iterator<Item = &'a EvaluatedRun>,
+    ) -> Result<(), RunnerError> {
         replace(&self.path.join(RUNS), PUBLIC, runs.map(json).collect::<String>().as_bytes())
     }
 
     /// Adds a finished run.
-    pub(crate) fn append(&self, judged: &Judged) -> Result<(), RunnerError> {
+    pub(crate) fn append(&self, judged: &EvaluatedRun) -> Result<(), RunnerError> {
         let path = self.path.join(RUNS);
         let file = OpenOptions::new().append(true).create(true).open(&path);
         file.and_then(|mut file| file.write_all(json(judged).as_bytes()))

@@ -1,68 +1,65 @@
-//! PKCS#11's rules for callers, read from a recording. The module forgives what other modules don't.
+//! Checks a recording against PKCS#11's rules for applications. Strongroom's module tolerates violations that
+//! other modules don't, so a program could pass its tests and still fail in production.
 //!
-//! Test suites break these rules on purpose, so a broken rule is a hint and never a finding. The sections are
-//! those of PKCS#11 2.20, the last version that has all four rules in one document.
+//! Test suites break these rules on purpose, so a broken rule is a hint and never a finding. Section numbers
+//! refer to PKCS#11 2.20, the last version that has all four rules in one document.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use strongroom_model::Function;
 use strongroom_model::ck::CKF_OS_LOCKING_OK;
 
 use crate::recording::{RecordedCall, Timing};
 use crate::{Frame, Recording, functions};
 
-/// What a forked child may call before its `C_Initialize`. The standard allows the first three at any time,
-/// and many libraries finalize the parent's module before they initialize the child's.
-const ALLOWED_BEFORE_INITIALIZE: [&str; 4] =
-    ["C_GetFunctionList", "C_GetInterfaceList", "C_GetInterface", "C_Finalize"];
-
-/// A rule for the callers of a module.
+/// A rule that PKCS#11 sets for the callers of a module.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Rule {
-    /// A forked child initializes the module, and opens its own sessions.
+    /// A forked child must initialize the module again, and open its own sessions.
     Fork,
-    /// A program whose calls overlap asks for locking.
+    /// A program that calls the module from several threads at once must request locking in `C_Initialize`.
     Locking,
-    /// A session has one call at a time.
+    /// A session must not be used by two threads at the same time.
     SharedSession,
-    /// No call gets a code that blames its caller.
+    /// No call should get a return code that indicates a bug in the caller, such as `CKR_OPERATION_ACTIVE`.
     CallerError,
 }
 
-/// The first call that breaks a rule.
+/// A violation of a rule, described by the first call that broke it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct BrokenRule {
-    /// The rule.
+    /// The rule that was broken.
     pub rule: Rule,
-    /// What the program does, as a sentence without its period.
+    /// A description of what the program did, without a final period.
     pub what: String,
     /// The call's line in the recording, from 1.
     #[serde(skip)]
     pub line: usize,
-    /// The return code, for [`Rule::CallerError`]. Each code is reported.
+    /// The return code, for [`Rule::CallerError`]. Each distinct code is reported as its own violation.
     code: Option<String>,
     caller: Option<Frame>,
 }
 
-/// Checks the calls of a recording, in their order.
+/// Checks the calls of a recording one by one, in the order in which they were recorded.
 #[derive(Debug, Default)]
 pub struct RuleChecker {
-    /// The line of a fault that only delays calls.
+    /// The plan line of a fault that only delays calls, and therefore can't explain an error.
     harmless_fault: Option<usize>,
-    /// Whether the HSM has failed, after which any code can be its fault.
+    /// Whether the HSM has failed. From then on, no return code is blamed on the caller.
     has_hsm_failed: bool,
-    /// The processes whose last `C_Initialize` promised not to overlap calls.
+    /// The processes whose last `C_Initialize` requested no locking, and so promised not to overlap calls.
     without_locking: HashSet<u64>,
-    /// The last call of each process, and of each of its sessions.
-    latest: HashMap<(u64, Option<u64>), Timing>,
-    /// What the searches of each process have returned.
+    /// The timing of the last call, by process and session. The session `None` stands for the whole process.
+    last_calls: HashMap<(u64, Option<u64>), Timing>,
+    /// The objects that searches have returned, by process.
     found: HashMap<u64, FoundObjects>,
     broken: Vec<BrokenRule>,
 }
 
-/// The objects that a process has found, and whose handles it hasn't invalidated itself. Another process can
-/// destroy them at any time, so the standard lets a search return invalid handles.
+/// The handles that a process got from searches and hasn't invalidated itself. Another process can destroy
+/// the objects at any time, so the caller isn't to blame if one of these handles turns out to be invalid.
 #[derive(Debug, Default)]
 struct FoundObjects {
     handles: HashSet<u64>,
@@ -71,17 +68,17 @@ struct FoundObjects {
 }
 
 impl Rule {
-    /// Returns the code of its advice in `trace summary`.
+    /// Returns the rule's identifier in the output of `strongroom trace summary`.
     pub const fn code(self) -> &'static str {
-        self.row().0
+        self.code_and_correction().0
     }
 
-    /// Returns the correction with the section of the standard, as sentences.
+    /// Returns a message that explains how to follow the rule, and cites the section of the standard.
     pub const fn correction(self) -> &'static str {
-        self.row().1
+        self.code_and_correction().1
     }
 
-    const fn row(self) -> (&'static str, &'static str) {
+    const fn code_and_correction(self) -> (&'static str, &'static str) {
         match self {
             Self::Fork => (
                 "fork-without-initialize",
@@ -104,7 +101,7 @@ impl Rule {
 }
 
 impl BrokenRule {
-    /// Names the rule and the way in which it's broken, for the ID of a hint.
+    /// Returns the kind of violation, from which the hint's ID is built.
     pub(crate) fn kind(&self) -> String {
         match &self.code {
             Some(code) => code.trim_start_matches("CKR_").replace('_', "-").to_ascii_lowercase(),
@@ -112,8 +109,7 @@ impl BrokenRule {
         }
     }
 
-    /// Reports whether another call has broken the same rule in the same way.
-    pub(crate) fn is_like(&self, other: &Self) -> bool {
+    fn is_same_violation(&self, other: &Self) -> bool {
         (self.rule, &self.code) == (other.rule, &other.code)
     }
 }
@@ -126,7 +122,8 @@ impl fmt::Display for BrokenRule {
 }
 
 impl RuleChecker {
-    /// Returns the rules that a run breaks. `harmless_fault` is the line of a fault that only delays calls.
+    /// Returns the rules that a run breaks. `harmless_fault` is the plan line of a fault that only delays
+    /// calls.
     pub(crate) fn check(recording: &Recording, harmless_fault: Option<usize>) -> Vec<BrokenRule> {
         let mut checker = Self { harmless_fault, ..Self::default() };
         for call in &recording.calls {
@@ -135,7 +132,7 @@ impl RuleChecker {
         checker.broken
     }
 
-    /// Returns the rules that are broken so far.
+    /// Returns the violations in the calls that were added so far.
     pub fn broken(&self) -> &[BrokenRule] {
         &self.broken
     }
@@ -145,86 +142,96 @@ impl RuleChecker {
         if call.service().is_some() {
             return;
         }
-        if call.function == "C_Initialize" {
-            return self.note_initialization(call);
+        if call.is(Function::C_Initialize) {
+            return self.record_locking(call);
         }
 
-        if call.inherited && !ALLOWED_BEFORE_INITIALIZE.contains(&call.function.as_str()) {
+        if call.inherited && !is_allowed_before_initialize(call) {
             self.report(Rule::Fork, call);
         }
         self.check_overlap(call);
-        self.check_code(call);
-        self.note_found_objects(call);
+        self.check_return_code(call);
+        self.track_found_objects(call);
     }
 
-    fn note_initialization(&mut self, call: &RecordedCall) {
+    /// Records whether a call of `C_Initialize` requested locking.
+    fn record_locking(&mut self, call: &RecordedCall) {
         if !call.is_ok() {
             return;
         }
 
-        // Recordings of older modules lack both arguments.
-        let lacks_flag = call.arguments.flags.is_some_and(|flags| flags & CKF_OS_LOCKING_OK == 0);
-        if lacks_flag && call.arguments.mutex_functions == Some(0) {
+        // Older modules record neither argument, and their callers get the benefit of the doubt.
+        let is_flag_missing = call.arguments.flags.is_some_and(|flags| flags & CKF_OS_LOCKING_OK == 0);
+        if is_flag_missing && call.arguments.mutex_functions == Some(0) {
             self.without_locking.insert(call.process);
         } else {
             self.without_locking.remove(&call.process);
         }
     }
 
-    /// Compares a call with the one that ended before it. If any earlier call overlaps it, that one does.
     fn check_overlap(&mut self, call: &RecordedCall) {
-        if self.overlaps(call, None) && self.without_locking.contains(&call.process) {
+        if self.overlaps_last_call(call, None) && self.without_locking.contains(&call.process) {
             self.report(Rule::Locking, call);
         }
 
         let Some(session) = call.arguments.session else { return };
-        if self.overlaps(call, Some(session)) {
+        if self.overlaps_last_call(call, Some(session)) {
             self.report(Rule::SharedSession, call);
         }
-        if call.function == "C_CloseSession" {
-            self.latest.remove(&(call.process, Some(session)));
+        if call.is(Function::C_CloseSession) {
+            self.last_calls.remove(&(call.process, Some(session)));
         }
     }
 
-    fn overlaps(&mut self, call: &RecordedCall, session: Option<u64>) -> bool {
+    /// Stores the call as the last of its process or session, and reports whether it overlaps its
+    /// predecessor. Calls are recorded when they end, so if any earlier call overlaps this call, the
+    /// predecessor does, too.
+    fn overlaps_last_call(&mut self, call: &RecordedCall, session: Option<u64>) -> bool {
         let timing = call.timing();
-        self.latest.insert((call.process, session), timing).is_some_and(|before| before.overlaps(timing))
+        let previous = self.last_calls.insert((call.process, session), timing);
+        previous.is_some_and(|previous| previous.overlaps(timing))
     }
 
-    fn check_code(&mut self, call: &RecordedCall) {
+    fn check_return_code(&mut self, call: &RecordedCall) {
         self.has_hsm_failed |= call.result.starts_with("CKR_DEVICE_")
             || (call.fault.is_some() && call.fault != self.harmless_fault);
 
-        let is_excused = self.has_hsm_failed || self.names_vanished_object(call);
-        if !is_excused && call.blames_caller() && !functions::closes(&call.function) {
+        let is_excused = self.has_hsm_failed || self.uses_vanished_object(call);
+        if !is_excused && call.is_caller_error() && !call.is_cleanup() {
             self.report(Rule::CallerError, call);
         }
     }
 
-    /// Reports whether a call has failed because an object is gone that a search has returned.
-    fn names_vanished_object(&self, call: &RecordedCall) -> bool {
+    /// Reports whether a call failed because an object that a search returned no longer exists.
+    fn uses_vanished_object(&self, call: &RecordedCall) -> bool {
         let Some(found) = self.found.get(&call.process) else { return false };
         let Some(handle) = call.arguments.object.or(call.arguments.key) else { return false };
 
-        call.names_missing_object() && (found.is_incomplete || found.handles.contains(&handle))
+        call.has_invalid_object_handle() && (found.is_incomplete || found.handles.contains(&handle))
     }
 
-    fn note_found_objects(&mut self, call: &RecordedCall) {
-        match call.function.as_str() {
-            "C_FindObjects" => {
+    fn track_found_objects(&mut self, call: &RecordedCall) {
+        let Some(function) = call.pkcs11_function() else { return };
+
+        match function {
+            Function::C_FindObjects => {
                 let found = self.found.entry(call.process).or_default();
                 found.handles.extend(&call.handles);
                 found.is_incomplete |= call.arguments.returned_count > Some(call.handles.len() as u64);
             }
-            "C_DestroyObject" if call.is_ok() => {
+            Function::C_DestroyObject if call.is_ok() => {
                 if let Some(found) = self.found.get_mut(&call.process)
                     && let Some(handle) = call.arguments.object
                 {
                     found.handles.remove(&handle);
                 }
             }
-            // These can end session objects or the login, and a recording doesn't say which handles survive.
-            "C_CloseSession" | "C_CloseAllSessions" | "C_Logout" | "C_Finalize" => {
+            // These functions can destroy session objects or end the login, and the recording doesn't show
+            // which handles stay valid.
+            Function::C_CloseSession
+            | Function::C_CloseAllSessions
+            | Function::C_Logout
+            | Function::C_Finalize => {
                 self.found.remove(&call.process);
             }
             _ => {}
@@ -244,17 +251,27 @@ impl RuleChecker {
             Rule::CallerError => format!("{function} returns {} without a fault", call.result),
         };
 
-        let code = (rule == Rule::CallerError).then(|| call.result.clone());
+        let code = match rule {
+            Rule::CallerError => Some(call.result.clone()),
+            Rule::Fork | Rule::Locking | Rule::SharedSession => None,
+        };
+
         let broken = BrokenRule { rule, what, line: call.line, code, caller: call.stack().caller().cloned() };
-        add_broken(&mut self.broken, [broken]);
+        add_broken_rules(&mut self.broken, [broken]);
     }
 }
 
-/// Adds those broken rules that a list lacks.
-pub(crate) fn add_broken(list: &mut Vec<BrokenRule>, more: impl IntoIterator<Item = BrokenRule>) {
+/// Appends the violations that `list` doesn't contain yet.
+pub(crate) fn add_broken_rules(list: &mut Vec<BrokenRule>, more: impl IntoIterator<Item = BrokenRule>) {
     for broken in more {
-        if !list.iter().any(|known| known.is_like(&broken)) {
+        if !list.iter().any(|listed| listed.is_same_violation(&broken)) {
             list.push(broken);
         }
     }
+}
+
+/// Reports whether a forked child may make this call before its own `C_Initialize`. The standard allows
+/// fetching the function table at any time, and many libraries finalize the inherited module first.
+fn is_allowed_before_initialize(call: &RecordedCall) -> bool {
+    functions::returns_function_table(&call.function) || call.is(Function::C_Finalize)
 }

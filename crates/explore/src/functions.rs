@@ -1,9 +1,15 @@
-//! What the functions of PKCS#11 and AWS are good for.
+//! Classifies PKCS#11 functions and AWS operations by name.
+//!
+//! Recordings and plans identify a function by a string, which can name a PKCS#11 function, an AWS operation,
+//! or a function that this version doesn't know. The properties of PKCS#11 functions come from [`Function`].
+//!
+//! A *result* is work that a program needs, such as a signature or a new key. Other calls, such as
+//! `C_SignInit`, only prepare a result.
 
-use strongroom_model::function::{Operation, Stage};
+use strongroom_model::function::{Operation, Scope, Stage};
 use strongroom_model::{AwsService, Function};
 
-/// The AWS calls that end something.
+/// The AWS operations that delete or revoke a resource.
 const AWS_CLOSING: [&str; 6] = [
     "kms:ScheduleKeyDeletion",
     "kms:DeleteAlias",
@@ -12,7 +18,7 @@ const AWS_CLOSING: [&str; 6] = [
     "acm-pca:DeleteCertificateAuthority",
     "cloudhsm:DeleteCluster",
 ];
-/// The AWS calls whose result a program needs.
+/// The AWS operations that produce a result.
 const AWS_RESULTS: [&str; 13] = [
     "kms:Decrypt",
     "kms:DeriveSharedSecret",
@@ -29,8 +35,8 @@ const AWS_RESULTS: [&str; 13] = [
     "acm-pca:IssueCertificate",
 ];
 
-/// Returns the functions of PKCS#11, and then those of AWS.
-pub(crate) fn with_aws() -> impl Iterator<Item = &'static str> {
+/// Returns the names of all PKCS#11 functions, followed by the names of all AWS operations.
+pub(crate) fn all_names() -> impl Iterator<Item = &'static str> {
     Function::ALL.iter().map(|function| function.name()).chain(AwsService::all_functions())
 }
 
@@ -39,34 +45,40 @@ pub(crate) fn creates(name: &str) -> bool {
     has(name, Function::creates)
 }
 
-/// Reports whether a function creates, changes or destroys something.
+/// Reports whether a function creates, changes or destroys an object, a PIN or an AWS resource.
 pub(crate) fn changes(name: &str) -> bool {
     has(name, Function::changes)
         || AwsService::of(name).is_some_and(|service| service.changing.contains(&name))
 }
 
-/// Reports whether a function that names an object uses it as a key.
+/// Reports whether a function uses its object as a key, rather than copying, reading, changing or destroying
+/// it.
 pub(crate) fn uses_as_key(name: &str) -> bool {
     !has(name, Function::manages_object)
 }
 
-/// Reports whether a function ends something. A program can ignore its errors.
+/// Reports whether a function is a cleanup step, such as closing a session. A program may ignore its errors.
 pub(crate) fn closes(name: &str) -> bool {
     has(name, Function::closes) || AWS_CLOSING.contains(&name)
 }
 
-/// Returns a function's part in a cryptographic operation or a search.
+/// Returns a function's stage in a cryptographic operation or a search.
 pub(crate) fn stage(name: &str) -> Stage {
     Function::named(name).map_or(Stage::Complete, Function::stage)
 }
 
-/// Reports whether a function takes a part of an operation's data.
-pub(crate) fn takes_part(name: &str) -> bool {
+/// Reports whether a function passes one part of the data to a multi-part operation, as `C_SignUpdate` does.
+pub(crate) fn is_update(name: &str) -> bool {
     has(name, |function| function.stage() == Stage::Update && function.operation().is_some())
 }
 
-/// Returns the result that a function gives, by the name of its single-part function. Some programs change
-/// between one part and several after an error.
+/// Reports whether a function returns the module's function table, as `C_GetFunctionList` does.
+pub(crate) fn returns_function_table(name: &str) -> bool {
+    has(name, |function| function.scope() == Scope::Module && function.is_local() && function.reads())
+}
+
+/// Returns the result that a function produces, named after its single-part form: `C_Sign` for `C_SignFinal`.
+/// Both forms count as one result, because some programs switch between them after an error.
 pub(crate) fn result_of(name: &str) -> Option<&'static str> {
     let Some(function) = Function::named(name) else {
         return AWS_RESULTS.into_iter().find(|result| *result == name);
@@ -75,7 +87,7 @@ pub(crate) fn result_of(name: &str) -> Option<&'static str> {
         return None;
     }
 
-    let simplest = match function.operation() {
+    let single_part = match function.operation() {
         Some(Operation::Sign | Operation::SignRecover) => Function::C_Sign,
         Some(Operation::Verify | Operation::VerifyRecover) => Function::C_Verify,
         Some(Operation::Encrypt) => Function::C_Encrypt,
@@ -84,10 +96,11 @@ pub(crate) fn result_of(name: &str) -> Option<&'static str> {
         Some(Operation::Wrap) => Function::C_WrapKey,
         _ => function,
     };
-    Some(simplest.name())
+    Some(single_part.name())
 }
 
-/// Returns a function's name without its stage: `C_Sign` for `C_SignInit`. The IDs of findings depend on it.
+/// Returns a function's name without its stage: `C_Sign` for `C_SignInit`. Finding IDs are built from this
+/// name.
 pub(crate) fn operation(name: &str) -> &str {
     let suffix = match stage(name) {
         Stage::Init => "Init",
@@ -98,13 +111,13 @@ pub(crate) fn operation(name: &str) -> &str {
     name.strip_suffix(suffix).unwrap_or(name)
 }
 
-/// Reports whether an operation begins with an `Init` function.
-pub(crate) fn has_steps(name: &str) -> bool {
+/// Reports whether an operation, as [`operation`] names it, starts with an `Init` function.
+pub(crate) fn has_init_function(name: &str) -> bool {
     Function::ALL.iter().any(|function| function.stage() == Stage::Init && operation(function.name()) == name)
 }
 
-/// Reports whether only the HSM can give a result, because it needs a secret in it. A program can compute the
-/// others itself.
+/// Reports whether a result depends on a secret in the HSM. A program can compute other results, such as a
+/// digest, in software.
 pub(crate) fn needs_hsm(result: &str) -> bool {
     use Operation::{Decapsulate, Decrypt, Sign, Unwrap, Wrap};
 
@@ -112,8 +125,8 @@ pub(crate) fn needs_hsm(result: &str) -> bool {
         || ["kms:Sign", "kms:Decrypt", "acm-pca:IssueCertificate"].contains(&result)
 }
 
-/// Returns how soon a function's calls are tried: first those that produce something, then those that look
-/// for something.
+/// Returns the order in which functions are tried, the lowest first: functions that produce a result, then
+/// lookups, then all others.
 pub(crate) fn priority(name: &str) -> u8 {
     if result_of(name).is_some() {
         0
@@ -124,7 +137,7 @@ pub(crate) fn priority(name: &str) -> u8 {
     }
 }
 
-/// Reports whether a function of PKCS#11 has this name and a property.
+/// Reports whether `name` is a PKCS#11 function that has the property.
 pub(crate) fn has(name: &str, property: fn(Function) -> bool) -> bool {
     Function::named(name).is_some_and(property)
 }
@@ -136,7 +149,7 @@ mod tests {
     #[test]
     fn lists_name_calls_of_aws() {
         for name in AWS_CLOSING.into_iter().chain(AWS_RESULTS) {
-            assert!(with_aws().any(|known| known == name), "{name}");
+            assert!(all_names().any(|known| known == name), "{name}");
         }
     }
 }

@@ -1,81 +1,95 @@
-//! Collects what is suspicious, but no finding.
+//! Collects hints: behavior that is suspicious, but may be intended and is therefore not a finding.
 
 use serde::{Deserialize, Serialize};
 
-use crate::caller_rules::add_broken;
-use crate::findings::groups;
-use crate::report::{Hint, count};
-use crate::{BrokenRule, Judged, Known, RunResult, Span};
+use crate::caller_rules::add_broken_rules;
+use crate::collections::group_indexes;
+use crate::report::{Hint, and_others};
+use crate::{BrokenRule, EvaluatedRun, Known, RunResult, Span};
 
-/// How the IDs of hints begin.
+/// The prefix that distinguishes the ID of a hint from the ID of a finding.
 pub(crate) const ID_PREFIX: &str = "hint-";
-/// The kind of hint about a result that didn't happen again.
-const ONCE: &str = "once";
+/// The kind of hint for a finding that couldn't be reproduced.
+const UNREPRODUCED: &str = "once";
 
-/// The hint of one run.
+/// A hint about a single run. The report merges all run hints of one kind into one [`Hint`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Suspicion {
-    /// The end of the hint's ID. Users' files have it, so it must not change.
+pub struct RunHint {
+    /// The hint's ID without [`ID_PREFIX`]. Users' files of known findings contain it, so it must not change.
     kind: String,
-    /// A sentence without its period.
+    /// The message, without a final period.
     pub text: String,
 }
 
-impl Suspicion {
+impl RunHint {
     pub(crate) fn new(kind: &str, text: impl Into<String>) -> Self {
         Self { kind: kind.to_owned(), text: text.into() }
     }
 }
 
-/// Returns the hints of the runs, and of the rules that the baselines have broken. `must_fail` says whether
-/// those that aren't known fail the exploration.
-pub fn hints(judged: &[Judged], of_baselines: Vec<BrokenRule>, known: &Known, must_fail: bool) -> Vec<Hint> {
-    let hint = |kind: &str, text| {
-        let id = format!("{ID_PREFIX}{kind}");
-        let known = known.reason_for_hint(&id).map(str::to_owned);
-        // A busy machine can cause a result that doesn't happen again.
-        Hint { fails: must_fail && known.is_none() && kind != ONCE, id, text, known }
-    };
+/// Returns the hints for a report: first the caller rules that any run broke, then the hints of single runs.
+/// With `fail_on_hints`, each hint that isn't known makes the exploration fail.
+pub fn hints(
+    runs: &[EvaluatedRun],
+    broken_in_baselines: Vec<BrokenRule>,
+    known: &Known,
+    fail_on_hints: bool,
+) -> Vec<Hint> {
+    let mut broken_rules = Vec::new();
+    add_broken_rules(&mut broken_rules, broken_in_baselines);
+    add_broken_rules(&mut broken_rules, runs.iter().flat_map(|run| run.broken_rules.clone()));
 
-    let mut broken = Vec::new();
-    let of_runs = judged.iter().flat_map(|one| one.broken_rules.clone());
-    add_broken(&mut broken, of_baselines.into_iter().chain(of_runs));
-    let mut hints: Vec<_> = broken.iter().map(|broken| hint(&broken.kind(), broken.to_string())).collect();
+    let mut hints = Vec::new();
+    for rule in &broken_rules {
+        hints.push(report_hint(&rule.kind(), rule.to_string(), known, fail_on_hints));
+    }
 
-    let sources: [fn(&Judged) -> Option<Suspicion>; 4] = [|one| one.hint.clone(), leak, failed_tests, once];
-    for source in sources {
-        let found: Vec<_> =
-            judged.iter().filter_map(|one| Some((&one.run.plan.name, source(one)?))).collect();
-        for members in groups(found.len(), |at| Some(&found[at].1.kind)) {
-            let (plan, Suspicion { kind, text }) = &found[members[0]];
-            let others = match members.len() - 1 {
-                0 => String::new(),
-                others => format!(", and {}", count(others, "other")),
-            };
-            hints.push(hint(kind, format!("{text} ({plan}{others}).")));
+    let detectors: [fn(&EvaluatedRun) -> Option<RunHint>; 4] =
+        [|run| run.hint.clone(), session_leak, several_failed_tests, unreproduced];
+    for detect in detectors {
+        let detected: Vec<_> = runs
+            .iter()
+            .filter_map(|evaluated| Some((&evaluated.run.plan.name, detect(evaluated)?)))
+            .collect();
+
+        for group in group_indexes(detected.len(), |index| Some(&detected[index].1.kind)) {
+            let (plan, RunHint { kind, text }) = &detected[group[0]];
+            let others = and_others(group.len());
+            hints.push(report_hint(kind, format!("{text} ({plan}{others})."), known, fail_on_hints));
         }
     }
     hints
 }
 
-fn leak(one: &Judged) -> Option<Suspicion> {
-    if one.run.result != RunResult::Leak || one.cause.is_some() {
-        return None;
-    }
-    Some(Suspicion::new("leak", format!("The command leaks sessions: {}", one.run.reason)))
+fn report_hint(kind: &str, text: String, known: &Known, fail_on_hints: bool) -> Hint {
+    let id = format!("{ID_PREFIX}{kind}");
+    let known = known.reason_for_hint(&id).map(str::to_owned);
+
+    // An unreproduced finding never fails the exploration, because a busy machine can cause it.
+    let fails = fail_on_hints && known.is_none() && kind != UNREPRODUCED;
+    Hint { id, text, known, fails }
 }
 
-fn failed_tests(one: &Judged) -> Option<Suspicion> {
-    let failed = one.run.failed_tests?;
-    if failed <= 1 || one.run.plan.failure.spec().span == Span::Run {
+fn session_leak(evaluated: &EvaluatedRun) -> Option<RunHint> {
+    if evaluated.run.result != RunResult::Leak || evaluated.cause.is_some() {
+        return None;
+    }
+    Some(RunHint::new("leak", format!("The command leaks sessions: {}", evaluated.run.reason)))
+}
+
+/// Detects a single fault that fails several tests. A fault that lasts for the whole run is expected to.
+fn several_failed_tests(evaluated: &EvaluatedRun) -> Option<RunHint> {
+    let failed = evaluated.run.failed_tests?;
+    if failed <= 1 || evaluated.run.plan.failure.spec().span == Span::Run {
         return None;
     }
 
     let text =
         format!("One fault fails {failed} tests, so they may share a session or a key that nothing restores");
-    Some(Suspicion::new("failed-tests", text))
+    Some(RunHint::new("failed-tests", text))
 }
 
-fn once(one: &Judged) -> Option<Suspicion> {
-    Some(Suspicion::new(ONCE, format!("This happened once, but not again: {}", one.once.as_ref()?)))
+fn unreproduced(evaluated: &EvaluatedRun) -> Option<RunHint> {
+    let description = evaluated.unreproduced.as_ref()?;
+    Some(RunHint::new(UNREPRODUCED, format!("This happened once, but not again: {description}")))
 }

@@ -1,4 +1,4 @@
-//! The file of known findings, which don't make an exploration fail.
+//! Parses the file of known findings (`explore-known.toml`). A known finding doesn't fail the exploration.
 
 use serde::Deserialize;
 use strongroom_model::wildcard::matches_function;
@@ -7,35 +7,56 @@ use crate::hints::ID_PREFIX;
 use crate::report::Run;
 use crate::{FailureKind, RunResult, function_pattern};
 
-/// The known findings.
+/// The findings and hints that the user has reviewed and accepted.
 #[derive(Debug, Default)]
 pub struct Known(Vec<Entry>);
 
-/// A mistake in the file.
+/// An error in the file of known findings.
 #[derive(Debug, thiserror::Error)]
 pub enum KnownError {
     /// The file isn't text.
     #[error(transparent)]
     NotText(#[from] strongroom_text::NotText),
-    /// The file isn't TOML with the right members.
+    /// The file isn't valid TOML, or has unknown or missing keys.
     #[error("line {line}: {problem}")]
     Syntax {
-        /// The line, from 1.
+        /// The line number, from 1.
         line: usize,
-        /// What is wrong.
+        /// The message of the TOML parser.
         problem: String,
     },
-    /// A value is wrong.
+    /// A `[[known]]` entry is invalid.
     #[error("entry {number}: {problem}")]
     Entry {
-        /// The entry, from 1.
+        /// The number of the entry, from 1.
         number: usize,
-        /// What is wrong.
-        problem: String,
+        /// Why the entry is invalid.
+        problem: EntryError,
     },
 }
 
-/// A finding is known if one of its runs meets all conditions of an entry. An empty list is no condition.
+/// Why a `[[known]]` entry is invalid.
+#[derive(Debug, thiserror::Error)]
+pub enum EntryError {
+    /// `reason` is blank.
+    #[error("its reason is empty; write why the finding doesn't count")]
+    EmptyReason,
+    /// The entry has no condition, so it would accept every finding.
+    #[error("it would hide all findings; give it an id, a result, calls or failures")]
+    NoCondition,
+    /// This value of `result` isn't the name of a result.
+    #[error("{:?} is wrong: the results are {}", .0, RunResult::ALL.map(RunResult::name).join(", "))]
+    UnknownResult(String),
+    /// This value of `calls` matches no function.
+    #[error("{0:?} is wrong: {1}")]
+    UnknownFunction(String, String),
+    /// This value of `failures` isn't the name of a failure.
+    #[error("{0:?} is wrong: {1}")]
+    UnknownFailure(String, String),
+}
+
+/// A validated entry. It accepts a finding if one of the finding's runs meets all conditions. An empty list
+/// places no condition.
 #[derive(Debug)]
 struct Entry {
     ids: Vec<String>,
@@ -45,6 +66,7 @@ struct Entry {
     reason: String,
 }
 
+/// The file as the user wrote it. The TOML parser's errors contain the names of this type and of [`Written`].
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
@@ -52,101 +74,115 @@ struct File {
     known: Vec<Written>,
 }
 
+/// A `[[known]]` entry before validation.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Written {
-    id: Option<Texts>,
-    result: Option<Texts>,
-    calls: Option<Texts>,
-    failures: Option<Texts>,
+    id: Option<StringOrList>,
+    result: Option<StringOrList>,
+    calls: Option<StringOrList>,
+    failures: Option<StringOrList>,
     reason: String,
 }
 
 #[derive(Deserialize)]
 #[serde(untagged, expecting = "write a quoted string, or a list of them")]
-enum Texts {
-    One(String),
-    Several(Vec<String>),
+enum StringOrList {
+    String(String),
+    List(Vec<String>),
 }
 
 impl Known {
-    /// Reads the file.
+    /// Parses the content of the file.
     ///
     /// # Errors
     ///
-    /// The first mistake.
+    /// Returns the first error in the file.
     pub fn parse(file: &[u8]) -> Result<Self, KnownError> {
         let text = strongroom_text::decode(file)?;
         let file: File = toml::from_str(&text).map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             KnownError::Syntax { line: before.matches('\n').count() + 1, problem: error.message().to_owned() }
         })?;
-        let entries = file.known.into_iter().zip(1..);
-        let entries = entries.map(|(written, number)| {
-            Entry::new(written).map_err(|problem| KnownError::Entry { number, problem })
-        });
-        entries.collect::<Result<_, _>>().map(Self)
+
+        let mut entries = Vec::new();
+        for (written, number) in file.known.into_iter().zip(1..) {
+            entries.push(Entry::new(written).map_err(|problem| KnownError::Entry { number, problem })?);
+        }
+        Ok(Self(entries))
     }
 
-    /// Returns why a finding with this ID and these runs is known.
+    /// Returns the user's reason for accepting the finding with this ID and these runs, if it's known.
     pub(crate) fn reason(&self, id: &str, runs: &[&Run]) -> Option<&str> {
-        let meets = |entry: &Entry, run: &Run| {
-            (entry.ids.is_empty() || entry.ids.iter().any(|known| known == id))
-                && (entry.results.is_empty() || entry.results.contains(&run.result))
-                && (entry.calls.is_empty()
-                    || entry.calls.iter().any(|pattern| matches_function(pattern, &run.plan.function)))
-                && (entry.failures.is_empty() || entry.failures.contains(&run.plan.failure))
-        };
-        let entry = self.0.iter().find(|entry| runs.iter().any(|run| meets(entry, run)))?;
+        let entry = self.0.iter().find(|entry| runs.iter().any(|run| entry.matches(id, run)))?;
         Some(&entry.reason)
     }
 
-    /// Returns why the hint with this ID is known.
+    /// Returns the user's reason for accepting the hint with this ID, if it's known.
     pub(crate) fn reason_for_hint(&self, id: &str) -> Option<&str> {
-        let entry = self.0.iter().find(|entry| entry.ids.iter().any(|known| known == id))?;
+        let entry = self.0.iter().find(|entry| entry.has_id(id))?;
         Some(&entry.reason)
     }
 
-    /// Returns the IDs of the known findings.
+    /// Returns the IDs of the known findings, without the IDs of hints.
     pub(crate) fn ids(&self) -> impl Iterator<Item = &str> {
         self.0.iter().flat_map(|entry| &entry.ids).map(String::as_str).filter(|id| !id.starts_with(ID_PREFIX))
     }
 }
 
 impl Entry {
-    fn new(written: Written) -> Result<Self, String> {
+    fn new(written: Written) -> Result<Self, EntryError> {
         let entry = Self {
-            ids: each(written.id, |id| Ok(id.trim().to_ascii_lowercase()))?,
-            results: each(written.result, |name| {
-                let found =
-                    RunResult::ALL.into_iter().find(|result| result.name().eq_ignore_ascii_case(name.trim()));
-                found.ok_or_else(|| {
-                    format!("the results are {}", RunResult::ALL.map(RunResult::name).join(", "))
-                })
+            ids: parse_each(written.id, |id| Ok(id.trim().to_ascii_lowercase()))?,
+            results: parse_each(written.result, parse_result)?,
+            calls: parse_each(written.calls, |pattern| {
+                function_pattern(&pattern).map_err(|error| EntryError::UnknownFunction(pattern, error))
             })?,
-            calls: each(written.calls, function_pattern)?,
-            failures: each(written.failures, str::parse)?,
+            failures: parse_each(written.failures, |name| {
+                name.parse().map_err(|error| EntryError::UnknownFailure(name, error))
+            })?,
             reason: written.reason,
         };
+
         if entry.reason.trim().is_empty() {
-            return Err("its reason is empty; write why the finding doesn't count".to_owned());
+            return Err(EntryError::EmptyReason);
         }
-        if entry.ids.is_empty()
-            && entry.results.is_empty()
-            && entry.calls.is_empty()
-            && entry.failures.is_empty()
-        {
-            return Err("it would hide all findings; give it an id, a result, calls or failures".to_owned());
+        if !entry.has_condition() {
+            return Err(EntryError::NoCondition);
         }
         Ok(entry)
     }
+
+    fn has_condition(&self) -> bool {
+        !(self.ids.is_empty() && self.results.is_empty() && self.calls.is_empty() && self.failures.is_empty())
+    }
+
+    fn has_id(&self, id: &str) -> bool {
+        self.ids.iter().any(|known| known == id)
+    }
+
+    fn matches(&self, id: &str, run: &Run) -> bool {
+        (self.ids.is_empty() || self.has_id(id))
+            && (self.results.is_empty() || self.results.contains(&run.result))
+            && (self.calls.is_empty()
+                || self.calls.iter().any(|pattern| matches_function(pattern, &run.plan.function)))
+            && (self.failures.is_empty() || self.failures.contains(&run.plan.failure))
+    }
 }
 
-fn each<T>(texts: Option<Texts>, read: impl Fn(&str) -> Result<T, String>) -> Result<Vec<T>, String> {
-    let texts = match texts {
+fn parse_each<T>(
+    values: Option<StringOrList>,
+    parse: impl Fn(String) -> Result<T, EntryError>,
+) -> Result<Vec<T>, EntryError> {
+    let values = match values {
         None => Vec::new(),
-        Some(Texts::One(text)) => vec![text],
-        Some(Texts::Several(texts)) => texts,
+        Some(StringOrList::String(value)) => vec![value],
+        Some(StringOrList::List(values)) => values,
     };
-    texts.iter().map(|text| read(text).map_err(|problem| format!("{text:?} is wrong: {problem}"))).collect()
+    values.into_iter().map(parse).collect()
+}
+
+fn parse_result(name: String) -> Result<RunResult, EntryError> {
+    let result = RunResult::ALL.into_iter().find(|result| result.name().eq_ignore_ascii_case(name.trim()));
+    result.ok_or(EntryError::UnknownResult(name))
 }

@@ -1,14 +1,20 @@
-//! What `strongroom explore` decides: which calls fail, what a run shows, and what the reports say.
+//! The logic of `strongroom explore`: which calls to fail, how to evaluate a run, and how to report the
+//! results.
 //!
-//! A [`Planner`] makes plans from a [`Recording`]. A [`Baseline`] learns from runs without faults, and [`judge`] compares a run with
-//! it. [`findings`] groups the runs. This crate starts no process and reads no file.
-//! `crates/explore-runner` does that.
+//! 1. A [`Planner`] turns the [`Recording`] of a run without faults into fault plans.
+//! 2. A [`Baseline`] collects what all runs without faults have in common.
+//! 3. [`evaluate`] compares a run that had a fault with the baseline, and returns a [`Verdict`].
+//! 4. [`findings()`] groups the runs by their cause, and [`report`] formats the results.
+//!
+//! This crate starts no process and reads no file. `crates/explore-runner` does all I/O.
 
 #![forbid(unsafe_code)]
 
 mod baseline;
 mod caller_rules;
 mod catalog;
+mod collections;
+mod digest;
 mod evaluator;
 mod findings;
 mod functions;
@@ -27,19 +33,19 @@ mod test_results;
 pub use baseline::Baseline;
 pub use caller_rules::{BrokenRule, Rule, RuleChecker};
 pub use catalog::{Effect, FailureKind, FailureSpec, Load, Span, Tried};
-pub use evaluator::{Cause, Expect, Mistake, Verdict, has_missed_caller, judge};
-pub use findings::{Judged, digest, findings};
-pub use hints::{Suspicion, hints};
-pub use known::{Known, KnownError};
+pub use digest::digest;
+pub use evaluator::{Cause, Expect, Mistake, Verdict, evaluate, has_missed_caller};
+pub use findings::{EvaluatedRun, findings};
+pub use hints::{RunHint, hints};
+pub use known::{EntryError, Known, KnownError};
 pub use observation::{
-    Crash, Ended, Exit, FailedRequest, FileState, Limit, Object, Observation, REQUEST_HEADING, Recovery,
-    SecondRun, ServerRun, State,
+    Crash, Exit, FailedRequest, FileState, Limit, Object, Observation, ProgramResult, REQUEST_HEADING,
+    Recovery, SecondRun, ServerRun, State,
 };
 pub use plan::Plan;
-pub use planner::{History, Planned, Planner, Plans, Test};
+pub use planner::{History, Planner, PlannerState, Plans, Test};
 pub use recording::{MAX_RECORDING, ObjectCounter, ObjectPeak, RecordedCall, Recording, plan_source};
 pub use report::coverage::coverage;
-pub use report::detail::printed;
 pub use result::RunResult;
 pub use selection::{Selection, function_pattern};
 pub use stack::{Frame, Stack};

@@ -1,16 +1,18 @@
-//! What can be seen of a run from outside.
+//! Everything that the runner observes in a run: exit status, output, calls, token objects and files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
+use std::sync::LazyLock;
 
+use regex::Regex;
 use serde::{Deserialize, Serialize};
 
-use crate::baseline::data;
 use crate::{Recording, Stack};
 
-/// The signals by which a program dies of its own mistake (signal(7)). Others come from outside, or from its own time limit.
+/// The signals that indicate a bug in the program (signal(7)). Other signals are sent by another process, or
+/// by the program's own timeout.
 const FATAL_SIGNALS: [(i32, &str); 7] = [
     (4, "SIGILL"),
     (5, "SIGTRAP"),
@@ -20,146 +22,147 @@ const FATAL_SIGNALS: [(i32, &str); 7] = [
     (11, "SIGSEGV"),
     (31, "SIGSYS"),
 ];
-/// A shell adds this to the number of the signal that ended a command.
-const BY_SIGNAL: i32 = 128;
+/// If a signal kills a command, its shell exits with this offset plus the signal's number.
+const SIGNAL_EXIT_OFFSET: i32 = 128;
 
-/// The line between a server's output and that of its last request.
+/// The line that separates a server's output from the output of the last request command.
 pub const REQUEST_HEADING: &str = "[the last request]\n";
 
-/// A run of the command, and what followed it.
+/// One run of the command, together with the `--check` and the second run that followed it.
 #[derive(Clone, Debug)]
 pub struct Observation {
-    /// How the command ended.
-    pub ended: Ended,
-    /// Its calls.
+    /// The command's exit status and output. With `--server`, the exit status is that of the last request.
+    pub ended: ProgramResult,
+    /// The PKCS#11 and AWS calls that the command made.
     pub recording: Recording,
-    /// The line of our fault in the plan that was loaded.
+    /// The line of the injected fault in the loaded fault plan. The faults of `--faults` precede it.
     pub fault_line: usize,
-    /// Whether the daemon says that the fault happened. The recording lacks a call that never returned.
-    pub has_happened: bool,
-    /// What the command left.
+    /// Whether the daemon reports that the fault fired. The recording can't always show this, because a call
+    /// that never returns isn't recorded.
+    pub fault_fired: bool,
+    /// The token objects and files after the command.
     pub state: State,
-    /// How many tests failed, with `--results`.
+    /// The number of failed tests, with `--results`.
     pub failed_tests: Option<usize>,
-    /// How `--check` ended. After a failure it only runs if it succeeds before the command, too.
-    pub check: Option<Ended>,
-    /// The next run, without a fault.
+    /// The result of `--check`. If the command fails, the check only runs if it passed before the command.
+    pub check: Option<ProgramResult>,
+    /// The following run without a fault, if there was one.
     pub second: Option<SecondRun>,
-    /// The processes that made calls and crashed.
+    /// The crashes of processes that made calls.
     pub crashes: Vec<Crash>,
-    /// What the server did, with `--server`. Then `ended` has the exit of the last request that decided.
+    /// How the server handled its requests, with `--server`.
     pub server: Option<ServerRun>,
 }
 
 /// The crash of a process.
 #[derive(Clone, Debug)]
 pub struct Crash {
-    /// The signal's number.
+    /// The number of the fatal signal.
     pub signal: i32,
-    /// The stack of the thread that got it.
+    /// The native stack of the thread that received the signal.
     pub stack: Stack,
-    /// Its Python frames, if the interpreter has crashed.
+    /// The thread's Python frames. Empty unless the Python interpreter crashed.
     pub script: Stack,
 }
 
-/// What a server did in a run.
+/// How a server handled the requests of one run.
 #[derive(Clone, Debug, Default)]
 pub struct ServerRun {
     /// The seconds until the first request succeeded.
     pub ready_after: Option<f64>,
-    /// How it ended, if it did so by itself.
+    /// The server's exit status, if it exited without being stopped.
     pub exit: Option<Exit>,
-    /// The number of all requests.
+    /// The total number of requests.
     pub requests: usize,
     /// The number of requests that failed after the first success.
     pub failed: usize,
-    /// For each request that succeeded, the bytes of the recording that were written meanwhile. Requests that
-    /// ran together count as one.
+    /// For each successful request, the byte range of the recording that was written during the request.
+    /// Concurrent requests count as one.
     pub served: Vec<Range<u64>>,
-    /// The seconds of the longest request that succeeded.
+    /// The duration of the slowest successful request, in seconds.
     pub request_seconds: f64,
-    /// Whether the requests after the first success left the objects as they were.
+    /// Whether the requests after the first success left the token objects unchanged.
     pub keeps_objects: bool,
-    /// Whether a socket was bound to its port at the end. It's only known in a baseline, and before the
-    /// server is ready.
+    /// Whether a socket was bound to the server's port at the end of the run. The runner checks this only in
+    /// a baseline, and for a server that isn't ready yet.
     pub is_listening: bool,
-    /// The latest requests that failed after the end of the fault.
+    /// The most recent requests that failed after the fault had ended.
     pub latest_failures: Vec<FailedRequest>,
-    /// What happened after the fault.
+    /// The requests after the fault. `None` if the fault didn't fire.
     pub recovery: Option<Recovery>,
 }
 
-/// A request that failed.
+/// A failed request to a server.
 #[derive(Clone, Debug)]
 pub struct FailedRequest {
-    /// How long it took.
+    /// The duration of the request, in seconds.
     pub seconds: f64,
-    /// The bytes of the recording that were written meanwhile.
+    /// The byte range of the recording that was written during the request.
     pub calls: Range<u64>,
 }
 
-/// The requests after the end of a fault.
+/// How a server handled the requests after a fault had ended.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Recovery {
-    /// Whether they succeeded again.
+    /// Whether requests succeeded again.
     pub works: bool,
-    /// The time until they did, or for which they were sent.
+    /// The seconds until requests succeeded again, or else until the runner gave up.
     pub seconds: f64,
-    /// Their number.
+    /// The number of requests after the fault.
     pub requests: usize,
-    /// The number of those that failed.
+    /// The number of failed requests after the fault.
     pub failed: usize,
 }
 
-/// The run after a run, with its token and its files.
+/// A repetition of the command without a fault, on the token and the files that the first run left behind.
 #[derive(Clone, Debug)]
 pub struct SecondRun {
-    /// How the command ended.
-    pub ended: Ended,
-    /// What both runs left.
+    /// The command's exit status and output.
+    pub ended: ProgramResult,
+    /// The token objects and files after both runs.
     pub state: State,
-    /// How `--check` ended.
-    pub check: Option<Ended>,
+    /// The result of `--check`.
+    pub check: Option<ProgramResult>,
 }
 
-/// The end of a program.
+/// The exit status and the output of a finished program.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Ended {
-    /// How it ended.
+pub struct ProgramResult {
+    /// The exit status.
     pub exit: Exit,
-    /// How long it ran.
+    /// The running time, in seconds.
     pub seconds: f64,
-    /// Its standard output.
+    /// The captured standard output.
     pub stdout: String,
-    /// Its standard error.
+    /// The captured standard error.
     pub stderr: String,
-    /// Whether the middle of its standard output is missing, because it's too long.
-    pub is_cut: bool,
-    /// The names of the processes that it left running.
+    /// Whether the middle of `stdout` was dropped because the output is too long.
+    pub is_truncated: bool,
+    /// The names of the processes that were still running when the program exited.
     pub survivors: Vec<String>,
 }
 
-/// How a program ended.
+/// The exit status of a program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Exit {
-    /// It returned this exit code.
+    /// The program exited with this code.
     Code(i32),
-    /// This signal ended it.
+    /// The program was killed by this signal.
     Signal(i32),
-    /// It was killed at a limit.
+    /// The runner killed the program because it exceeded this limit.
     Stopped(Limit),
 }
 
-/// A limit of a run.
+/// A limit that the runner enforces on a program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Limit {
-    /// Its time.
+    /// The running time.
     Time,
-    /// The size of its recording.
+    /// The size of the recording.
     Calls,
-    /// The size of its output.
+    /// The size of standard output and standard error.
     Output,
-    /// The size of its files.
+    /// The size of the files that the program writes.
     Files,
 }
 
@@ -170,53 +173,59 @@ pub struct State {
     pub objects: Vec<Object>,
     /// The files that the run has written, by their paths in the working directory.
     pub files: BTreeMap<String, FileState>,
-    /// The files that had content before the run, and are gone or empty.
+    /// The files that had content before the run, and that the run deleted or emptied.
     pub lost_files: BTreeSet<String>,
-    /// The objects before the run.
+    /// The token objects and AWS resources before the run.
     pub earlier_objects: Vec<Object>,
 }
 
 /// A token object or an AWS resource.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Object {
-    /// Its class, as a noun: `private key`.
+    /// The class as a noun for messages, such as `private key`.
     pub class: String,
-    /// Its label.
+    /// The label, which can be empty.
     pub label: String,
-    /// Whether it belongs to an AWS API.
+    /// Whether the object is a resource of an AWS API.
     pub is_aws: bool,
 }
 
-/// A file.
+/// The size and the content hashes of a file, by which runs are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileState {
-    /// Its length in bytes.
+    /// The length in bytes.
     pub size: u64,
-    /// The hashes of its content; `None` if it's too long to read after each run.
+    /// `None` if the file is too large to read after each run.
     pub(crate) hashes: Option<Hashes>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Hashes {
     pub(crate) whole: u64,
-    /// That of the data in a text, or of all of another file.
+    /// The hash of a text file's [`data_words`]. For a binary file, this equals `whole`.
     pub(crate) data: u64,
 }
 
 impl FileState {
-    /// Describes a file, with its content unless that's too long.
+    /// Summarizes a file. `content` is `None` if the file is too large to read.
     pub fn new(size: u64, content: Option<&[u8]>) -> Self {
-        let hasher = BuildHasherDefault::<DefaultHasher>::new();
-        let hashes = content.map(|content| {
-            let whole = hasher.hash_one(content);
-            let text = str::from_utf8(content).ok().filter(|text| !text.contains('\0'));
-            Hashes { whole, data: text.map_or(whole, |text| hasher.hash_one(data(text).collect::<Vec<_>>())) }
-        });
-        Self { size, hashes }
+        Self { size, hashes: content.map(Hashes::new) }
     }
 }
 
-impl Ended {
+impl Hashes {
+    fn new(content: &[u8]) -> Self {
+        let hasher = BuildHasherDefault::<DefaultHasher>::new();
+        let whole = hasher.hash_one(content);
+        let data = match str::from_utf8(content) {
+            Ok(text) if !text.contains('\0') => hasher.hash_one(data_words(text).collect::<Vec<_>>()),
+            _ => whole,
+        };
+        Self { whole, data }
+    }
+}
+
+impl ProgramResult {
     /// Reports whether the exit code is 0.
     pub fn is_success(&self) -> bool {
         self.exit == Exit::Code(0)
@@ -224,14 +233,24 @@ impl Ended {
 }
 
 impl Exit {
-    /// Returns the signal, if the program or the last command of its shell has crashed.
+    /// Returns the fatal signal as [`Exit::Signal`], if the program or the last command of its shell crashed.
     pub fn crash(self) -> Option<Self> {
         let signal = match self {
-            Self::Code(code) => code - BY_SIGNAL,
+            Self::Code(code) => code - SIGNAL_EXIT_OFFSET,
             Self::Signal(signal) => signal,
             Self::Stopped(_) => return None,
         };
-        FATAL_SIGNALS.iter().any(|(fatal, _)| *fatal == signal).then_some(Self::Signal(signal))
+        fatal_signal_name(signal).is_some().then_some(Self::Signal(signal))
+    }
+
+    /// Reports whether the runner killed the program at any limit.
+    pub const fn is_stopped(self) -> bool {
+        matches!(self, Self::Stopped(_))
+    }
+
+    /// Reports whether the runner killed the program because its recording, output or files grew too large.
+    pub const fn exceeded_size_limit(self) -> bool {
+        matches!(self, Self::Stopped(Limit::Calls | Limit::Output | Limit::Files))
     }
 }
 
@@ -239,11 +258,26 @@ impl fmt::Display for Exit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Code(code) => write!(f, "exit code {code}"),
-            Self::Signal(signal) => match FATAL_SIGNALS.iter().find(|(fatal, _)| fatal == signal) {
-                Some((_, name)) => write!(f, "signal {signal} ({name})"),
+            Self::Signal(signal) => match fatal_signal_name(*signal) {
+                Some(name) => write!(f, "signal {signal} ({name})"),
                 None => write!(f, "signal {signal}"),
             },
             Self::Stopped(_) => f.write_str("no end"),
         }
     }
+}
+
+/// Returns the words of a text that look like keys, signatures or IDs: long words that contain a digit.
+pub(crate) fn data_words(text: &str) -> impl Iterator<Item = &str> {
+    static LONG_WORD: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"[0-9A-Za-z+/=:]{16,}").expect("the pattern is valid"));
+
+    LONG_WORD
+        .find_iter(text)
+        .map(|word| word.as_str())
+        .filter(|word| word.contains(|character: char| character.is_ascii_digit()))
+}
+
+fn fatal_signal_name(signal: i32) -> Option<&'static str> {
+    FATAL_SIGNALS.iter().find(|(number, _)| *number == signal).map(|(_, name)| *name)
 }

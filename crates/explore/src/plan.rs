@@ -1,36 +1,40 @@
-//! One failure of one call.
+//! The plan of one run: which call fails, and how.
 
 use serde::{Deserialize, Serialize};
+use strongroom_model::AwsService;
 
 use crate::{FailureKind, Frame};
 
-/// The fault plan of a run, and what it stands for.
+/// The fault plan of a run, with a description of the call that it targets. The fields appear in
+/// `report.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// A name that no other plan of the exploration has, such as `C_Sign #2: logout`.
+    /// A name that is unique within the exploration, such as `C_Sign #2: logout`.
     pub name: String,
-    /// The call, such as `C_Sign #2`.
+    /// The name of the targeted call, such as `C_Sign #2`.
     pub call: String,
-    /// The call's place among the calls of all plans, in the order in which the command makes them.
+    /// The index of the targeted call among the calls of all plans, in the order in which the command makes
+    /// them. All plans for one call have the same index.
     pub place: usize,
-    /// The call's function.
+    /// The name of the PKCS#11 function or AWS operation.
     pub function: String,
     /// The call's mechanism, if it has one.
     pub mechanism: Option<String>,
     /// The label of the key that the call uses, if it uses one.
     pub key: Option<String>,
-    /// The place in the program that makes the call, if it's known.
+    /// The source location that makes the call, if known.
     pub caller: Option<Frame>,
-    /// Whether only the start of a server makes the call, and no later request.
+    /// Whether a server makes the call only at startup, and never during a later request.
     #[serde(default)]
     pub at_start: bool,
     /// How the call fails.
     pub failure: FailureKind,
-    /// The return code, for [`FailureKind::Code`]. A call has a plan for each code.
+    /// The return code, for [`FailureKind::Code`]. A call has one plan for each code.
     pub code: Option<String>,
-    /// The test that runs in place of the whole command, with `--test`.
+    /// The test that runs instead of the whole command, with `--test`.
     pub test: Option<String>,
-    /// Which of the clusters that the command starts gets the plan, from 1; 0 is the cluster of the run.
+    /// The cluster that loads the plan. 0 is the run's own cluster, and the clusters that the command starts
+    /// are numbered from 1.
     pub cluster: u32,
     /// The fault plan, as TOML.
     #[serde(rename = "plan")]
@@ -38,8 +42,18 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Reports whether it fails no call, and only changes how many there are or when.
+    /// Reports whether the plan only adds load (repeated or overlapping calls) and fails no call.
     pub const fn is_load(&self) -> bool {
         self.failure.spec().load().is_some()
+    }
+
+    /// Reports whether the plan targets an AWS operation rather than a PKCS#11 function.
+    pub fn is_aws(&self) -> bool {
+        AwsService::of(&self.function).is_some()
+    }
+
+    /// Returns the name of the application's function that makes the call, if known.
+    pub fn calling_function(&self) -> Option<&str> {
+        self.caller.as_ref()?.function.as_deref()
     }
 }

@@ -1,4 +1,4 @@
-//! What a run can show.
+//! The categories into which the evaluator sorts runs, such as `silent`, `crash` or `survived`.
 
 use std::fmt;
 
@@ -25,7 +25,7 @@ pub enum RunResult {
 }
 
 impl RunResult {
-    /// All results.
+    /// All results, in the order in which reports list them.
     pub const ALL: [Self; 13] = [
         Self::Silent,
         Self::Crash,
@@ -42,17 +42,17 @@ impl RunResult {
         Self::NotReached,
     ];
 
-    /// Returns the name in reports.
+    /// Returns the name that reports and the file of known findings use.
     pub const fn name(self) -> &'static str {
-        self.row().0
+        self.name_and_meaning().0
     }
 
-    /// Returns what the result means, as a clause.
+    /// Returns a lowercase clause that explains the result to the user.
     pub const fn meaning(self) -> &'static str {
-        self.row().1
+        self.name_and_meaning().1
     }
 
-    const fn row(self) -> (&'static str, &'static str) {
+    const fn name_and_meaning(self) -> (&'static str, &'static str) {
         match self {
             Self::Silent => ("silent", "the command reports success, but its result is wrong or missing"),
             Self::Crash => ("crash", "the command crashes"),

@@ -1,19 +1,19 @@
-//! Which calls and failures the user wants.
+//! The user's choice of calls and failures to explore.
 
 use strongroom_model::wildcard::matches_function;
 
 use crate::{FailureKind, Tried, functions};
 
-/// The options that choose plans.
+/// The command-line options that decide which plans are created.
 #[derive(Clone, Debug, Default)]
 pub struct Selection {
-    /// Patterns of functions, such as `C_Sign*`. Without any, all functions are chosen.
+    /// Patterns of function names, such as `C_Sign*`. An empty list selects all functions.
     pub calls: Vec<String>,
-    /// The failures. Without any, all that suit the command are chosen.
+    /// The failures to try. An empty list selects all failures that are tried by default.
     pub failures: Vec<FailureKind>,
-    /// Whether every call fails, instead of one of each group.
+    /// Whether every call fails, instead of one call from each group of similar calls.
     pub thorough: bool,
-    /// Whether a server is explored.
+    /// Whether the program under test is a server (`--server`).
     pub has_server: bool,
 }
 
@@ -35,17 +35,17 @@ impl Selection {
     }
 }
 
-/// Reads a pattern of functions.
+/// Validates a pattern of function names, and returns it without surrounding whitespace.
 ///
 /// # Errors
 ///
-/// A message, if it matches no function of PKCS#11 or AWS.
+/// Fails if the pattern matches no PKCS#11 function and no AWS operation.
 pub fn function_pattern(text: &str) -> Result<String, String> {
     let pattern = text.trim();
-    match functions::with_aws().any(|function| matches_function(pattern, function)) {
-        true => Ok(pattern.to_owned()),
-        false => Err("no function has this name; write one like C_Sign, 'C_Sign*' or kms:Encrypt".to_owned()),
+    if !functions::all_names().any(|function| matches_function(pattern, function)) {
+        return Err("no function has this name; write one like C_Sign, 'C_Sign*' or kms:Encrypt".to_owned());
     }
+    Ok(pattern.to_owned())
 }
 
 #[cfg(test)]

@@ -1,19 +1,19 @@
-//! Where in a program a call or a crash happened.
+//! Stack traces of calls and crashes, and the rules that separate application frames from library frames.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::findings::distinct;
+use crate::collections::distinct;
 
-/// The most frames of the application at [`Depth::Inner`].
-pub(crate) const INNER_APPLICATION_FRAMES: usize = 3;
-/// The most frames at [`Depth::Inner`], with those of libraries.
-const INNER_FRAMES: usize = 10;
-/// The longest parameter list of a C++ function that is printed, in bytes.
-const MAX_PARAMETERS: usize = 40;
+/// The maximum number of application frames at [`Depth::Inner`].
+pub(crate) const MAX_INNER_APPLICATION_FRAMES: usize = 3;
+/// The maximum number of frames at [`Depth::Inner`], including library frames.
+const MAX_INNER_FRAMES: usize = 10;
+/// The maximum length of a C++ parameter list, in bytes. A longer list is printed as `(...)`.
+const MAX_PARAMETERS_LEN: usize = 40;
 
-/// How the names of functions begin that belong to a runtime or a binding.
+/// The name prefixes of functions that belong to a language runtime or to a PKCS#11 binding.
 const RUNTIME_FUNCTIONS: [&str; 12] = [
     "java.",
     "javax.",
@@ -28,7 +28,7 @@ const RUNTIME_FUNCTIONS: [&str; 12] = [
     "core::",
     "cryptoki",
 ];
-/// Parts of the paths of files that do.
+/// Path fragments of files that belong to a language runtime, a binding, the AWS SDK or a test framework.
 const RUNTIME_FILES: [&str; 16] = [
     "libc.so",
     "ld-linux",
@@ -47,15 +47,15 @@ const RUNTIME_FILES: [&str; 16] = [
     "/_pytest/",
     "/pluggy/",
 ];
-/// Parts of the paths of installed libraries and their launchers.
+/// Path fragments of files that belong to installed third-party libraries.
 const LIBRARY_FILES: [&str; 5] = ["-packages/", "/registry/src/", "/pkg/mod/", "/usr/include/", "/vendor/"];
 
-/// A function that runs.
+/// One frame of a stack trace.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Frame {
-    /// Its name; `None` without symbols.
+    /// The function's name. `None` if the binary has no symbols.
     pub function: Option<String>,
-    /// Its source file. Without debug information it's the binary and an address: `libp11.so+0x5a1f`.
+    /// The source file, or without debug information the binary and an address: `libp11.so+0x5a1f`.
     pub file: String,
     /// The line in the source file.
     pub line: Option<u32>,
@@ -70,67 +70,74 @@ pub struct Stack(pub Vec<Frame>);
 pub(crate) enum Depth {
     /// All callers, however many wrappers lie between them and the call.
     Whole,
-    /// The innermost frames only. Users' files have IDs that earlier versions made from these.
+    /// Only the innermost frames. Earlier versions built finding IDs from this depth, and users' files of
+    /// known findings still contain such IDs.
     Inner,
 }
 
-/// Whose code a frame is. A report prefers the first.
+/// The kind of code that a frame belongs to, ordered from the most to the least useful in a report.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Owner {
+enum Origin {
     Application,
     Library,
     Runtime,
 }
 
 impl Stack {
-    /// Returns the innermost frame of the application, or else of a library.
+    /// Returns the innermost application frame. Falls back to a library frame, and then to a runtime frame.
     pub fn caller(&self) -> Option<&Frame> {
-        self.0.iter().min_by_key(|frame| frame.owner())
+        self.0.iter().min_by_key(|frame| frame.origin())
     }
 
-    /// Returns a text that is the same for calls from one place.
+    /// Returns a string that identifies the call site. Finding IDs are built from this string.
     pub(crate) fn site(&self, depth: Depth) -> String {
         self.site_frames(depth).iter().map(|frame| format!("{frame};")).collect()
     }
 
-    /// Returns the frames that identify a call site.
+    /// Returns the frames that identify the call site.
     pub(crate) fn site_frames(&self, depth: Depth) -> Vec<&Frame> {
         let is_all_runtime = self.0.iter().all(Frame::is_runtime);
         let frames: Vec<_> = self.0.iter().filter(|frame| is_all_runtime || !frame.is_runtime()).collect();
 
-        let mut own = 0;
-        let inner = frames.iter().take(INNER_FRAMES).take_while(|frame| {
-            own += usize::from(frame.is_application());
-            own <= INNER_APPLICATION_FRAMES
+        let mut application_frames = 0;
+        let inner = frames.iter().take(MAX_INNER_FRAMES).take_while(|frame| {
+            application_frames += usize::from(frame.is_application());
+            application_frames <= MAX_INNER_APPLICATION_FRAMES
         });
         let (inner, outer) = frames.split_at(inner.count());
         if depth == Depth::Inner || is_all_runtime || inner.iter().any(|frame| frame.is_test()) {
             return inner.to_vec();
         }
 
-        // Many tests reach the same code, and don't make it several sites. Frames without a line include
-        // generated classes, whose names differ from run to run.
+        // Code that many tests reach is still one site, so test frames are dropped. Frames without a line are
+        // dropped because they include generated classes, whose names differ from run to run.
         let outer = outer.iter().take_while(|frame| !frame.is_test()).filter(|frame| frame.line.is_some());
-        // A recursion is one site, however deep it goes.
+
+        // Removing duplicate frames makes a recursion one site, however deep it goes.
         distinct(inner.iter().chain(outer).copied())
+    }
+
+    /// Returns the innermost frame that has this [`Frame::stable_name`].
+    pub(crate) fn find_function(&self, stable_name: &str) -> Option<&Frame> {
+        self.0.iter().find(|frame| frame.stable_name() == stable_name)
     }
 }
 
 impl Frame {
     pub(crate) fn is_application(&self) -> bool {
-        self.owner() == Owner::Application
+        self.origin() == Origin::Application
     }
 
     pub(crate) fn is_runtime(&self) -> bool {
-        self.owner() == Owner::Runtime
+        self.origin() == Origin::Runtime
     }
 
-    /// Reports whether it's a test, by the naming conventions of pytest, Go, JUnit and Rust.
+    /// Reports whether the frame belongs to a test, by the naming conventions of pytest, Go, JUnit and Rust.
     fn is_test(&self) -> bool {
         let stem = self.file_name().split('.').next().unwrap_or_default();
 
         stem.starts_with("test_")
-            || ["_test", "Test", "Tests"].iter().any(|end| stem.ends_with(end))
+            || ["_test", "Test", "Tests"].iter().any(|suffix| stem.ends_with(suffix))
             || self.function.as_ref().is_some_and(|function| function.contains("::tests::"))
     }
 
@@ -138,47 +145,54 @@ impl Frame {
         self.file.rsplit('/').next().unwrap_or_default()
     }
 
-    /// Returns the function and the file, without the line, address, directory and version of a library.
-    /// Those change with edits, builds and machines.
+    /// Returns the function and the file name. The line, the address, the directory and a library's version
+    /// are omitted, because they change between edits, builds and machines.
     pub(crate) fn stable_name(&self) -> String {
         let file = self.file_name();
-        let end = ["+0x", ".so."].iter().filter_map(|mark| file.find(mark)).min().unwrap_or(file.len());
+        let end = ["+0x", ".so."].iter().filter_map(|marker| file.find(marker)).min().unwrap_or(file.len());
         format!("{} ({})", self.function.as_deref().unwrap_or_default(), &file[..end])
     }
 
-    fn owner(&self) -> Owner {
+    fn origin(&self) -> Origin {
         let function = self.function.as_deref().unwrap_or_default();
         let file = &self.file;
-        let is_installed = LIBRARY_FILES.iter().any(|part| file.contains(part));
-        if RUNTIME_FUNCTIONS.iter().any(|start| function.starts_with(start))
-            || RUNTIME_FILES.iter().any(|part| file.contains(part))
+        let is_installed = LIBRARY_FILES.iter().any(|fragment| file.contains(fragment));
+
+        if RUNTIME_FUNCTIONS.iter().any(|prefix| function.starts_with(prefix))
+            || RUNTIME_FILES.iter().any(|fragment| file.contains(fragment))
             || (file.contains("/lib/python3") && !is_installed)
         {
-            Owner::Runtime
-        } else if is_installed
+            return Origin::Runtime;
+        }
+
+        if is_installed
             || self.line.is_none()
             || function.starts_with("org.bouncycastle.")
-            // The script that pip writes to start an installed program.
-            || file.rsplit_once("/bin/").is_some_and(|(_, name)| !name.contains(['.', '/']))
+            || is_launcher(file)
         {
-            Owner::Library
-        } else {
-            Owner::Application
+            return Origin::Library;
         }
+        Origin::Application
     }
 }
 
 impl fmt::Display for Frame {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let line = self.line.map(|line| format!(":{line}")).unwrap_or_default();
-        match &self.function {
-            Some(function) => match function.split_once('(').filter(|(name, _)| !name.is_empty()) {
-                Some((name, parameters)) if parameters.len() > MAX_PARAMETERS => {
-                    write!(f, "{name}(...) ({}{line})", self.file)
-                }
-                _ => write!(f, "{function} ({}{line})", self.file),
-            },
-            None => write!(f, "{}{line}", self.file),
+        let Some(function) = &self.function else {
+            return write!(f, "{}{line}", self.file);
+        };
+
+        match function.split_once('(') {
+            Some((name, parameters)) if !name.is_empty() && parameters.len() > MAX_PARAMETERS_LEN => {
+                write!(f, "{name}(...) ({}{line})", self.file)
+            }
+            _ => write!(f, "{function} ({}{line})", self.file),
         }
     }
+}
+
+/// Reports whether a path looks like the script that pip writes to start an installed program.
+fn is_launcher(path: &str) -> bool {
+    path.rsplit_once("/bin/").is_some_and(|(_, name)| !name.contains(['.', '/']))
 }

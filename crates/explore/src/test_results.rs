@@ -3,15 +3,22 @@
 use quick_xml::Reader;
 use quick_xml::events::Event;
 
-/// Returns how many test cases have a failure or an error. A file that a killed command left counts up to its end.
+/// Counts the test cases that have a failure or an error. If the XML is truncated or malformed, for example
+/// because the command was killed, the cases before that point are counted.
 pub fn failed_tests(xml: &str) -> usize {
     let mut reader = Reader::from_str(xml);
-    let (mut failed, mut is_counted) = (0, true);
+    let mut failed = 0;
+    // A case can have several failures and errors, but counts only once.
+    let mut in_uncounted_case = false;
+
     loop {
         match reader.read_event() {
             Ok(Event::Start(element) | Event::Empty(element)) => match element.local_name().as_ref() {
-                "testcase" => is_counted = false,
-                "failure" | "error" if !is_counted => (failed, is_counted) = (failed + 1, true),
+                "testcase" => in_uncounted_case = true,
+                "failure" | "error" if in_uncounted_case => {
+                    failed += 1;
+                    in_uncounted_case = false;
+                }
                 _ => {}
             },
             Ok(Event::Eof) | Err(_) => return failed,

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
-use strongroom_explore::{Plan, Planned, Plans, Test};
+use strongroom_explore::{Plan, PlannerState, Plans, Test};
 
 use crate::Context;
 use crate::error::RunnerError;
@@ -26,7 +26,7 @@ pub(crate) struct Agenda {
     pub(crate) plans: Vec<Plan>,
     needs: Vec<Need>,
     pub(crate) tests: VecDeque<Test>,
-    pub(crate) planned: Planned,
+    pub(crate) planned: PlannerState,
     /// The number of plans of all shards.
     pub(crate) total: usize,
 }

@@ -1,7 +1,7 @@
 //! Says what to change if a command can't be explored, or only in part.
 
 use strongroom_explore::report::{count, duration};
-use strongroom_explore::{Ended, Exit, Limit, Recording, ServerRun};
+use strongroom_explore::{Exit, Limit, ProgramResult, Recording, ServerRun};
 
 use crate::Context;
 use crate::error::RunnerError;
@@ -66,7 +66,7 @@ pub(crate) fn note_unreached(context: &Context, recording: &Recording) {
 }
 
 /// Fails if `--setup` has.
-pub(crate) fn check_setup(context: &Context, ended: &Ended) -> Result<(), RunnerError> {
+pub(crate) fn check_setup(context: &Context, ended: &ProgramResult) -> Result<(), RunnerError> {
     if !ended.is_success() {
         return Err(RunnerError::refused(failed(context, "--setup", ended)));
     }
@@ -79,7 +79,7 @@ pub(crate) fn check_setup(context: &Context, ended: &Ended) -> Result<(), Runner
     Ok(())
 }
 
-fn note_survivors(context: &Context, ended: &Ended, who: &str, advice: &str) {
+fn note_survivors(context: &Context, ended: &ProgramResult, who: &str, advice: &str) {
     // The daemons of the kits end a moment after their tests.
     if let Some(name) = ended.survivors.iter().find(|name| *name != "strongroom") {
         context.note(&format!(
@@ -98,8 +98,10 @@ pub(crate) fn problem(context: &Context, observed: &Observed, name: &str) -> Opt
     }
 
     if !run.ended.is_success() {
-        let twin =
-            run.recording.last_twin_refusal().map(|line| format!(". This is what the twin refuses: {line}"));
+        let twin = run
+            .recording
+            .last_twin_rejection()
+            .map(|line| format!(". This is what the twin refuses: {line}"));
         let call = run.recording.first_failure().map(|(function, code)| {
             format!(". The first call that failed is {function} ({code}){}", twin.unwrap_or_default())
         });
@@ -130,7 +132,7 @@ pub(crate) fn problem(context: &Context, observed: &Observed, name: &str) -> Opt
 }
 
 /// Says why a program failed without a fault, and what to change.
-fn failed(context: &Context, name: &str, ended: &Ended) -> String {
+fn failed(context: &Context, name: &str, ended: &ProgramResult) -> String {
     let time = duration(ended.seconds);
     let (text, last, printed) = last_output(ended);
     match ended.exit {
@@ -179,7 +181,7 @@ fn failed(context: &Context, name: &str, ended: &Ended) -> String {
     }
 }
 
-fn server_problem(server: &ServerRun, ended: &Ended) -> String {
+fn server_problem(server: &ServerRun, ended: &ProgramResult) -> String {
     let (text, _, mut printed) = last_output(ended);
     // A server goes on logging after the line that matters.
     if let Some(line) = text.lines().find(|line| line.to_lowercase().contains("error")) {
@@ -207,7 +209,7 @@ fn server_problem(server: &ServerRun, ended: &Ended) -> String {
 }
 
 /// Returns the output that tells most, its end, and a clause that quotes the end.
-fn last_output(ended: &Ended) -> (String, String, String) {
+fn last_output(ended: &ProgramResult) -> (String, String, String) {
     let text = if ended.stderr.trim().is_empty() { &ended.stdout } else { &ended.stderr };
     // Java prints the message of an exception before a long list of calls.
     let text = text.split_inclusive('\n').filter(|line| !line.starts_with("\tat ")).collect::<String>();

@@ -165,10 +165,10 @@ impl<'a> Exploration<'a> {
     fn plan(&mut self, test: Option<&str>) -> Result<(), RunnerError> {
         let (recordings, nodes) = self.learn(test)?;
         let mut planner = Planner::new(&self.context.options.selection);
-        planner.planned = std::mem::take(&mut self.agenda.planned);
+        planner.state = std::mem::take(&mut self.agenda.planned);
         planner.add(&recordings, test, nodes);
         let plans = planner.finish();
-        self.agenda.planned = planner.planned;
+        self.agenda.planned = planner.state;
         self.agenda.add(self.context, plans)
     }
 

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::path::Path;
 
 use strongroom_explore::report::{BaselineReport, Counts, Report, count};
-use strongroom_explore::{Judged, Plan, RunResult, coverage, findings, hints};
+use strongroom_explore::{EvaluatedRun, Plan, RunResult, coverage, findings, hints};
 use strongroom_os::terminal::quoted_path as quoted;
 
 use crate::exploration::Exploration;
@@ -18,7 +18,7 @@ pub(crate) fn report(this: &Exploration<'_>) -> Result<Report, RunnerError> {
     let judged = &results.runs;
     // A finding that a stop has left unconfirmed runs again.
     let is_settled =
-        |judged: &Judged| judged.cause.is_none() || judged.confirmed || context.stop.reason().is_none();
+        |judged: &EvaluatedRun| judged.cause.is_none() || judged.confirmed || context.stop.reason().is_none();
     let is_settled = judged.values().all(is_settled);
     let untried =
         context.options.earlier.as_ref().map(|earlier| earlier.untried(judged.values().map(|one| &one.run)));
@@ -26,7 +26,8 @@ pub(crate) fn report(this: &Exploration<'_>) -> Result<Report, RunnerError> {
     let left =
         agenda.with(Need::Required).filter(|(place, plan)| !judged.contains_key(place) || is_untried(plan));
     let left: Vec<Plan> = left.map(|(_, plan)| plan.clone()).collect();
-    let judged: Vec<Judged> = judged.values().filter(|one| !is_untried(&one.run.plan)).cloned().collect();
+    let judged: Vec<EvaluatedRun> =
+        judged.values().filter(|one| !is_untried(&one.run.plan)).cloned().collect();
     let (runs, mut findings, notes) = findings(&judged, &context.options.known, &context.command());
     for note in notes {
         context.note(&note);

@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use std::fs;
 
 use strongroom_explore::report::count;
-use strongroom_explore::{Judged, digest};
+use strongroom_explore::{EvaluatedRun, digest};
 
 use crate::error::RunnerError;
 use crate::exploration::Exploration;
@@ -76,7 +76,7 @@ pub(crate) fn begin(this: &mut Exploration<'_>) -> Result<(), RunnerError> {
 }
 
 /// Returns the runs of the last exploration, by the places of their plans in this one.
-fn finished_runs(this: &Exploration<'_>) -> BTreeMap<usize, Judged> {
+fn finished_runs(this: &Exploration<'_>) -> BTreeMap<usize, EvaluatedRun> {
     let places: HashMap<_, _> =
         this.agenda.plans.iter().enumerate().map(|(place, plan)| ((&plan.name, &plan.text), place)).collect();
     let placed = this.context.out.runs().into_iter().filter(is_final).filter_map(|mut judged| {
@@ -87,7 +87,7 @@ fn finished_runs(this: &Exploration<'_>) -> BTreeMap<usize, Judged> {
     placed.collect()
 }
 
-fn is_final(judged: &Judged) -> bool {
+fn is_final(judged: &EvaluatedRun) -> bool {
     judged.cause.is_none() || judged.confirmed
 }
 

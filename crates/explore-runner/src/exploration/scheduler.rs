@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use parking_lot::{Mutex, RwLock};
-use strongroom_explore::{Cause, Judged, Mistake, Observation, Plan, RunResult, Verdict};
+use strongroom_explore::{Cause, EvaluatedRun, Mistake, Observation, Plan, RunResult, Verdict};
 
 use crate::Context;
 use crate::cancellation::Reason;
@@ -109,7 +109,11 @@ impl<'a> Schedule<'a> {
         }
         self.announce(SUSPECTED, &verdict, plan);
         // It stays unconfirmed if the exploration stops now.
-        self.results.lock().add(place, Judged::new(plan, &observed.run, &verdict, false), observed.clone());
+        self.results.lock().add(
+            place,
+            EvaluatedRun::new(plan, &observed.run, &verdict, false),
+            observed.clone(),
+        );
         // Load can't make a server refuse every request promptly, and in the same way.
         if observed.run.server.is_some() && verdict.result == RunResult::Lasting && !verdict.is_uncertain {
             return self.confirm(job, place, observed, verdict.cause.as_ref());
@@ -168,14 +172,14 @@ impl<'a> Schedule<'a> {
     }
 
     /// Judges a run as if its cause were confirmed.
-    fn judge(&self, plan: &Plan, observed: &Observed) -> (Verdict, Judged) {
+    fn judge(&self, plan: &Plan, observed: &Observed) -> (Verdict, EvaluatedRun) {
         let verdict = self.subject(plan).judge(self.context, plan, &observed.run);
-        let mut judged = Judged::new(plan, &observed.run, &verdict, verdict.cause.is_some());
+        let mut judged = EvaluatedRun::new(plan, &observed.run, &verdict, verdict.cause.is_some());
         judged.run.cut_short = observed.is_cut_short;
         (verdict, judged)
     }
 
-    fn needs_no_confirmation(&self, place: usize, judged: &Judged) -> bool {
+    fn needs_no_confirmation(&self, place: usize, judged: &EvaluatedRun) -> bool {
         let results = self.results.lock();
         // A better example isn't worth another wait.
         results.is_settled(place, judged)
@@ -210,7 +214,7 @@ impl<'a> Schedule<'a> {
             let (next, mut judged) = self.judge(plan, &again);
             if next.cause.is_none() {
                 let (earlier, _) = self.judge(plan, &first);
-                judged.once =
+                judged.unreproduced =
                     earlier.cause.is_some().then(|| format!("{}: {}", earlier.result, earlier.reason));
                 self.announce(DISMISSED, &suspected, plan);
             }
@@ -263,7 +267,7 @@ impl<'a> Schedule<'a> {
         &self,
         place: usize,
         verdict: &Verdict,
-        judged: Judged,
+        judged: EvaluatedRun,
         observed: Observed,
     ) -> Result<(), RunnerError> {
         if judged.confirmed {

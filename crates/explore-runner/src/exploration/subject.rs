@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 use strongroom_explore::{
-    Baseline, MAX_RECORDING, Observation, Plan, RunResult, Verdict, has_missed_caller, judge,
+    Baseline, MAX_RECORDING, Observation, Plan, RunResult, Verdict, evaluate, has_missed_caller,
 };
 use strongroom_model::AwsService;
 
@@ -61,14 +61,14 @@ impl Subject {
             can_stop: None,
             again: match plan {
                 None => Again::Never,
-                Some(_) if baseline.refuses_second_run => Again::AfterFailure,
+                Some(_) if baseline.fails_second_run => Again::AfterFailure,
                 Some(_) => Again::AfterFailureOrNewKeys,
             },
         }
     }
 
     pub(crate) fn judge(&self, context: &Context, plan: &Plan, run: &Observation) -> Verdict {
-        let verdict = judge(&self.baseline.read(), plan, run, context.options.expect);
+        let verdict = evaluate(&self.baseline.read(), plan, run, context.options.expect);
         let seems_corrected = context.options.earlier.is_some() && verdict.cause.is_none();
         if seems_corrected && !plan.is_load() && has_missed_caller(plan, run, &self.first.run.recording) {
             return Verdict::harmless(RunResult::NotReached, "the fault hit another caller".to_owned());

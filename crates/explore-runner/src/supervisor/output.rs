@@ -9,7 +9,7 @@ use std::process::Child;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::ioctl_fionbio;
-use strongroom_explore::{Ended, Exit};
+use strongroom_explore::{Exit, ProgramResult};
 
 /// How many bytes of an output are kept at its beginning, and at its end.
 const KEPT: usize = 512 * 1024;
@@ -38,14 +38,14 @@ pub(super) fn ended(
     exit: Exit,
     seconds: f64,
     survivors: Vec<String>,
-) -> Ended {
+) -> ProgramResult {
     for stream in &mut streams {
         stream.read();
     }
-    let is_cut = streams[0].is_cut();
+    let is_truncated = streams[0].is_truncated();
     // Each job has another folder, which programs print.
     let [stdout, stderr] = streams.map(|stream| stream.text().replace(&*folder.to_string_lossy(), "$RUN"));
-    Ended { exit, seconds, stdout, stderr, is_cut, survivors }
+    ProgramResult { exit, seconds, stdout, stderr, is_truncated, survivors }
 }
 
 /// Waits briefly for output or for the end of a process, and reads what there is. Returns false if `explore`
@@ -84,7 +84,7 @@ impl Stream {
         self.is_kept = false;
     }
 
-    fn is_cut(&self) -> bool {
+    fn is_truncated(&self) -> bool {
         self.total > 2 * KEPT as u64
     }
 
@@ -111,7 +111,7 @@ impl Stream {
     }
 
     fn text(mut self) -> String {
-        if self.is_cut() {
+        if self.is_truncated() {
             self.head.extend(format!("\n[{} bytes are left out]\n", self.total - 2 * KEPT as u64).bytes());
         }
         self.head.extend(self.tail);

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open};
 use serde::{Deserialize, Serialize};
-use strongroom_explore::{Ended, Exit, Limit};
+use strongroom_explore::{Exit, Limit, ProgramResult};
 
 use super::children;
 use super::output::{self, Stream, read};
@@ -48,7 +48,7 @@ impl Program {
         daemon: Option<Pid>,
         to_daemon: Option<&mut ChildStdin>,
         mut server: Option<&mut Server>,
-    ) -> Result<Ended, RunnerError> {
+    ) -> Result<ProgramResult, RunnerError> {
         let begun = Instant::now();
         let (pid, mut streams) = self.start(to_daemon)?;
         let exit = self.wait(pid, &mut streams, folder, server.as_deref_mut());

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, getpgid, kill_process_group};
 use serde::{Deserialize, Serialize};
-use strongroom_explore::{Ended, Exit};
+use strongroom_explore::{Exit, ProgramResult};
 
 use super::children;
 use super::output::{self, Stream};
@@ -57,7 +57,7 @@ impl Server {
     }
 
     /// Sends SIGTERM, and kills what is left after a time. The survivors are those that had to be killed.
-    pub(super) fn stop(mut self, folder: &Path, daemon: Option<Pid>, grace: Duration) -> Ended {
+    pub(super) fn stop(mut self, folder: &Path, daemon: Option<Pid>, grace: Duration) -> ProgramResult {
         let seconds = self.begun.elapsed().as_secs_f64();
         let asked = Instant::now();
         // What it prints while it stops is no part of the run.

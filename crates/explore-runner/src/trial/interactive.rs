@@ -41,7 +41,7 @@ pub(crate) fn debug(context: &Context, debugger: &Debugger, plan: &Plan) -> Resu
     let trial = Trial { plan: Some(plan), ..Trial::new(&words, Duration::ZERO) };
     let mut run = Run::prepare(context, &template, &mut job, trial)?;
     let mut child = run.start_debugger(debugger, plan)?;
-    if run.attend(&mut child, plan)? || Recording::of_run(&run.calls()?).has_fault_of(plan, run.fault_line) {
+    if run.attend(&mut child, plan)? || Recording::parse(&run.calls()?).is_hit_by(plan, run.fault_line) {
         return Ok(());
     }
     Err(RunnerError::refused(format!(

@@ -14,7 +14,8 @@ use std::time::{Duration, SystemTime};
 
 use strongroom_daemon_control::{ClusterStatus, ControlRequest, FaultPlanCommand, NodeState, Status, call};
 use strongroom_explore::{
-    Ended, Exit, MAX_RECORDING, Observation, Plan, Recording, SecondRun, ServerRun, State, plan_source,
+    Exit, MAX_RECORDING, Observation, Plan, ProgramResult, Recording, SecondRun, ServerRun, State,
+    plan_source,
 };
 
 pub(crate) use self::interactive::debug;
@@ -156,7 +157,7 @@ impl<'a> Run<'a> {
     /// changed.
     fn collect(
         &mut self,
-        ended: Ended,
+        ended: ProgramResult,
         server: Option<ServerRun>,
     ) -> Result<(Observed, ClusterStatus, bool), RunnerError> {
         let (run, calls) = self.observation(ended, server)?;
@@ -186,14 +187,14 @@ impl<'a> Run<'a> {
     /// Returns what the calls so far show, and the lines of their recording.
     fn observation(
         &self,
-        ended: Ended,
+        ended: ProgramResult,
         server: Option<ServerRun>,
     ) -> Result<(Observation, Vec<u8>), RunnerError> {
         // The count comes first, so that a server's later calls can't look unrecorded.
         let counted = if self.trial.plan.is_none() { self.counted_calls()? } else { 0 };
         let calls = self.calls()?;
-        let mut recording = Recording::of_run(&calls);
-        recording.note_counted_calls(counted);
+        let mut recording = Recording::parse(&calls);
+        recording.detect_unrecorded_calls(counted);
         if server.is_some() {
             recording.running_processes =
                 recording.processes().into_iter().filter(|id| server::is_running(*id)).collect();
@@ -205,7 +206,7 @@ impl<'a> Run<'a> {
             recording,
             fault_line: self.fault_line,
             // The plan of a server's outage is gone by now.
-            has_happened: server.as_ref().is_some_and(|server| server.recovery.is_some())
+            fault_fired: server.as_ref().is_some_and(|server| server.recovery.is_some())
                 || self.has_happened()?,
             state: State::default(),
             failed_tests: None,
@@ -340,12 +341,12 @@ impl<'a> Run<'a> {
     }
 
     /// Runs `--check`, if there is one and it's due.
-    fn check_if(&mut self, is_due: bool) -> Result<Option<Ended>, RunnerError> {
+    fn check_if(&mut self, is_due: bool) -> Result<Option<ProgramResult>, RunnerError> {
         let line = self.context.options.check.as_ref().filter(|_| is_due);
         line.map(|line| self.run(&job::shell(line), self.trial.check_limit)).transpose()
     }
 
-    fn run(&mut self, words: &[OsString], limit: Duration) -> Result<Ended, RunnerError> {
+    fn run(&mut self, words: &[OsString], limit: Duration) -> Result<ProgramResult, RunnerError> {
         self.job.run(self.job.program(self.context, words, limit, self.template.size))
     }
 

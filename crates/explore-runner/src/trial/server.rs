@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use strongroom_explore::{Ended, Exit, REQUEST_HEADING, Recording, ServerRun};
+use strongroom_explore::{Exit, ProgramResult, REQUEST_HEADING, Recording, ServerRun};
 
 use super::requests::{Requests, Response, Step, Times, together};
 use super::{Observed, RECORDING, Run, objects};
@@ -43,7 +43,7 @@ impl Run<'_> {
                     thread::sleep(time);
                 }
                 (Step::LookForLeak, _) => {
-                    if Recording::of_run(&self.calls()?).has_leak(&requests.server.served) {
+                    if Recording::parse(&self.calls()?).has_leak(&requests.server.served) {
                         requests.go_on(begun.elapsed());
                     }
                 }
@@ -116,7 +116,7 @@ impl Run<'_> {
         requests: &mut Requests,
         begun: Instant,
         timeout: Duration,
-    ) -> Result<Ended, RunnerError> {
+    ) -> Result<ProgramResult, RunnerError> {
         let before = self.recorded_bytes();
         let sent = begun.elapsed();
         let ended = self.job.run(self.recorded(words, timeout))?;
@@ -136,7 +136,7 @@ impl Run<'_> {
         Ok(ended)
     }
 
-    fn stop_server(&mut self, is_stuck: bool) -> Result<Ended, RunnerError> {
+    fn stop_server(&mut self, is_stuck: bool) -> Result<ProgramResult, RunnerError> {
         let ignores = &self.context.server_ignores_sigterm;
         let grace = if ignores.load(Ordering::Relaxed) {
             Duration::ZERO
@@ -145,7 +145,7 @@ impl Run<'_> {
         } else {
             GRACE
         };
-        let stopped: Ended = self.job.ask(&Request::StopServer(grace))?;
+        let stopped: ProgramResult = self.job.ask(&Request::StopServer(grace))?;
         self.context.stop.check()?;
         if self.trial.plan.is_none() && !stopped.survivors.is_empty() {
             ignores.store(true, Ordering::Relaxed);

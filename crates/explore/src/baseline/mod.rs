@@ -1,4 +1,7 @@
-//! What the command does without faults. Only what all such runs have in common is expected of a run with a fault.
+//! The behavior of the command without faults.
+//!
+//! The command runs several times without a fault. A run with a fault is only expected to repeat what all of
+//! those runs have in common.
 
 mod output;
 mod requests;
@@ -7,81 +10,82 @@ mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::caller_rules::add_broken;
+use crate::caller_rules::add_broken_rules;
+use crate::collections::keep_min_counts;
 use crate::recording::RecordedCall;
-use crate::report::Printed;
-use crate::report::detail;
+use crate::report::CapturedOutput;
 use crate::{BrokenRule, Observation, Recording, RuleChecker, ServerRun, digest, functions};
-pub(crate) use output::{ExpectedOutput, Strictness, data};
+pub(crate) use output::{ExpectedOutput, Strictness};
 use requests::ExpectedRequests;
 use sites::Sites;
 pub(crate) use state::{EXTRA_OBJECTS, ExpectedState};
 
-/// The runs of one command without faults.
+/// A summary of all runs of one command without faults.
 #[derive(Clone, Debug)]
 pub struct Baseline {
-    /// The time of the longest run.
+    /// The duration of the slowest run, in seconds.
     pub seconds: f64,
-    /// The number of calls in the run with the most.
+    /// The highest number of calls in any run.
     pub calls: usize,
-    /// What the first run printed.
-    pub printed: Printed,
-    /// A hash of the calls, if they are the same in all runs.
+    /// The output of the first run, shortened for reports.
+    pub printed: CapturedOutput,
+    /// A hash of the sequence of calls. `None` if the sequence differs between runs.
     pub outline: Option<String>,
     pub(crate) output: ExpectedOutput,
     pub(crate) state: ExpectedState,
     pub(crate) sites: Sites,
-    /// The state after two runs, if a second run succeeds.
-    pub(crate) after_two: Option<ExpectedState>,
-    /// Whether the command fails if it runs twice, as one does that refuses to create a key again.
-    pub refuses_second_run: bool,
-    /// The fewest successful calls of each function.
+    /// The state after running the command twice in a row, if the second run succeeds.
+    pub(crate) state_after_two_runs: Option<ExpectedState>,
+    /// Whether the command fails when it runs a second time, for example because its key already exists.
+    pub fails_second_run: bool,
+    /// For each function, the lowest number of successful calls in any run.
     pub(crate) successes: BTreeMap<String, usize>,
-    /// The results that the runs obtain different numbers of times.
+    /// The results, such as `C_Sign`, whose number differs between runs.
     pub(crate) varying_results: BTreeSet<&'static str>,
-    /// The tests in which a call fails in the first run.
+    /// The tests that have a failed call in the first run.
     pub(crate) tests_with_errors: BTreeSet<String>,
     /// Whether the command is a test runner, whose output isn't the application's result.
     pub(crate) is_suite: bool,
-    /// The most failed calls of each function.
+    /// For each function, the highest number of failed calls in any run.
     pub(crate) failures: BTreeMap<String, usize>,
-    /// The functions that don't succeed in the first run, with their codes.
-    usual_errors: BTreeSet<(String, String)>,
-    /// The sites of the searches that find nothing in the first run.
+    /// The function and the return code of each unsuccessful call in the first run.
+    expected_errors: BTreeSet<(String, String)>,
+    /// The call sites of the searches that find nothing in the first run.
     pub(crate) empty_searches: BTreeSet<String>,
-    /// The rules for callers that the runs break.
+    /// PKCS#11's rules for callers that any run breaks.
     pub broken_rules: Vec<BrokenRule>,
     pub(crate) requests: ExpectedRequests,
-    /// The calls that only cancel an operation, by function and number.
+    /// The calls that only cancel an operation, by function and `nth`.
     pub(crate) cancellations: BTreeSet<(String, Option<u64>)>,
-    /// For each result that the command obtains repeatedly, the functions that it calls each time.
+    /// For each result that the command produces in a loop, the functions that every iteration calls.
     pub(crate) loops: BTreeMap<&'static str, BTreeSet<String>>,
-    /// The most processes that crash. Some tests expect a crash.
+    /// The highest number of crashed processes in any run. Some tests crash a process on purpose.
     pub(crate) crashes: usize,
-    /// What the server did in the first run, with the longest times of all.
+    /// The server's behavior in the first run, with the slowest times of all runs.
     pub server: Option<ServerRun>,
-    /// Sentences about the calls of the first run.
+    /// Notes for the user about the calls of the first run.
     call_notes: Vec<String>,
     pub(crate) open_sessions: usize,
     pub(crate) failed_tests: usize,
-    /// Everything that the first run printed, in which a message of a crash means nothing.
-    pub(crate) messages: String,
+    /// The whole output of the first run. A crash message that also appears here isn't caused by a fault.
+    pub(crate) full_output: String,
 }
 
 /// A way in which a run differs from the baseline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Difference {
-    /// The clause for the report.
+    /// A lowercase clause for the report, such as `out.sig is empty`.
     pub(crate) text: String,
-    /// The same without names and numbers.
-    pub(crate) cause: String,
-    /// Whether the baselines may have agreed by chance.
+    /// The name of the rule that found the difference, such as `a file is short`. Legacy finding IDs are
+    /// built from these names, so they must not change.
+    pub(crate) rule: String,
+    /// Whether the difference could be random variation that the baselines happened not to show.
     pub(crate) is_uncertain: bool,
 }
 
 impl Difference {
-    pub(crate) fn new(text: String, cause: impl Into<String>) -> Self {
-        Self { text, cause: cause.into(), is_uncertain: false }
+    pub(crate) fn new(text: String, rule: impl Into<String>) -> Self {
+        Self { text, rule: rule.into(), is_uncertain: false }
     }
 
     pub(crate) fn uncertain_if(self, is_uncertain: bool) -> Self {
@@ -90,163 +94,188 @@ impl Difference {
 }
 
 impl Baseline {
-    /// Learns from the first run, which has succeeded.
+    /// Creates a baseline from the first run without a fault, which must have succeeded.
     pub fn new(run: &Observation) -> Self {
+        let recording = &run.recording;
         let second = run.second.as_ref();
-        let failed = run.recording.calls.iter().filter(|call| !call.is_ok());
+        let errors = recording.calls.iter().filter(|call| !call.is_ok());
+
         let mut requests = ExpectedRequests::default();
         if let Some(server) = &run.server {
-            requests.add(&run.recording, server);
+            requests.add(recording, server);
         }
 
         Self {
             seconds: run.ended.seconds,
-            calls: run.recording.len(),
-            printed: detail::printed(&run.ended),
-            outline: Some(outline(run)),
+            calls: recording.len(),
+            printed: CapturedOutput::new(&run.ended),
+            outline: Some(outline_digest(recording)),
             output: ExpectedOutput::new(&run.ended),
             state: ExpectedState::new(&run.state),
-            sites: Sites::new(&run.recording),
-            after_two: second
+            sites: Sites::new(recording),
+            state_after_two_runs: second
                 .filter(|second| second.ended.is_success())
                 .map(|second| ExpectedState::new(&second.state)),
-            refuses_second_run: second.is_some_and(|second| !second.ended.is_success()),
-            successes: run.recording.tally(|call| call.is_ok()),
+            fails_second_run: second.is_some_and(|second| !second.ended.is_success()),
+            successes: recording.count_by_function(RecordedCall::is_ok),
             varying_results: BTreeSet::new(),
-            tests_with_errors: tests_with_errors(&run.recording),
-            is_suite: !run.recording.tests.is_empty()
+            tests_with_errors: tests_with_errors(recording),
+            is_suite: !recording.tests.is_empty()
                 || run.failed_tests.is_some()
                 || output::has_test_summary(&run.ended),
-            failures: run.recording.tally(|call| call.has_failed()),
-            usual_errors: failed.map(|call| (call.function.clone(), call.result.clone())).collect(),
-            empty_searches: run.recording.empty_searches().map(RecordedCall::site).collect(),
-            broken_rules: RuleChecker::check(&run.recording, None),
+            failures: recording.count_by_function(RecordedCall::has_failed),
+            expected_errors: errors.map(|call| (call.function.clone(), call.result.clone())).collect(),
+            empty_searches: recording.empty_searches().map(RecordedCall::site).collect(),
+            broken_rules: RuleChecker::check(recording, None),
             requests,
-            cancellations: run.recording.cancellations(),
-            loops: loops(&run.recording),
+            cancellations: recording.cancellations(),
+            loops: find_loops(recording),
             crashes: run.crashes.len(),
             server: run.server.clone(),
-            call_notes: call_notes(&run.recording),
-            open_sessions: run.recording.open_sessions(),
+            call_notes: call_notes(recording),
+            open_sessions: recording.open_sessions(),
             failed_tests: run.failed_tests.unwrap_or_default(),
-            messages: format!("{}\n{}", run.ended.stdout, run.ended.stderr),
+            full_output: format!("{}\n{}", run.ended.stdout, run.ended.stderr),
         }
     }
 
-    /// Learns from another run that has succeeded.
+    /// Adds another successful run without a fault, and drops the expectations that it contradicts.
     pub fn add(&mut self, run: &Observation) {
         self.seconds = self.seconds.max(run.ended.seconds);
-        self.calls = self.calls.max(run.recording.len());
-        self.outline.take_if(|known| *known != outline(run));
+        self.crashes = self.crashes.max(run.crashes.len());
+        self.failed_tests = self.failed_tests.max(run.failed_tests.unwrap_or_default());
+
         self.output.add(&run.ended);
         self.state.add(&run.state);
+        self.add_calls(&run.recording);
 
-        let successes = run.recording.tally(|call| call.is_ok());
-        let functions = successes.keys().chain(self.successes.keys());
-        let varying = functions.filter(|function| successes.get(*function) != self.successes.get(*function));
-        // The requests of a server are compared one by one, and their number may differ.
-        if self.server.is_none() {
-            self.varying_results.extend(varying.filter_map(|function| functions::result_of(function)));
-        }
-        keep_common(&mut self.successes, &successes);
-
-        for (function, count) in run.recording.tally(|call| call.has_failed()) {
-            let most = self.failures.entry(function).or_default();
-            *most = count.max(*most);
-        }
-        self.crashes = self.crashes.max(run.crashes.len());
         if let (Some(server), Some(other)) = (&mut self.server, &run.server) {
             server.ready_after = server.ready_after.into_iter().chain(other.ready_after).reduce(f64::max);
             server.request_seconds = server.request_seconds.max(other.request_seconds);
             server.keeps_objects &= other.keeps_objects;
             self.requests.add(&run.recording, other);
         }
-        add_broken(&mut self.broken_rules, RuleChecker::check(&run.recording, None));
-        self.open_sessions = self.open_sessions.max(run.recording.open_sessions());
-        self.failed_tests = self.failed_tests.max(run.failed_tests.unwrap_or_default());
     }
 
-    /// Reports whether a call's function gets the same error without a fault.
-    pub(crate) fn has_result_of(&self, call: &RecordedCall) -> bool {
-        self.usual_errors.contains(&(call.function.clone(), call.result.clone()))
+    fn add_calls(&mut self, recording: &Recording) {
+        self.calls = self.calls.max(recording.len());
+        self.open_sessions = self.open_sessions.max(recording.open_sessions());
+        self.outline.take_if(|outline| *outline != outline_digest(recording));
+        add_broken_rules(&mut self.broken_rules, RuleChecker::check(recording, None));
+
+        let successes = recording.count_by_function(RecordedCall::is_ok);
+        // A server's totals depend on the number of requests, so its requests are compared one by one
+        // instead.
+        if self.server.is_none() {
+            for function in successes.keys().chain(self.successes.keys()) {
+                if successes.get(function) != self.successes.get(function) {
+                    self.varying_results.extend(functions::result_of(function));
+                }
+            }
+        }
+        keep_min_counts(&mut self.successes, &successes);
+
+        for (function, count) in recording.count_by_function(RecordedCall::has_failed) {
+            let max = self.failures.entry(function).or_default();
+            *max = count.max(*max);
+        }
     }
 
-    /// Returns sentences about what can't be compared.
+    /// Reports whether the call's function returns the same error even without a fault.
+    pub(crate) fn expects_error(&self, call: &RecordedCall) -> bool {
+        self.expected_errors.contains(&(call.function.clone(), call.result.clone()))
+    }
+
+    /// Reports whether the command's sequence of calls differs between runs without a fault.
+    pub(crate) const fn calls_vary(&self) -> bool {
+        self.outline.is_none()
+    }
+
+    /// Returns notes for the user about what the exploration can't compare or locate.
     pub fn notes(&self) -> Vec<String> {
-        let calls = self.outline.is_none().then_some(
-            "The command's calls differ from run to run. So plans also name the mechanism and the key of a call, and some \
-             faults may not happen. Fixed input and one thread make runs the same.",
-        );
-        // The output of a server is never compared.
-        let output = match &self.server {
-            Some(_) => None,
-            None if self.is_suite => Some(
+        let mut notes = Vec::new();
+        if self.calls_vary() {
+            notes.push(
+                "The command's calls differ from run to run. So plans also name the mechanism and the key of a call, and some \
+                 faults may not happen. Fixed input and one thread make runs the same."
+                    .to_owned(),
+            );
+        }
+
+        notes.extend(self.output_note().map(str::to_owned));
+        notes.extend_from_slice(&self.call_notes);
+        notes
+    }
+
+    fn output_note(&self) -> Option<&'static str> {
+        // A server's output is never compared, so it needs no note.
+        if self.server.is_some() {
+            return None;
+        }
+        if self.is_suite {
+            return Some(
                 "The command runs tests, so its output isn't compared. A command that does one real task finds more.",
-            ),
-            None => self.output.note(),
-        };
-        calls.into_iter().chain(output).map(str::to_owned).chain(self.call_notes.clone()).collect()
+            );
+        }
+        self.output.note()
     }
 }
 
 fn tests_with_errors(recording: &Recording) -> BTreeSet<String> {
     let failed = recording.calls.iter().enumerate().filter(|(_, call)| call.has_failed());
-    failed.filter_map(|(at, _)| recording.test_of(at)).map(str::to_owned).collect()
+    failed.filter_map(|(index, _)| recording.test_of(index)).map(str::to_owned).collect()
 }
 
-fn loops(recording: &Recording) -> BTreeMap<&'static str, BTreeSet<String>> {
-    let (mut last_call, mut last_result) = (BTreeMap::<&str, usize>::new(), BTreeMap::new());
+/// Computes [`Baseline::loops`]. A function belongs to a result's loop if the command calls it between every
+/// two consecutive successes of that result.
+fn find_loops(recording: &Recording) -> BTreeMap<&'static str, BTreeSet<String>> {
+    let mut last_call = BTreeMap::<&str, usize>::new();
+    let mut last_success = BTreeMap::new();
     let mut loops = BTreeMap::<_, BTreeSet<String>>::new();
-    for (at, call) in recording.counted().enumerate().filter(|(_, call)| !functions::closes(&call.function)) {
-        last_call.insert(&call.function, at);
-        if let Some(result) = functions::result_of(&call.function).filter(|_| call.is_ok())
-            && let Some(previous) = last_result.insert(result, at)
+
+    for (index, call) in recording.targets().enumerate().filter(|(_, call)| !call.is_cleanup()) {
+        last_call.insert(&call.function, index);
+
+        if call.is_ok()
+            && let Some(result) = call.produces()
+            && let Some(previous_success) = last_success.insert(result, index)
         {
-            let common = loops
+            let functions = loops
                 .entry(result)
                 .or_insert_with(|| last_call.keys().map(|name| (*name).to_owned()).collect());
-            common.retain(|function| last_call[function.as_str()] > previous);
+            functions.retain(|function| last_call[function.as_str()] > previous_success);
         }
     }
     loops
 }
 
+/// Returns notes about calls that have no source location, and about a server whose requests make no calls.
 fn call_notes(recording: &Recording) -> Vec<String> {
-    let mut callers = recording.counted().filter_map(|call| call.frames.as_ref()?.caller());
-    let stripped = callers.find(|caller| caller.line.is_none() && !caller.is_runtime()).map(|caller| {
+    let mut notes = Vec::new();
+
+    let mut callers = recording.targets().filter_map(|call| call.frames.as_ref()?.caller());
+    if let Some(caller) = callers.find(|caller| caller.line.is_none() && !caller.is_runtime()) {
         let binary = caller.file.rsplit_once("+0x").map(|(binary, _)| binary).or(caller.function.as_deref());
-        format!(
+        notes.push(format!(
             "{} has no debug symbols, so findings can't name its lines. If it's your own code, build it with -g.",
             binary.unwrap_or("The program")
-        )
-    });
-    let aws = recording.counted().any(|call| call.is_known_by_key());
-    let aws = aws
-        .then(|| "Findings can't name the lines of these AWS calls: that works only with boto3.".to_owned());
-    let idle = recording.counted().all(|call| call.offset < recording.ready_at).then(|| {
-        "Only the server's start makes calls, so no fault is tried during a request. Send one that needs the HSM each time."
-            .to_owned()
-    });
-    stripped.into_iter().chain(aws).chain(idle).collect()
-}
-
-fn outline(run: &Observation) -> String {
-    digest(&format!("{:?}", run.recording.outline()))
-}
-
-/// Counts equal things.
-fn tally<T: Ord>(things: impl IntoIterator<Item = T>) -> BTreeMap<T, usize> {
-    let mut counts = BTreeMap::new();
-    for thing in things {
-        *counts.entry(thing).or_default() += 1;
+        ));
     }
-    counts
+
+    if recording.targets().any(RecordedCall::is_identified_by_key) {
+        notes
+            .push("Findings can't name the lines of these AWS calls: that works only with boto3.".to_owned());
+    }
+
+    if recording.targets().all(|call| call.offset < recording.ready_at) {
+        notes.push(
+            "Only the server's start makes calls, so no fault is tried during a request. Send one that needs the HSM each time."
+                .to_owned(),
+        );
+    }
+    notes
 }
 
-/// Lowers each count to that of another tally.
-fn keep_common<T: Ord>(counts: &mut BTreeMap<T, usize>, other: &BTreeMap<T, usize>) {
-    counts.retain(|thing, count| {
-        *count = other.get(thing).map_or(0, |other| *other.min(count));
-        *count > 0
-    });
+fn outline_digest(recording: &Recording) -> String {
+    digest(&format!("{:?}", recording.outline()))
 }

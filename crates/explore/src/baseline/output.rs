@@ -1,46 +1,50 @@
-//! Compares standard output.
+//! Compares a run's standard output with the output of the baselines.
 //!
-//! Only lines that are missing or changed count. A correct program adds lines when it tries again, and threads print in any order.
+//! Only missing or changed lines count as differences. Extra lines and the order of lines are ignored,
+//! because a correct program prints more when it retries, and threads print in any order.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::{Difference, tally};
-use crate::Ended;
+use super::Difference;
+use crate::ProgramResult;
+use crate::collections::{take_line, tally};
+use crate::observation::data_words;
 use crate::report::count;
 
-/// The longest line in a report, in characters.
-const SHOWN: usize = 60;
-const MISSING: &str = "lines are missing";
+/// The maximum number of characters that a report quotes from a line.
+const MAX_QUOTE_LEN: usize = 60;
+/// The [`Difference::rule`] for lines that a run didn't print.
+const LINES_MISSING: &str = "lines are missing";
 
-/// Durations and times of day. They can agree in two runs by chance, and a fault changes them.
+/// Matches durations and times of day. They can be equal in two baselines by chance, and a fault changes
+/// them.
 static TIMES: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(r"\d+([.,:]\d+)+\s*(ns|us|µs|ms|s)?\b|\d+\s*(ns|us|µs|ms|s|sec|secs|seconds?|min)\b")
+    regex(r"\d+([.,:]\d+)+\s*(ns|us|µs|ms|s)?\b|\d+\s*(ns|us|µs|ms|s|sec|secs|seconds?|min)\b")
 });
-/// Long words, which are keys, signatures or ids if they have a digit.
-static LONG_WORDS: LazyLock<Regex> = LazyLock::new(|| pattern(r"[0-9A-Za-z+/=:]{16,}"));
-/// Words that can be random: those with a digit, hexadecimal, and Base64.
-static RANDOM: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r"[\w+/=-]*\d[\w+/=-]*|[\w+/=-]{20,}|\b[a-fA-F]{2,}\b"));
-/// Several of them in a row, whose number can vary.
-static SERIES: LazyLock<Regex> = LazyLock::new(|| pattern(r"#([\s:,.]*#)+"));
+/// Matches words that may be random: words with a digit, hexadecimal, and Base64.
+static RANDOM_WORDS: LazyLock<Regex> =
+    LazyLock::new(|| regex(r"[\w+/=-]*\d[\w+/=-]*|[\w+/=-]{20,}|\b[a-fA-F]{2,}\b"));
+/// Matches a sequence of the `#` placeholders that replace random words. Its length can vary between runs.
+static PLACEHOLDERS: LazyLock<Regex> = LazyLock::new(|| regex(r"#([\s:,.]*#)+"));
 
-/// The summaries of pytest, unittest, Go, Cargo, Maven, JUnit and RSpec.
+/// Matches the summary lines of pytest, unittest, Go, Cargo, Maven, JUnit and RSpec.
 static TEST_SUMMARY: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(concat!(
+    regex(concat!(
         r"(?m)^=* ?\d+ passed(, \d+ \w+)* in \d|^Ran \d+ tests? in \d|^ok +\t\S+\t|^--- PASS: |^test result: ok\.",
         r"|Tests run: \d+, Failures: |^OK \(\d+ tests?\)|\d+ tests successful|^\d+ examples?, 0 failures",
     ))
 });
 
-/// How exactly a run must repeat the baseline's texts.
+/// How closely a run must reproduce the baseline's output and text files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Strictness {
-    /// Only times can differ.
+    /// Only durations and times of day may differ.
     Exact,
-    /// A line can say something else, as long as its data stays. A program that has tried again may tell so.
+    /// The wording may differ as long as keys, signatures and IDs stay the same, because a program may
+    /// mention that it retried.
     Tolerant,
 }
 
@@ -48,182 +52,223 @@ pub(crate) enum Strictness {
 #[derive(Clone, Debug)]
 pub(crate) struct ExpectedOutput {
     /// The lines of the first baseline.
-    first: Vec<Line>,
-    /// The lines that all have equally often, without times. There are none if the number of lines varies.
-    same: BTreeMap<String, usize>,
-    /// The same if random words don't count.
-    similar: BTreeMap<String, usize>,
+    lines: Vec<Line>,
+    /// The counts of the [`Line::exact`] forms that all baselines print equally often. Empty if the total
+    /// number of lines varies.
+    exact_counts: BTreeMap<String, usize>,
+    /// Like `exact_counts`, but for the [`Line::fuzzy`] forms.
+    fuzzy_counts: BTreeMap<String, usize>,
+    /// Whether the baselines' outputs differ in more than times.
     varies: bool,
-    is_cut: bool,
+    is_truncated: bool,
     can_be_empty: bool,
 }
 
-/// A line of the first baseline, with the forms in which it's compared. Finding them takes most of the time.
+/// A line of the first baseline. Its normalized forms are cached, because computing them dominates the time
+/// of a comparison.
 #[derive(Clone, Debug)]
 struct Line {
     text: String,
+    /// The text with times replaced by `#`.
     exact: String,
-    rough: String,
+    /// The text with times and random words replaced by `#`.
+    fuzzy: String,
+}
+
+impl Line {
+    fn new(text: &str) -> Self {
+        let exact = mask_times(text);
+        Self { text: text.to_owned(), fuzzy: mask_random_words(&exact), exact }
+    }
+
+    fn not_printed(&self) -> Difference {
+        Difference::new(format!("it didn't print {}", quote(&self.text, 0)), LINES_MISSING)
+    }
 }
 
 impl ExpectedOutput {
-    pub(super) fn new(ended: &Ended) -> Self {
-        let line = |text: &str| {
-            let exact = without_times(text);
-            Line { text: text.to_owned(), rough: without_random(&exact), exact }
-        };
-        let first: Vec<Line> = lines(ended).filter(|_| !ended.is_cut).map(line).collect();
+    pub(super) fn new(program: &ProgramResult) -> Self {
+        let lines: Vec<Line> =
+            if program.is_truncated { Vec::new() } else { stdout_lines(program).map(Line::new).collect() };
+
         Self {
-            same: tally(first.iter().map(|line| line.exact.clone())),
-            similar: tally(first.iter().map(|line| line.rough.clone())),
-            first,
+            exact_counts: tally(lines.iter().map(|line| line.exact.clone())),
+            fuzzy_counts: tally(lines.iter().map(|line| line.fuzzy.clone())),
+            lines,
             varies: false,
-            is_cut: ended.is_cut,
-            can_be_empty: lines(ended).next().is_none(),
+            is_truncated: program.is_truncated,
+            can_be_empty: stdout_lines(program).next().is_none(),
         }
     }
 
-    pub(super) fn add(&mut self, ended: &Ended) {
-        let other = Self::new(ended);
-        self.varies |= other.same != self.same;
-        self.is_cut |= other.is_cut;
+    /// Drops the expectations that the output of another baseline contradicts.
+    pub(super) fn add(&mut self, program: &ProgramResult) {
+        let other = Self::new(program);
+        self.varies |= other.exact_counts != self.exact_counts;
+        self.is_truncated |= other.is_truncated;
         self.can_be_empty |= other.can_be_empty;
-        // If a number varies, any run can have fewer than all baselines.
-        let is_as_long = other.first.len() == self.first.len();
-        self.same.retain(|line, count| is_as_long && other.same.get(line) == Some(count));
-        self.similar.retain(|line, count| is_as_long && other.similar.get(line) == Some(count));
+
+        // A count that varies is dropped, not lowered, because a later run can fall below all baselines so
+        // far.
+        let has_same_length = other.lines.len() == self.lines.len();
+        self.exact_counts
+            .retain(|line, count| has_same_length && other.exact_counts.get(line) == Some(count));
+        self.fuzzy_counts
+            .retain(|line, count| has_same_length && other.fuzzy_counts.get(line) == Some(count));
     }
 
-    /// Returns what the report must say if a part of the output isn't compared.
+    /// Returns a note for the user if some or all of the output can't be compared.
     pub(super) fn note(&self) -> Option<&'static str> {
-        if self.is_cut {
+        if self.is_truncated {
             return Some(
                 "The command prints more than 1 MiB. Only the beginning and the end are kept, and they aren't compared. Use \
                  --check to verify the result.",
             );
         }
-        let compared: usize = self.similar.values().sum();
-        (compared < self.first.len()).then_some(match compared {
-            0 => "The output differs from run to run, so it isn't compared. Use --check to verify the result.",
-            _ => "Some lines of the output differ from run to run, so they aren't compared. Use --check to verify the result.",
+
+        let compared: usize = self.fuzzy_counts.values().sum();
+        if compared >= self.lines.len() {
+            return None;
+        }
+        Some(match compared {
+            0 => {
+                "The output differs from run to run, so it isn't compared. Use --check to verify the result."
+            }
+            _ => {
+                "Some lines of the output differ from run to run, so they aren't compared. Use --check to verify the result."
+            }
         })
     }
 
-    /// Returns how a run's lines differ, if it lacks any.
-    pub(crate) fn compare(&self, ended: &Ended, strictness: Strictness) -> Vec<Difference> {
-        let printed: Vec<&str> = lines(ended).collect();
+    /// Returns one difference for each expected line that a run didn't print.
+    pub(crate) fn compare(&self, program: &ProgramResult, strictness: Strictness) -> Vec<Difference> {
+        let printed: Vec<&str> = stdout_lines(program).collect();
         if printed.is_empty() && !self.can_be_empty {
-            let lines = self.first.iter().map(not_printed);
-            return [Difference::new("it printed nothing".to_owned(), MISSING)]
-                .into_iter()
-                .chain(lines)
-                .collect();
+            let mut differences = vec![Difference::new("it printed nothing".to_owned(), LINES_MISSING)];
+            differences.extend(self.lines.iter().map(Line::not_printed));
+            return differences;
         }
-        if self.is_cut || ended.is_cut || printed.iter().eq(self.first.iter().map(|line| &line.text)) {
+
+        let is_identical = printed.iter().eq(self.lines.iter().map(|line| &line.text));
+        if self.is_truncated || program.is_truncated || is_identical {
             return Vec::new();
         }
-        let exact: Vec<String> = printed.iter().map(|line| without_times(line)).collect();
-        let is_tolerant = strictness == Strictness::Tolerant && printed.len() >= self.first.len();
-        let mut lacked = self.expected(&self.same, |line| &line.exact);
-        if is_tolerant {
-            let words: HashSet<&str> = data(&ended.stdout).collect();
-            lacked.retain(|line| data(&line.exact).any(|word| !words.contains(word)));
+
+        let exact: Vec<String> = printed.iter().map(|line| mask_times(line)).collect();
+        let is_tolerant = strictness == Strictness::Tolerant && printed.len() >= self.lines.len();
+        let missing = if is_tolerant {
+            self.lines_with_missing_data(&program.stdout)
         } else {
-            let mut others = tally(exact.iter().cloned());
-            lacked.retain(|line| !take(&mut others, &line.exact));
-        }
-        if lacked.is_empty() && self.varies && !is_tolerant {
-            let mut others = tally(exact.iter().map(|line| without_random(line)));
-            lacked = self.expected(&self.similar, |line| &line.rough);
-            // The number of lines with only random text can vary.
-            lacked.retain(|line| line.rough.contains(char::is_alphabetic) && !take(&mut others, &line.rough));
-        }
-        let Some((first, others)) = lacked.split_first() else { return Vec::new() };
+            self.missing_lines(&exact)
+        };
+        let Some((first, others)) = missing.split_first() else { return Vec::new() };
+
         let first = self.describe(&first.text, &printed, &exact).uncertain_if(is_tolerant || self.varies);
-        [first].into_iter().chain(others.iter().copied().map(not_printed)).collect()
+        let mut differences = vec![first];
+        differences.extend(others.iter().map(|line| line.not_printed()));
+        differences
     }
 
-    /// Says what a run printed in place of a line. `exact` has the run's lines without times.
-    fn describe(&self, line: &str, printed: &[&str], exact: &[String]) -> Difference {
-        if printed.len() < self.first.len() {
+    /// Returns the expected lines that contain a key, signature or ID that appears nowhere in `stdout`.
+    fn lines_with_missing_data(&self, stdout: &str) -> Vec<&Line> {
+        let printed: HashSet<&str> = data_words(stdout).collect();
+
+        let mut missing = self.stable_lines(&self.exact_counts, |line| &line.exact);
+        missing.retain(|line| data_words(&line.exact).any(|word| !printed.contains(word)));
+        missing
+    }
+
+    /// Returns the expected lines that are missing from `exact`, which has a run's lines with masked times.
+    fn missing_lines(&self, exact: &[String]) -> Vec<&Line> {
+        let mut unmatched = tally(exact.iter().cloned());
+        let mut missing = self.stable_lines(&self.exact_counts, |line| &line.exact);
+        missing.retain(|line| !take_line(&mut unmatched, &line.exact));
+        if !missing.is_empty() || !self.varies {
+            return missing;
+        }
+
+        // Lines with random words can only be compared in their fuzzy form. Lines that consist of nothing but
+        // random words are skipped, because their number can vary.
+        let mut unmatched = tally(exact.iter().map(|line| mask_random_words(line)));
+        let mut missing = self.stable_lines(&self.fuzzy_counts, |line| &line.fuzzy);
+        missing.retain(|line| {
+            line.fuzzy.contains(char::is_alphabetic) && !take_line(&mut unmatched, &line.fuzzy)
+        });
+        missing
+    }
+
+    /// Returns the lines of the first baseline whose normalized `form` is in `counts`.
+    fn stable_lines(&self, counts: &BTreeMap<String, usize>, form: impl Fn(&Line) -> &String) -> Vec<&Line> {
+        let mut remaining = counts.clone();
+        self.lines
+            .iter()
+            // Random binary output contains short lines that can be equal in all baselines by chance.
+            .filter(|line| !(self.varies && line.text.contains(char::REPLACEMENT_CHARACTER)))
+            .filter(|line| take_line(&mut remaining, form(line)))
+            .collect()
+    }
+
+    /// Describes what a run printed instead of the `missing` line. `exact` has the lines of `printed` with
+    /// masked times.
+    fn describe(&self, missing: &str, printed: &[&str], exact: &[String]) -> Difference {
+        if printed.len() < self.lines.len() {
             let lines = count(printed.len(), "line");
             return Difference::new(
-                format!("it printed {lines} instead of {}, without {}", self.first.len(), quoted(line, 0)),
-                MISSING,
+                format!("it printed {lines} instead of {}, without {}", self.lines.len(), quote(missing, 0)),
+                LINES_MISSING,
             );
         }
-        let mut usual = tally(self.first.iter().map(|line| line.exact.clone()));
-        let new = printed.iter().zip(exact).filter(|(_, exact)| !take(&mut usual, exact));
-        let shared = |other: &str| {
-            other.trim().chars().zip(line.trim().chars()).take_while(|(one, other)| one == other).count()
-        };
-        let text = match new.map(|(other, _)| (shared(other), other)).max().filter(|(shared, _)| *shared > 0)
-        {
-            Some((shared, other)) => {
-                // The quotations must reach the place where they differ.
-                let from = if shared > SHOWN * 2 / 3 { shared - SHOWN / 3 } else { 0 };
-                format!("it printed {} instead of {}", quoted(other, from), quoted(line, from))
+
+        // The likely replacement is the new line that shares the longest prefix with the missing line.
+        let mut expected = tally(self.lines.iter().map(|line| line.exact.clone()));
+        let new_lines = printed.iter().zip(exact).filter(|(_, exact)| !take_line(&mut expected, exact));
+        let closest = new_lines.map(|(line, _)| (common_prefix_len(line, missing), line)).max();
+
+        let text = match closest {
+            Some((common @ 1.., replacement)) => {
+                // After a long common prefix, the quotes start later, so that they include the difference.
+                let skip = if common > MAX_QUOTE_LEN * 2 / 3 { common - MAX_QUOTE_LEN / 3 } else { 0 };
+                format!("it printed {} instead of {}", quote(replacement, skip), quote(missing, skip))
             }
-            None => format!("it didn't print {}", quoted(line, 0)),
+            _ => format!("it didn't print {}", quote(missing, 0)),
         };
         Difference::new(text, "lines differ")
-    }
-
-    /// Returns the lines of the first baseline that a tally has.
-    fn expected(&self, common: &BTreeMap<String, usize>, form: impl Fn(&Line) -> &String) -> Vec<&Line> {
-        let mut left = common.clone();
-        // Random bytes have short lines that agree by chance.
-        let texts = self
-            .first
-            .iter()
-            .filter(|line| !(self.varies && line.text.contains(char::REPLACEMENT_CHARACTER)));
-        texts.filter(|line| take(&mut left, form(line))).collect()
     }
 }
 
 /// Reports whether a program has printed the summary of a test runner.
-pub(super) fn has_test_summary(ended: &Ended) -> bool {
-    TEST_SUMMARY.is_match(&ended.stdout) || TEST_SUMMARY.is_match(&ended.stderr)
+pub(super) fn has_test_summary(program: &ProgramResult) -> bool {
+    TEST_SUMMARY.is_match(&program.stdout) || TEST_SUMMARY.is_match(&program.stderr)
 }
 
-/// Returns the words of a text that are data, such as keys and signatures.
-pub(crate) fn data(text: &str) -> impl Iterator<Item = &str> {
-    LONG_WORDS
-        .find_iter(text)
-        .map(|found| found.as_str())
-        .filter(|word| word.contains(|letter: char| letter.is_ascii_digit()))
+/// Quotes a line without its first `skip` characters. Omitted text on either side is shown as `...`.
+fn quote(line: &str, skip: usize) -> String {
+    let mut characters = line.trim().chars().skip(skip);
+    let quoted: String = characters.by_ref().take(MAX_QUOTE_LEN).collect();
+
+    let before = if skip > 0 { "..." } else { "" };
+    let after = if characters.next().is_some() { "..." } else { "" };
+    format!("\"{before}{quoted}{after}\"")
 }
 
-fn not_printed(line: &Line) -> Difference {
-    Difference::new(format!("it didn't print {}", quoted(&line.text, 0)), MISSING)
+/// Returns the number of leading characters that two lines share, ignoring their indentation.
+fn common_prefix_len(left: &str, right: &str) -> usize {
+    left.trim().chars().zip(right.trim().chars()).take_while(|(left, right)| left == right).count()
 }
 
-/// Quotes a line from a character on.
-fn quoted(line: &str, from: usize) -> String {
-    let rest = || line.trim().chars().skip(from);
-    let [before, after] =
-        [from > 0, rest().nth(SHOWN).is_some()].map(|is_cut| if is_cut { "..." } else { "" });
-    format!("\"{before}{}{after}\"", rest().take(SHOWN).collect::<String>())
+fn stdout_lines(program: &ProgramResult) -> impl Iterator<Item = &str> {
+    program.stdout.lines().map(str::trim_end).filter(|line| !line.is_empty())
 }
 
-/// Takes one line from a tally. Returns false if it has none left.
-fn take(counts: &mut BTreeMap<String, usize>, line: &str) -> bool {
-    counts.get_mut(line).filter(|count| **count > 0).map(|count| *count -= 1).is_some()
-}
-
-fn lines(ended: &Ended) -> impl Iterator<Item = &str> {
-    ended.stdout.lines().map(str::trim_end).filter(|line| !line.is_empty())
-}
-
-fn without_times(line: &str) -> String {
-    // Test runners center their summary between as many signs as fit.
+fn mask_times(line: &str) -> String {
+    // Test runners pad their summary to a fixed width, so the padding depends on the printed duration.
     TIMES.replace_all(line.trim_matches(['=', '-', ' ']), "#").into_owned()
 }
 
-fn without_random(line: &str) -> String {
-    SERIES.replace_all(&RANDOM.replace_all(line, "#"), "#").into_owned()
+fn mask_random_words(line: &str) -> String {
+    PLACEHOLDERS.replace_all(&RANDOM_WORDS.replace_all(line, "#"), "#").into_owned()
 }
 
-fn pattern(text: &str) -> Regex {
-    Regex::new(text).expect("the patterns of this file are valid")
+fn regex(pattern: &str) -> Regex {
+    Regex::new(pattern).expect("the patterns of this file are valid")
 }

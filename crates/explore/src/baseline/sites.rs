@@ -1,6 +1,5 @@
-//! The call sites of a baseline. They are the same whichever plans run, so the IDs of findings can use them.
+//! The call sites of a baseline. They don't depend on which plans run, so finding IDs can be built from them.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use strongroom_model::function::Stage;
@@ -9,90 +8,101 @@ use crate::recording::RecordedCall;
 use crate::stack::Depth;
 use crate::{Frame, Recording, functions};
 
-/// Where a command makes its calls.
+/// The places in a program that make calls.
 #[derive(Clone, Debug)]
 pub(crate) struct Sites {
-    /// For each site, the call that completes its operation.
+    /// For each call site, the call that completes its operation: for the site of a `C_SignInit`, the
+    /// `C_Sign`.
     completions: BTreeMap<String, RecordedCall>,
-    /// The same for the sites at [`Depth::Inner`].
+    /// Like `completions`, but for the sites at [`Depth::Inner`].
     inner_completions: BTreeMap<String, RecordedCall>,
-    /// For each process in order, the operations that give it a result or change something.
+    /// For each process, in the order of first calls, the operations that produce a result or change state.
     work: Vec<BTreeSet<String>>,
 }
 
 impl Sites {
     pub(super) fn new(recording: &Recording) -> Self {
-        let mut completions = HashMap::new();
-        let mut running = HashMap::new();
-        let mut work = HashMap::<_, BTreeSet<_>>::new();
-        for (at, call) in recording.calls.iter().enumerate().rev() {
-            let operation = functions::operation(&call.function);
-            let key = (call.process, call.arguments.session, operation);
-            let mut last = call;
-            // Only steps within a session belong together. A search has its result before its last step.
-            if functions::has_steps(operation) && !functions::closes(&call.function) {
-                if call.nth.is_some() && call.is_ok() && functions::result_of(&call.function).is_some() {
-                    running.remove(&key);
-                }
-                last = *running.entry(key).or_insert(call);
-                if functions::stage(&call.function) == Stage::Init || call.arguments.session.is_none() {
-                    running.remove(&key);
-                }
+        let mut completions = BTreeMap::new();
+        let mut inner_completions = BTreeMap::new();
+
+        // The first call from each site determines the site's completion.
+        for (call, completion) in recording.calls.iter().zip(find_completions(recording)) {
+            let site = call.site();
+            if completions.contains_key(&site) {
+                continue;
             }
-            completions.insert(call.site(), (at, call, last));
-            if functions::result_of(operation).is_some() || functions::changes(operation) {
-                work.entry(call.process).or_default().insert(operation.to_owned());
-            }
+            completions.insert(site, completion.clone());
+            inner_completions.entry(call.site_at(Depth::Inner)).or_insert_with(|| completion.clone());
         }
 
-        // The first call from a site decides, so it's collected last.
-        let mut completions: Vec<_> = completions.into_values().collect();
-        completions.sort_by_key(|(at, ..)| Reverse(*at));
-        let by_site = |depth| {
-            let mut sites = BTreeMap::new();
-            for (_, call, last) in &completions {
-                sites.insert(call.site_at(depth), RecordedCall::clone(last));
-            }
-            sites
-        };
-
-        Self {
-            completions: by_site(Depth::Whole),
-            inner_completions: by_site(Depth::Inner),
-            work: recording
-                .processes()
-                .iter()
-                .map(|process| work.remove(process).unwrap_or_default())
-                .collect(),
-        }
+        Self { completions, inner_completions, work: work_by_process(recording) }
     }
 
-    /// Returns the call that completes a call's operation. An error ends the operation, so one check there
-    /// covers all of its steps.
+    /// Returns the call that completes a call's operation. An error in any step ends the operation, so a
+    /// single check at the last step is enough, and all steps count as one place in the program.
     pub(crate) fn completion<'a>(&'a self, call: &'a RecordedCall, depth: Depth) -> &'a RecordedCall {
-        self.at(depth).get(&call.site_at(depth)).unwrap_or(call)
+        self.at_depth(depth).get(&call.site_at(depth)).unwrap_or(call)
     }
 
-    /// Returns the calls that complete operations.
+    /// Returns the completing call of every call site.
     pub(crate) fn completions(&self, depth: Depth) -> impl Iterator<Item = &RecordedCall> {
-        self.at(depth).values()
+        self.at_depth(depth).values()
     }
 
-    /// Reports whether a frame's function is on the way to any call.
+    /// Reports whether a frame's function is on the stack of any completing call.
     pub(crate) fn makes_calls(&self, frame: &Frame) -> bool {
         let name = frame.stable_name();
-        self.completions.values().any(|call| call.stack().0.iter().any(|other| other.stable_name() == name))
+        self.completions.values().any(|call| call.stack().find_function(&name).is_some())
     }
 
-    /// Names the work of the process with this index.
-    pub(crate) fn work_of(&self, process: usize) -> String {
-        self.work.get(process).into_iter().flatten().cloned().collect::<Vec<_>>().join(" ")
+    /// Lists the operations of the process with this index. The list identifies the process in finding IDs.
+    pub(crate) fn work_of(&self, process_index: usize) -> String {
+        self.work.get(process_index).into_iter().flatten().cloned().collect::<Vec<_>>().join(" ")
     }
 
-    const fn at(&self, depth: Depth) -> &BTreeMap<String, RecordedCall> {
+    const fn at_depth(&self, depth: Depth) -> &BTreeMap<String, RecordedCall> {
         match depth {
             Depth::Whole => &self.completions,
             Depth::Inner => &self.inner_completions,
         }
     }
+}
+
+/// Returns, for each call of a recording, the call that completes its operation. That can be the call itself.
+fn find_completions(recording: &Recording) -> Vec<&RecordedCall> {
+    let mut completions: Vec<_> = recording.calls.iter().collect();
+    // Walking backward, this holds the last step of each operation whose `Init` hasn't been reached yet.
+    let mut last_steps = HashMap::new();
+
+    for (index, call) in recording.calls.iter().enumerate().rev() {
+        let operation = functions::operation(&call.function);
+        // `C_FindObjectsFinal` is skipped as a cleanup step, because a search has its result before that
+        // call.
+        if !functions::has_init_function(operation) || call.is_cleanup() {
+            continue;
+        }
+
+        // Only steps in the same session belong together.
+        let key = (call.session_id(), operation);
+        if call.is_counted() && call.is_ok() && call.produces().is_some() {
+            last_steps.remove(&key);
+        }
+        completions[index] = *last_steps.entry(key).or_insert(call);
+        if functions::stage(&call.function) == Stage::Init || call.arguments.session.is_none() {
+            last_steps.remove(&key);
+        }
+    }
+    completions
+}
+
+fn work_by_process(recording: &Recording) -> Vec<BTreeSet<String>> {
+    let mut work = HashMap::<_, BTreeSet<_>>::new();
+    for call in &recording.calls {
+        let operation = functions::operation(&call.function);
+        if functions::result_of(operation).is_some() || functions::changes(operation) {
+            work.entry(call.process).or_default().insert(operation.to_owned());
+        }
+    }
+
+    recording.processes().iter().map(|process| work.remove(process).unwrap_or_default()).collect()
 }

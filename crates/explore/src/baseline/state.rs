@@ -1,23 +1,27 @@
-//! Compares the token and the files after a run.
+//! Compares the token objects and files after a run with those after the baselines.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Difference, Strictness, tally};
+use super::{Difference, Strictness};
+use crate::collections::tally;
+use crate::report::count;
 use crate::{FileState, Object, State};
 
-/// A text that is this many bytes shorter has lost a block of a cipher.
-const BLOCK: u64 = 16;
-/// The [`Difference::cause`] of objects that the baseline lacks.
+/// A file that is at least this many bytes shorter than expected may have lost a whole cipher block.
+const CIPHER_BLOCK_LEN: u64 = 16;
+/// The [`Difference::rule`] for objects that the baselines don't have.
 pub(crate) const EXTRA_OBJECTS: &str = "too many objects";
 
-/// The objects and files that all baselines leave. What varies isn't compared, since any run can lie outside the range so far.
+/// The objects and files that all baselines leave behind. Anything that varies between the baselines isn't
+/// compared, because a later run can fall outside the range seen so far.
 #[derive(Clone, Debug)]
 pub(crate) struct ExpectedState {
-    /// The objects whose labels are always the same.
+    /// The objects that have the same label and count in all baselines.
     objects: BTreeMap<Object, usize>,
-    /// How many objects of each class there are; `None` if that varies. Some programs give their keys random labels.
-    classes: BTreeMap<String, Option<usize>>,
-    /// The files with the smallest size that they had, and with their hashes if these are always the same.
+    /// The number of objects in each class, or `None` if it varies. These counts also cover objects with
+    /// random labels.
+    class_counts: BTreeMap<String, Option<usize>>,
+    /// Each file's minimum size, and its hashes if they are the same in all baselines.
     files: BTreeMap<String, FileState>,
     /// The files that any baseline deletes or empties.
     lost_files: BTreeSet<String>,
@@ -25,162 +29,215 @@ pub(crate) struct ExpectedState {
 
 impl ExpectedState {
     pub(super) fn new(state: &State) -> Self {
-        let results = state.files.iter().filter(|(path, _)| !is_log(path));
+        let class_counts = count_classes(&state.objects);
+        let files = state.files.iter().filter(|(path, _)| !is_log(path));
+
         Self {
             objects: tally(state.objects.iter().cloned()),
-            classes: classes(state).into_iter().map(|(class, count)| (class, Some(count))).collect(),
-            files: results.map(|(path, file)| (path.clone(), *file)).collect(),
+            class_counts: class_counts.into_iter().map(|(class, count)| (class, Some(count))).collect(),
+            files: files.map(|(path, file)| (path.clone(), *file)).collect(),
             lost_files: state.lost_files.clone(),
         }
     }
 
+    /// Drops the expectations that the state after another baseline contradicts.
     pub(super) fn add(&mut self, state: &State) {
-        self.lost_files.extend(state.lost_files.iter().cloned());
-        let counts = classes(state);
-        for class in counts.keys() {
-            self.classes.entry(class.clone()).or_default();
+        let class_counts = count_classes(&state.objects);
+        for class in class_counts.keys() {
+            self.class_counts.entry(class.clone()).or_default();
         }
-        for (class, count) in &mut self.classes {
-            count.take_if(|count| counts.get(class) != Some(count));
+        for (class, expected) in &mut self.class_counts {
+            expected.take_if(|expected| class_counts.get(class) != Some(expected));
         }
-        let present = tally(state.objects.iter());
+
+        let present = tally(&state.objects);
         self.objects.retain(|object, count| {
-            present.get(object) == Some(count) && self.classes[&object.class].is_some()
+            present.get(object) == Some(count) && self.class_counts[&object.class].is_some()
         });
-        self.files.retain(|path, file| {
-            let Some(other) = state.files.get(path) else { return false };
-            let (small, large) = (file.size.min(other.size), file.size.max(other.size));
-            // If the size varies much, the file must only have some content.
-            let size = if large > small + small / 8 + BLOCK { small.min(1) } else { small };
-            *file = FileState { size, hashes: file.hashes.filter(|_| file.hashes == other.hashes) };
+
+        self.lost_files.extend(state.lost_files.iter().cloned());
+        self.files.retain(|path, expected| {
+            let Some(file) = state.files.get(path) else { return false };
+            *expected = common_file_state(*expected, *file);
             true
         });
     }
 
-    /// Returns the objects that a state has beyond the baseline's, as a phrase such as `a private key "tls" and 2 certificates`.
+    /// Finds the objects that a state has beyond the baseline's, ignoring objects for which `is_relevant` is
+    /// false. The difference's text is a phrase such as `a private key "tls" and 2 certificates`.
     pub(crate) fn extra_objects(
         &self,
         state: &State,
-        counts: impl Fn(&Object) -> bool,
+        is_relevant: impl Fn(&Object) -> bool,
     ) -> Option<Difference> {
-        let state = &State {
-            objects: state.objects.iter().filter(|object| counts(object)).cloned().collect(),
-            ..State::default()
-        };
-        let present = tally(state.objects.iter());
-        let phrase = |(class, count): (String, usize)| {
-            let most = self.classes.get(&class).copied().unwrap_or(Some(0))?;
-            let is_new = |(object, count): &(&&Object, &usize)| {
-                object.class == class && self.objects.get(object).is_none_or(|usual| usual < count)
-            };
-            // Among random labels, nobody knows which one is too many.
-            let new =
-                present.iter().find(is_new).filter(|(object, _)| !self.varies() && !object.label.is_empty());
-            match (count.saturating_sub(most), new) {
-                (0, _) => None,
-                (1, Some((object, _))) => Some(format!("a {class} \"{}\"", object.label)),
-                (1, None) => Some(format!("a {class}")),
-                (more, _) => Some(crate::report::count(more, &class)),
+        let objects: Vec<_> = state.objects.iter().filter(|object| is_relevant(object)).cloned().collect();
+
+        let mut phrases = Vec::new();
+        for (class, present) in count_classes(&objects) {
+            // A class that no baseline has is expected to be empty. A class whose count varies isn't
+            // compared.
+            let Some(expected) = self.class_counts.get(&class).copied().unwrap_or(Some(0)) else { continue };
+            match present.saturating_sub(expected) {
+                0 => {}
+                1 => phrases.push(self.describe_extra_object(&class, &objects)),
+                extra => phrases.push(count(extra, &class)),
             }
-        };
-        let phrases: Vec<String> = classes(state).into_iter().filter_map(phrase).collect();
-        (!phrases.is_empty())
-            .then(|| Difference::new(phrases.join(" and "), EXTRA_OBJECTS).uncertain_if(self.varies()))
+        }
+
+        if phrases.is_empty() {
+            return None;
+        }
+        Some(Difference::new(phrases.join(" and "), EXTRA_OBJECTS).uncertain_if(self.objects_vary()))
     }
 
-    /// Returns the objects that a state lacks, and its files that are missing, empty or short.
+    /// Names the one object of a class that the baselines don't have.
+    fn describe_extra_object(&self, class: &str, objects: &[Object]) -> String {
+        let extra = tally(objects).into_iter().find(|(object, count)| {
+            object.class == class && self.objects.get(object).is_none_or(|expected| expected < count)
+        });
+
+        match extra {
+            // If labels are random, there is no way to tell which object is the extra one.
+            Some((object, _)) if !self.objects_vary() && !object.label.is_empty() => {
+                format!("a {class} \"{}\"", object.label)
+            }
+            _ => format!("a {class}"),
+        }
+    }
+
+    /// Returns the objects that are missing from a state, and the files that are missing, empty or too short.
     pub(crate) fn missing(&self, state: &State) -> Vec<Difference> {
         let mut missing = self.missing_objects(state);
+
         for (path, expected) in &self.files {
-            let (text, cause) = match state.files.get(path) {
+            let (text, rule) = match state.files.get(path) {
                 None => (format!("it didn't write {path}"), "a file is missing"),
                 Some(file) if file.size == 0 && expected.size > 0 => {
                     (format!("{path} is empty"), "a file is short")
                 }
-                // Signatures and certificates vary by some bytes.
+                // The threshold is generous, because the lengths of signatures and certificates vary.
                 Some(file) if file.size < expected.size / 2 => (
                     format!("{path} has {} bytes instead of {}", file.size, expected.size),
                     "a file is short",
                 ),
                 Some(_) => continue,
             };
-            missing.push(Difference::new(text, cause).uncertain_if(expected.hashes.is_none()));
+            missing.push(Difference::new(text, rule).uncertain_if(expected.hashes.is_none()));
         }
         missing
     }
 
-    /// Returns the files and objects that exist before and after a baseline, and that a run has destroyed.
-    pub(crate) fn destroyed(&self, state: &State) -> Vec<Difference> {
-        let files = state.lost_files.difference(&self.lost_files).filter(|path| !is_log(path)).map(|path| {
-            let now = if state.files.contains_key(path) { "empty" } else { "gone" };
-            Difference::new(format!("the earlier {path} is {now}"), "a file is destroyed")
-        });
-        let (present, counts) = (tally(&state.objects), classes(state));
-        let earlier = tally(state.earlier_objects.iter().map(|object| &object.class));
-        // If the number stays, the replacement exists and only lacks its name.
-        let objects = state.earlier_objects.iter().filter(|object| {
-            self.objects.contains_key(object)
-                && !present.contains_key(object)
-                && counts.get(&object.class) < earlier.get(&object.class)
-        });
-        let gone =
-            |object| Difference::new(format!("{} is gone", named_object(object)), "an object is destroyed");
-        files.chain(objects.map(gone)).collect()
-    }
-
-    /// Returns the files whose content is always the same, but not in this state.
-    pub(crate) fn changed_files(&self, state: &State, strictness: Strictness) -> Vec<Difference> {
-        let changed = self.files.iter().filter(|(path, expected)| {
-            // A longer file may be a log with a line about the error. `missing` has the short ones.
-            let sizes = (expected.size / 2).max(1)..=expected.size;
-            let Some(file) = state.files.get(*path).filter(|file| sizes.contains(&file.size)) else {
-                return false;
-            };
-            file.hashes.zip(expected.hashes).is_some_and(|(has, usual)| match strictness {
-                Strictness::Exact => has.whole != usual.whole,
-                Strictness::Tolerant => has.data != usual.data || file.size + BLOCK <= expected.size,
-            })
-        });
-        let differs =
-            |path| Difference::new(format!("{path} has other content"), "a file differs").uncertain_if(true);
-        changed.map(|(path, _)| differs(path)).collect()
-    }
-
+    /// Returns the objects that are missing from a state: by label if possible, and otherwise by class.
     pub(crate) fn missing_objects(&self, state: &State) -> Vec<Difference> {
-        let present = tally(state.objects.iter());
-        let named =
-            self.objects.iter().filter(|(object, count)| present.get(object).is_none_or(|has| has < *count));
-        let named: Vec<_> = named.map(|(object, _)| format!("{} is missing", named_object(object))).collect();
-        let counts = classes(state);
-        let few = self.classes.iter().filter(|(class, usual)| {
-            usual.is_some_and(|usual| counts.get(*class).is_none_or(|count| *count < usual))
-        });
-        let texts = if named.is_empty() {
-            few.map(|(class, _)| format!("a {class} is missing")).collect()
-        } else {
-            named
-        };
-        texts
+        let mut messages = Vec::new();
+
+        let present = tally(&state.objects);
+        for (object, expected) in &self.objects {
+            if present.get(object).is_none_or(|count| count < expected) {
+                messages.push(format!("{} is missing", describe_object(object)));
+            }
+        }
+
+        if messages.is_empty() {
+            let present = count_classes(&state.objects);
+            for (class, expected) in &self.class_counts {
+                if let Some(expected) = expected
+                    && present.get(class).is_none_or(|count| count < expected)
+                {
+                    messages.push(format!("a {class} is missing"));
+                }
+            }
+        }
+
+        messages
             .into_iter()
-            .map(|text| Difference::new(text, "an object is missing").uncertain_if(self.varies()))
+            .map(|text| Difference::new(text, "an object is missing").uncertain_if(self.objects_vary()))
             .collect()
     }
 
-    /// Reports whether the baselines leave different objects.
-    fn varies(&self) -> bool {
-        self.classes.values().copied().sum::<Option<usize>>() != Some(self.objects.values().sum())
+    /// Returns the files and objects that existed before a run and that the run destroyed, although the
+    /// baselines keep them.
+    pub(crate) fn destroyed(&self, state: &State) -> Vec<Difference> {
+        let mut destroyed = Vec::new();
+
+        for path in state.lost_files.difference(&self.lost_files).filter(|path| !is_log(path)) {
+            let now = if state.files.contains_key(path) { "empty" } else { "gone" };
+            destroyed.push(Difference::new(format!("the earlier {path} is {now}"), "a file is destroyed"));
+        }
+
+        let present = tally(&state.objects);
+        let counts_before = count_classes(&state.earlier_objects);
+        let counts_after = count_classes(&state.objects);
+        for object in &state.earlier_objects {
+            // If the class has as many objects as before, a replacement exists and only its label is missing.
+            let has_fewer = counts_after.get(&object.class) < counts_before.get(&object.class);
+            if self.objects.contains_key(object) && !present.contains_key(object) && has_fewer {
+                let text = format!("{} is gone", describe_object(object));
+                destroyed.push(Difference::new(text, "an object is destroyed"));
+            }
+        }
+        destroyed
+    }
+
+    /// Returns the files whose content is the same in all baselines, but different in this state.
+    pub(crate) fn changed_files(&self, state: &State, strictness: Strictness) -> Vec<Difference> {
+        let mut changed = Vec::new();
+        for (path, expected) in &self.files {
+            if state.files.get(path).is_some_and(|file| has_other_content(file, expected, strictness)) {
+                let text = format!("{path} has other content");
+                changed.push(Difference::new(text, "a file differs").uncertain_if(true));
+            }
+        }
+        changed
+    }
+
+    /// Reports whether the labels or the number of objects differ between the baselines.
+    fn objects_vary(&self) -> bool {
+        let total: Option<usize> = self.class_counts.values().copied().sum();
+        total != Some(self.objects.values().sum())
     }
 }
 
-fn named_object(Object { class, label, .. }: &Object) -> String {
+/// Returns what can be expected of a file that two baselines have written.
+fn common_file_state(first: FileState, second: FileState) -> FileState {
+    let min_size = first.size.min(second.size);
+    let max_size = first.size.max(second.size);
+
+    // If the size varies widely, the file is only required to have some content.
+    let varies_widely = max_size > min_size + min_size / 8 + CIPHER_BLOCK_LEN;
+    FileState {
+        size: if varies_widely { min_size.min(1) } else { min_size },
+        hashes: if first.hashes == second.hashes { first.hashes } else { None },
+    }
+}
+
+fn has_other_content(file: &FileState, expected: &FileState, strictness: Strictness) -> bool {
+    // A longer file may be a log with an extra line about the error. `ExpectedState::missing` reports files
+    // that are much shorter.
+    let compared_sizes = (expected.size / 2).max(1)..=expected.size;
+    if !compared_sizes.contains(&file.size) {
+        return false;
+    }
+
+    let (Some(hashes), Some(expected_hashes)) = (file.hashes, expected.hashes) else { return false };
+    match strictness {
+        Strictness::Exact => hashes.whole != expected_hashes.whole,
+        Strictness::Tolerant => {
+            hashes.data != expected_hashes.data || file.size + CIPHER_BLOCK_LEN <= expected.size
+        }
+    }
+}
+
+fn describe_object(Object { class, label, .. }: &Object) -> String {
     if label.is_empty() { format!("a {class}") } else { format!("the {class} \"{label}\"") }
 }
 
-fn classes(state: &State) -> BTreeMap<String, usize> {
-    tally(state.objects.iter().map(|object| object.class.clone()))
+fn count_classes(objects: &[Object]) -> BTreeMap<String, usize> {
+    tally(objects.iter().map(|object| object.class.clone()))
 }
 
-/// Reports whether a file tells about a run instead of being its result. Such files differ after every error.
+/// Reports whether a path looks like a log or a similar by-product. Such files differ after every error, so
+/// they aren't compared.
 fn is_log(path: &str) -> bool {
     path.to_ascii_lowercase()
         .split(['/', '.', '_', '-'])

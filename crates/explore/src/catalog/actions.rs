@@ -1,58 +1,66 @@
-//! The lines of a fault plan that say what happens to a call.
+//! Building blocks for `table.rs`, which produce the TOML lines that specify what a fault does to a call.
 
 use strongroom_model::UnusualAnswer;
 
 use crate::functions;
 use crate::recording::RecordedCall;
 
-/// What one plan does to its call.
+/// The effect that one plan has on its call.
 #[derive(Debug)]
 pub(crate) struct Action {
-    /// Tells it from the failure's other plans for the call.
+    /// A suffix for the plan's name, if one failure has several plans for the same call.
     pub(crate) variant: Option<&'static str>,
-    /// The members of the fault, as TOML.
+    /// The fault's TOML lines, without the lines that select the call.
     pub(crate) text: String,
 }
 
-/// Returns no action: the failure can't happen to this kind of call.
+/// Returns no action, for a failure that can't happen to this kind of call.
 pub(super) fn never<T>(_: &RecordedCall, _: T) -> Vec<Action> {
     Vec::new()
 }
 
+/// Returns a single action with these TOML lines.
 pub(super) fn always(text: impl Into<String>) -> Vec<Action> {
     vec![Action { variant: None, text: text.into() }]
 }
 
+/// Returns a single action if the failure can happen to the call, and otherwise none.
 pub(super) fn when(is_possible: bool, text: impl Into<String>) -> Vec<Action> {
     if is_possible { always(text) } else { Vec::new() }
 }
 
-/// Returns the member that makes a call fail with a return code or an exception.
+/// Returns the TOML line that makes a call fail with a PKCS#11 return code or an AWS exception.
 pub(super) fn returns(error: &str) -> String {
     format!("return = \"{error}\"")
 }
 
+/// Returns the action that executes a call but drops its response. Only calls that change state get it.
 pub(super) fn lose_reply(call: &RecordedCall) -> Vec<Action> {
     when(functions::changes(&call.function) && call.is_ok(), "drop = \"after\"\ntimes = 1")
 }
 
-/// Returns an action for each code that the call can get.
+/// Returns one action for each error code other than `CKR_DEVICE_ERROR` that is plausible for the call.
 pub(super) fn other_codes(call: &RecordedCall) -> Vec<Action> {
-    let codes = [
-        (true, "CKR_FUNCTION_FAILED"),
-        (call.arguments.session.is_some(), "CKR_SESSION_HANDLE_INVALID"),
-        (call.uses_key(), "CKR_KEY_HANDLE_INVALID"),
-        (needs_login(call), "CKR_USER_NOT_LOGGED_IN"),
-    ];
+    let mut codes = vec!["CKR_FUNCTION_FAILED"];
+    if call.arguments.session.is_some() {
+        codes.push("CKR_SESSION_HANDLE_INVALID");
+    }
+    if call.uses_key() {
+        codes.push("CKR_KEY_HANDLE_INVALID");
+    }
+    if needs_login(call) {
+        codes.push("CKR_USER_NOT_LOGGED_IN");
+    }
 
-    let possible = codes.into_iter().filter(|(is_possible, _)| *is_possible);
-    possible.map(|(_, code)| Action { variant: Some(code), text: returns(code) }).collect()
+    codes.into_iter().map(|code| Action { variant: Some(code), text: returns(code) }).collect()
 }
 
-/// Returns an action for each of these answers that the call can give.
+/// Returns one action for each unusual response that applies to the call. Each response comes with its
+/// [`Action::variant`].
 pub(super) fn answers(call: &RecordedCall, answers: &[(UnusualAnswer, Option<&'static str>)]) -> Vec<Action> {
-    let possible = answers.iter().filter(|(answer, _)| call.can_answer(*answer));
-    possible
+    answers
+        .iter()
+        .filter(|(answer, _)| call.can_return(*answer))
         .map(|&(answer, variant)| Action { variant, text: format!("answer = \"{}\"", answer.name()) })
         .collect()
 }
@@ -61,7 +69,7 @@ pub(super) fn needs_login(call: &RecordedCall) -> bool {
     call.uses_key() || functions::creates(&call.function)
 }
 
-/// Reports whether a call does cryptography or creates an object.
+/// Reports whether a call performs a cryptographic operation or creates an object.
 pub(super) fn does_work(call: &RecordedCall) -> bool {
-    needs_login(call) || functions::result_of(&call.function).is_some()
+    needs_login(call) || call.produces().is_some()
 }

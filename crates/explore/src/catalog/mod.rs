@@ -1,4 +1,7 @@
-//! The failures that `explore` tries. Each has one row in `table.rs`, which planner, judge and runner read.
+//! The catalog of failures that `explore` injects.
+//!
+//! Each [`FailureKind`] has one [`FailureSpec`] in `table.rs`. The planner, the evaluator and the runner take
+//! the properties of a failure from that table.
 
 mod actions;
 mod table;
@@ -15,8 +18,8 @@ use crate::recording::RecordedCall;
 
 macro_rules! kinds {
     ($($kind:ident = $row:ident,)*) => {
-        /// A way in which real HSMs fail, or in which production differs from a test. The order is that of
-        /// the rounds.
+        /// A way in which real HSMs fail, or in which production differs from a test. The variants are
+        /// sorted by round.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(rename_all = "kebab-case")]
         #[expect(missing_docs, reason = "`meaning` describes each")]
@@ -25,10 +28,10 @@ macro_rules! kinds {
         }
 
         impl FailureKind {
-            /// All kinds.
+            /// All kinds, sorted by round.
             pub const ALL: [Self; [$(Self::$kind),*].len()] = [$(Self::$kind),*];
 
-            /// Returns its row.
+            /// Returns the properties of this kind of failure.
             pub const fn spec(self) -> &'static FailureSpec {
                 match self {
                     $(Self::$kind => &table::$row,)*
@@ -65,92 +68,94 @@ kinds! {
     Hang = HANG,
 }
 
-/// All that is known about a kind of failure. No member has a default, so a new kind must decide each.
+/// The properties of a kind of failure. No field has a default, so adding a kind forces a decision on each.
 #[derive(Debug)]
 pub struct FailureSpec {
     /// The name in options and reports.
     pub name: &'static str,
-    /// The round, from 1 to 3. Earlier rounds find more.
+    /// The round in which the failure is tried, from 1 to 3. Earlier rounds find more bugs.
     pub round: u8,
-    /// What happens, as a clause.
+    /// A lowercase clause that explains the failure to the user.
     pub meaning: &'static str,
-    /// Who tries it without `--failures`.
+    /// When the failure is tried if the user doesn't pass `--failures`.
     pub tried: Tried,
     pub(crate) targets: Targets,
-    /// What the program meets.
+    /// What the program experiences.
     pub effect: Effect,
-    /// How long that lasts.
+    /// How long the effect lasts.
     pub span: Span,
-    /// What the program must restore; `None` if a retry is enough.
+    /// The state that the program must restore afterward. `None` if a retry is enough.
     pub(crate) loss: Option<Loss>,
     pub(crate) clean_error: CleanError,
-    /// What a PKCS#11 module does that never shows this failure, if there are such modules.
+    /// Some PKCS#11 modules never expose this failure. This clause tells the user what such a module does.
     pub(crate) hidden_by: Option<&'static str>,
-    /// Returns the actions for a PKCS#11 call, in a cluster with so many nodes.
+    /// Returns the actions for a PKCS#11 call, given the number of nodes in the cluster.
     pkcs11: fn(&RecordedCall, usize) -> Vec<Action>,
     /// Returns the actions for an AWS call.
     aws: fn(&RecordedCall, &'static AwsService) -> Vec<Action>,
 }
 
-/// Who tries a failure without being asked.
+/// When a failure is tried by default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tried {
-    /// `explore` and the kits. Users' tests assert what they expect of each of these, so none can be added.
+    /// By `explore` and by the test kits. Users' tests have assertions for each failure in this set, so
+    /// adding a failure to the set would break those tests.
     ByAll,
-    /// `explore`.
+    /// By `explore`, but not by the test kits.
     ByExplore,
-    /// `explore --server`.
+    /// Only by `explore --server`.
     OnServers,
-    /// Nobody.
+    /// Only if `--failures` names the failure.
     OnRequest,
 }
 
-/// Which calls get a plan.
+/// Which calls get a plan for a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Targets {
-    /// One of each group of similar calls.
+    /// One call from each group of similar calls.
     EachGroup,
-    /// A few, with a plan for each return code. The other groups follow if a code changes a result.
+    /// A few sample calls, with a plan for each return code. The remaining groups only follow if the program
+    /// turns out to treat the codes differently.
     Probes,
-    /// The first of each function, because the failure mostly tests the module.
+    /// The first call of each function, because the failure mostly tests the module and not the program.
     EachFunction,
     /// All calls of the function, in one plan.
     AllCalls,
-    /// None: the plan is for the whole run.
+    /// No particular call: the plan applies to the whole run.
     WholeRun,
 }
 
-/// What a program meets.
+/// What a program experiences during a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// One call returns an error code, and nothing else happens.
     ReturnCode,
-    /// The HSM or AWS refuses calls, for a reason that a program can learn from the error.
-    Refusal,
-    /// No HSM answers.
+    /// The HSM or AWS rejects calls, with an error from which the program can learn the reason.
+    Rejection,
+    /// No HSM responds.
     Unreachable,
-    /// The call fails, but is carried out.
+    /// The HSM executes the call, but the program gets an error.
     LostReply,
-    /// AWS doesn't show a new resource yet.
+    /// AWS doesn't show a newly created resource yet.
     NotVisible,
-    /// The module must find another way to an HSM.
+    /// The module must reconnect, or switch to another node.
     Failover,
-    /// The call takes this much longer.
+    /// The call is delayed by this duration.
     Delay(Duration),
     /// The call doesn't return.
     Block,
-    /// The call succeeds with an answer that is correct, but rare.
+    /// The call succeeds with a response that is valid, but rare.
     Answer(UnusualAnswer),
-    /// No call fails, but there are more of them, or they overlap.
+    /// No call fails, but the program makes more calls, or its calls overlap.
     Load(Load),
 }
 
-/// Requests beyond the three of a baseline.
+/// A pattern of requests that is heavier than the three sequential requests of a baseline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Load {
-    /// Many in a row.
+    /// Many requests in a row.
     Repeated,
-    /// Several at once. A command has threads instead.
+    /// Several requests at once. For a command, the calls of its threads overlap instead.
     Parallel,
 }
 
@@ -161,38 +166,39 @@ pub enum Span {
     Call,
     /// For several calls in a row.
     Burst,
-    /// For this time.
+    /// For a fixed duration.
     Time(Duration),
-    /// Until the program has restored what it has lost, or has adapted.
+    /// Until the program restores the state that it lost, or adapts to the change.
     UntilRestored,
-    /// To the end of the run, so that no program can repair anything.
+    /// Until the end of the run, so the program has no way to recover.
     Run,
 }
 
-/// What a failure takes from a program.
+/// The state that a program loses in a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Loss {
     SessionKeys,
     Login,
-    /// The sessions, and with them the login.
+    /// All sessions, and with them the login.
     Sessions,
-    /// The module's connection, and with it the sessions.
+    /// The module's connection, and with it all sessions.
     Connection,
 }
 
-/// How it counts if a program fails, says so, and leaves nothing wrong.
+/// How to rate a clean error: a run in which the program fails, reports the failure, and does no damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CleanError {
-    /// It's never a finding: no program succeeds without an HSM, or without permission.
+    /// Never a finding, because no program can succeed without an HSM or without permission.
     Excused,
-    /// It's a finding with `--expect success`.
+    /// A finding only with `--expect success`.
     Allowed,
-    /// The same, and otherwise it gives this hint, because the failure is normal operation.
+    /// A finding with `--expect success`. Otherwise the run gets this hint, because the failure is part of
+    /// normal operation.
     Suspicious(&'static str),
-    /// It's always a finding, because no call has failed.
+    /// Always a finding, because no call has failed.
     Finding,
-    /// It gives this hint, like all else but a crash, because the program may have chosen to work in this
-    /// way.
+    /// Never a finding, because the program's behavior may be a design choice. Every bad result except a
+    /// crash is reduced to this hint.
     Choice(&'static str),
 }
 
@@ -202,54 +208,55 @@ impl FailureKind {
         self.spec().name
     }
 
-    /// Returns the round, from 1 to 3.
+    /// Returns the round in which the failure is tried, from 1 to 3.
     pub const fn round(self) -> u8 {
         self.spec().round
     }
 
-    /// Returns what happens, as a clause.
+    /// Returns a lowercase clause that explains the failure to the user.
     pub const fn meaning(self) -> &'static str {
         self.spec().meaning
     }
 }
 
 impl FailureSpec {
-    /// Returns how much longer a run must be allowed to take.
+    /// Returns the delay that the failure adds to a call. A run's time limit must grow by the same amount.
     pub const fn delay(&self) -> Duration {
         if let Effect::Delay(delay) = self.effect { delay } else { Duration::ZERO }
     }
 
-    /// Returns how long the failure lasts, if it ends by itself.
+    /// Returns the time after which the failure ends by itself, or zero if it doesn't depend on time.
     pub const fn duration(&self) -> Duration {
         if let Span::Time(time) = self.span { time } else { self.delay() }
     }
 
-    /// Reports whether the failure affects later calls, too.
-    pub fn lingers(&self) -> bool {
+    /// Reports whether the failure outlasts the call that triggers it.
+    pub fn affects_later_calls(&self) -> bool {
         self.span != Span::Call
     }
 
-    /// Reports whether later calls meet the failure however long the program waits. A burst counts calls.
+    /// Reports whether later calls fail no matter how long the program waits. This includes a burst, which
+    /// ends after a number of calls and not after a time.
     pub fn outlasts_waiting(&self) -> bool {
         matches!(self.span, Span::Run | Span::Burst)
     }
 
-    /// Reports whether no HSM answers to the end of the run.
+    /// Reports whether the HSM stays unreachable until the end of the run.
     pub fn is_outage(&self) -> bool {
         self.effect == Effect::Unreachable && self.span == Span::Run
     }
 
-    /// Returns the load, if the failure is one.
+    /// Returns the load pattern, if the failure adds load instead of failing a call.
     pub const fn load(&self) -> Option<Load> {
         if let Effect::Load(load) = self.effect { Some(load) } else { None }
     }
 
-    /// Reports whether the failure ends the login.
-    pub(crate) fn disconnects(&self) -> bool {
+    pub(crate) fn ends_login(&self) -> bool {
         matches!(self.loss, Some(Loss::Login | Loss::Sessions | Loss::Connection))
     }
 
-    /// Returns the action of each plan that makes a call fail in this way.
+    /// Returns one action for each plan that injects this failure into a call. The list is empty if the
+    /// failure can't happen to the call.
     pub(crate) fn actions(&self, call: &RecordedCall, nodes: usize) -> Vec<Action> {
         match call.service() {
             Some(service) => (self.aws)(call, service),
@@ -259,7 +266,7 @@ impl FailureSpec {
 }
 
 impl Loss {
-    /// Returns the text that the IDs of findings hash. It must not change.
+    /// Returns the description of a loss. Finding IDs are built from these strings, so they must not change.
     pub(crate) const fn id(loss: Option<Self>) -> &'static str {
         match loss {
             None => "",
@@ -288,8 +295,8 @@ impl FromStr for FailureKind {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let name = text.trim().replace('_', "-");
-        let found = Self::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(&name));
-        found.ok_or_else(|| format!("the failures are {}", Self::ALL.map(Self::name).join(", ")))
+        let kind = Self::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(&name));
+        kind.ok_or_else(|| format!("the failures are {}", Self::ALL.map(Self::name).join(", ")))
     }
 }
 

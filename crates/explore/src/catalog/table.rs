@@ -1,18 +1,20 @@
-//! One row for each kind of failure.
+//! The properties of each kind of failure. [`FailureSpec`] describes the fields.
 
 use std::time::Duration;
 
-use strongroom_model::AWS_THROTTLING;
 use strongroom_model::UnusualAnswer::{LeadingZeroR, LeadingZeroS, OtherSlot, ShortPage};
+use strongroom_model::{AWS_THROTTLING, Function};
 
 use super::actions::{
     always, answers, does_work, lose_reply, needs_login, never, other_codes, returns, when,
 };
 use super::{CleanError, Effect, FailureSpec, Load, Loss, Span, Targets, Tried};
 
-const REMOVAL: Duration = Duration::from_millis(500);
-const DELAY: Duration = Duration::from_secs(3);
-const BLOCKS: &str = "hang = \"120s\"";
+/// How long the failure `removed` keeps the token away.
+const REMOVAL_TIME: Duration = Duration::from_millis(500);
+/// The delay that the failure `slow` adds to a call.
+const SLOW_DELAY: Duration = Duration::from_secs(3);
+const HANG_ACTION: &str = "hang = \"120s\"";
 const RESTORES_SESSIONS: &str = "restores sessions and logins by itself";
 
 pub(super) const ERROR: FailureSpec = FailureSpec {
@@ -66,7 +68,7 @@ pub(super) const LOGOUT: FailureSpec = FailureSpec {
     meaning: "the login ends before this call",
     tried: Tried::ByAll,
     targets: Targets::EachGroup,
-    effect: Effect::Refusal,
+    effect: Effect::Rejection,
     span: Span::UntilRestored,
     loss: Some(Loss::Login),
     clean_error: CleanError::Allowed,
@@ -81,7 +83,7 @@ pub(super) const RESTART: FailureSpec = FailureSpec {
     meaning: "the HSM restarts before this call, which ends all sessions and the login",
     tried: Tried::ByExplore,
     targets: Targets::EachGroup,
-    effect: Effect::Refusal,
+    effect: Effect::Rejection,
     span: Span::UntilRestored,
     loss: Some(Loss::Sessions),
     clean_error: CleanError::Allowed,
@@ -96,7 +98,7 @@ pub(super) const THROTTLED: FailureSpec = FailureSpec {
     meaning: "every attempt of this call gets ThrottlingException",
     tried: Tried::ByAll,
     targets: Targets::EachGroup,
-    effect: Effect::Refusal,
+    effect: Effect::Rejection,
     span: Span::Call,
     loss: None,
     clean_error: CleanError::Allowed,
@@ -119,7 +121,7 @@ pub(super) const STALE: FailureSpec = FailureSpec {
     ),
     hidden_by: None,
     pkcs11: never,
-    aws: |call, _| call.if_stale.map_or_else(Vec::new, |exception| always(returns(exception))),
+    aws: |call, _| call.stale_exception.map_or_else(Vec::new, |exception| always(returns(exception))),
 };
 
 pub(super) const LEADING_ZERO: FailureSpec = FailureSpec {
@@ -193,7 +195,7 @@ pub(super) const PARALLEL: FailureSpec = FailureSpec {
     effect: Effect::Load(Load::Parallel),
     span: Span::Run,
     loss: None,
-    // It's a finding if the calls show a race.
+    // The evaluator still reports a finding if the calls show a race.
     clean_error: CleanError::Allowed,
     hidden_by: None,
     pkcs11: never,
@@ -207,12 +209,12 @@ pub(super) const REMOVED: FailureSpec = FailureSpec {
     tried: Tried::ByExplore,
     targets: Targets::EachGroup,
     effect: Effect::Unreachable,
-    span: Span::Time(REMOVAL),
+    span: Span::Time(REMOVAL_TIME),
     loss: Some(Loss::Sessions),
     clean_error: CleanError::Allowed,
     hidden_by: Some(RESTORES_SESSIONS),
     pkcs11: |call, _| {
-        when(needs_login(call), format!("remove_token = true\nfor = \"{}ms\"", REMOVAL.as_millis()))
+        when(needs_login(call), format!("remove_token = true\nfor = \"{}ms\"", REMOVAL_TIME.as_millis()))
     },
     aws: never,
 };
@@ -223,7 +225,7 @@ pub(super) const NO_SESSION_KEYS: FailureSpec = FailureSpec {
     meaning: "the HSM loses its session keys and unfinished operations",
     tried: Tried::ByExplore,
     targets: Targets::EachGroup,
-    effect: Effect::Refusal,
+    effect: Effect::Rejection,
     span: Span::UntilRestored,
     loss: Some(Loss::SessionKeys),
     clean_error: CleanError::Allowed,
@@ -238,7 +240,7 @@ pub(super) const NO_KEY: FailureSpec = FailureSpec {
     meaning: "the HSM that gets this call lacks the key",
     tried: Tried::ByExplore,
     targets: Targets::EachGroup,
-    effect: Effect::Refusal,
+    effect: Effect::Rejection,
     span: Span::Call,
     loss: None,
     clean_error: CleanError::Allowed,
@@ -253,28 +255,28 @@ pub(super) const SLOW: FailureSpec = FailureSpec {
     meaning: "this call takes three seconds",
     tried: Tried::ByExplore,
     targets: Targets::EachFunction,
-    effect: Effect::Delay(DELAY),
+    effect: Effect::Delay(SLOW_DELAY),
     span: Span::Call,
     loss: None,
     clean_error: CleanError::Allowed,
     hidden_by: None,
-    pkcs11: |_, _| always(format!("delay = \"{}s\"", DELAY.as_secs())),
-    aws: |_, _| always(format!("delay = \"{}s\"", DELAY.as_secs())),
+    pkcs11: |_, _| always(format!("delay = \"{}s\"", SLOW_DELAY.as_secs())),
+    aws: |_, _| always(format!("delay = \"{}s\"", SLOW_DELAY.as_secs())),
 };
 
 pub(super) const REINITIALIZE: FailureSpec = FailureSpec {
     name: "reinitialize",
     round: 2,
     meaning: "all calls fail until C_Finalize and C_Initialize",
-    // The next start of a command initializes the module anyway.
+    // Only servers are tested by default, because a command initializes the module anew at its next start.
     tried: Tried::OnServers,
     targets: Targets::EachGroup,
-    effect: Effect::Refusal,
+    effect: Effect::Rejection,
     span: Span::UntilRestored,
     loss: Some(Loss::Connection),
     clean_error: CleanError::Allowed,
     hidden_by: Some("reconnects without C_Initialize"),
-    // The libraries for OpenSSL and Java have neither sessions nor C_Finalize.
+    // Calls without a session come from the libraries for OpenSSL and Java, which have no `C_Finalize`.
     pkcs11: |call, _| when(does_work(call) && call.arguments.session.is_some(), "forget = \"clients\""),
     aws: never,
 };
@@ -285,7 +287,7 @@ pub(super) const BUSY: FailureSpec = FailureSpec {
     meaning: "this call and the next two return CKR_FUNCTION_FAILED",
     tried: Tried::ByExplore,
     targets: Targets::EachGroup,
-    effect: Effect::Refusal,
+    effect: Effect::Rejection,
     span: Span::Burst,
     loss: None,
     clean_error: CleanError::Allowed,
@@ -300,12 +302,12 @@ pub(super) const FULL: FailureSpec = FailureSpec {
     meaning: "the HSM has no session left for this call",
     tried: Tried::ByExplore,
     targets: Targets::EachGroup,
-    effect: Effect::Refusal,
+    effect: Effect::Rejection,
     span: Span::Call,
     loss: None,
     clean_error: CleanError::Allowed,
     hidden_by: None,
-    pkcs11: |call, _| when(call.function == "C_OpenSession", "full = \"sessions\""),
+    pkcs11: |call, _| when(call.is(Function::C_OpenSession), "full = \"sessions\""),
     aws: never,
 };
 
@@ -315,7 +317,7 @@ pub(super) const DENIED: FailureSpec = FailureSpec {
     meaning: "this one call is denied",
     tried: Tried::ByExplore,
     targets: Targets::EachGroup,
-    effect: Effect::Refusal,
+    effect: Effect::Rejection,
     span: Span::Call,
     loss: None,
     clean_error: CleanError::Excused,
@@ -350,7 +352,7 @@ pub(super) const NODE: FailureSpec = FailureSpec {
     loss: None,
     clean_error: CleanError::Allowed,
     hidden_by: None,
-    // The module answers a call without a node by itself.
+    // A call without a node was handled inside the module, so stopping a node wouldn't affect it.
     pkcs11: |call, nodes| call.node.map_or_else(Vec::new, |node| when(nodes > 1, format!("stop = {node}"))),
     aws: never,
 };
@@ -374,7 +376,7 @@ pub(super) const HANG: FailureSpec = FailureSpec {
     name: "hang",
     round: 3,
     meaning: "this call gets no response for two minutes",
-    // Every program without a time limit of its own would hang.
+    // This failure isn't tried by default, because every program without its own timeout would hang.
     tried: Tried::OnRequest,
     targets: Targets::EachFunction,
     effect: Effect::Block,
@@ -382,6 +384,6 @@ pub(super) const HANG: FailureSpec = FailureSpec {
     loss: None,
     clean_error: CleanError::Allowed,
     hidden_by: None,
-    pkcs11: |_, _| always(BLOCKS),
-    aws: |_, _| always(BLOCKS),
+    pkcs11: |_, _| always(HANG_ACTION),
+    aws: |_, _| always(HANG_ACTION),
 };

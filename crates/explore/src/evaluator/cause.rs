@@ -1,332 +1,371 @@
-//! Finds the mistake behind a result. Many faults can trigger one mistake, and several rules can notice it.
+//! Attributes a bad result to a mistake in the program, and computes the IDs of that mistake. Many faults can
+//! trigger the same mistake, and several rules can detect it.
 //!
-//! A mishandled error is a mistake for each place, so that accepting one doesn't hide another. Missing code
-//! has no place, and is known by the state that it leaves.
+//! Mishandling an error is a separate mistake at each call site, so that accepting one finding doesn't hide
+//! another. Missing code, such as a missing reconnect, has no call site. It's identified by the state in
+//! which the program gets stuck.
+//!
+//! Users store the IDs in their files of known findings, so no string that goes into an ID may change.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::UnusualAnswer;
 
 use super::location::Location;
 use super::place::{Lines, Place};
-use super::{Case, STAYS_DOWN, Verdict, WAITS};
+use super::{Evaluator, STAYS_DOWN, Verdict, WAITS};
 use crate::baseline::EXTRA_OBJECTS;
 use crate::catalog::Loss;
-use crate::findings::legacy_ids::FormerId;
+use crate::findings::legacy_ids::LegacyId;
 use crate::recording::RecordedCall;
 use crate::stack::Depth;
 use crate::{Effect, RunResult, digest, functions};
 
-/// The mistake that a run shows.
+/// The mistake that a run exposes, with the IDs that identify the mistake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cause {
     /// The kind of mistake.
     pub mistake: Mistake,
-    /// A hash of the mistake and its place, without line numbers.
+    /// A hash of the mistake and its location, without line numbers.
     pub id: String,
-    /// The same with them. Runs with the same key are one finding.
+    /// A hash like `id`, but with line numbers. Runs with the same key belong to the same finding.
     pub key: String,
-    /// The key, and what the program sees meanwhile. One wait for a recovery stands for all runs with it.
+    /// The key, the state that the program lost, and the return code that it keeps getting. The runner waits
+    /// for a recovery only once for each symptom.
     pub symptom: String,
-    /// The mistake, as a clause: `never reconnects`.
+    /// A lowercase clause that describes the mistake, such as `never reconnects`.
     pub title: String,
-    pub(crate) former: FormerId,
-    /// The ID and the key that a crash or a deadlock has by the call that triggers it. Users' files have
-    /// those.
+    #[serde(rename = "former")]
+    pub(crate) legacy: LegacyId,
+    /// For a crash or a deadlock, the ID and the key computed from the call that triggered it. Users' files
+    /// of known findings can contain these instead of `id` and `key`.
     #[serde(default)]
     pub(crate) by_trigger: Option<(String, String)>,
-    /// The IDs that it may have had before an edit of its callers, or in an earlier version.
+    /// The IDs that the mistake may have had before its callers were edited, or in an earlier version.
     #[serde(default)]
     pub(crate) aliases: Vec<String>,
-    /// The same for its ID by trigger.
+    /// The aliases of the ID in `by_trigger`.
     #[serde(default)]
     pub(crate) trigger_aliases: Vec<String>,
 }
 
-/// The hashes of a mistake at its location. [`Cause`] describes them.
+/// The hashes of a mistake at one location. The fields are those of [`Cause`].
 struct Identity {
     id: String,
     key: String,
     aliases: Vec<String>,
 }
 
-/// A kind of mistake. IDs contain these names, so they must not change.
+/// A kind of mistake. Finding IDs are built from the names of these variants, so they must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Mistake {
-    /// It reports success after an error.
+    /// The program reports success after an error.
     IgnoredError,
-    /// It creates an object twice.
+    /// The program creates an object twice.
     Duplicate,
-    /// It crashes after an error.
+    /// The program crashes after an error.
     Crash,
-    /// It waits forever, and makes no calls.
+    /// The program waits forever without making calls.
     Deadlock,
-    /// It never gives up.
+    /// The program never stops retrying.
     EndlessRetry,
-    /// It retries without a pause.
+    /// The program retries without a delay.
     NoBackoff,
-    /// It fails although `--expect` demands success.
+    /// The program fails although `--expect` requires success.
     NoRetry,
-    /// It destroys a result before it has the next.
+    /// The program destroys an earlier result before it has the replacement.
     EarlyOverwrite,
-    /// It leaves work half done.
+    /// The program leaves its work half done.
     NoRollback,
-    /// It neither logs in nor initializes the module again.
+    /// The program neither logs in again nor reinitializes the module.
     NoReconnect,
-    /// It reconnects, but leaves out a step.
+    /// The program reconnects, but omits a step.
     PartialReconnect,
-    /// It doesn't end a search or an operation after an error.
+    /// The program leaves a search or an operation active after an error.
     ActiveOperation,
-    /// A server keeps running after its start has failed.
+    /// A server keeps running although its startup failed.
     FailedStart,
-    /// It keeps an error, an empty result or a stale handle.
+    /// The program caches an error, an empty result or a stale handle.
     StaleState,
-    /// It takes the numbers of a signature to have a fixed length.
+    /// The program assumes that the integers in a signature have a fixed length.
     ShortSignature,
-    /// It takes one page for the whole list.
+    /// The program treats the first page of a list as the whole list.
     IncompleteList,
-    /// It holds more on the HSM with each request.
+    /// The program holds more sessions or session objects after each request.
     Leak,
-    /// Its threads disturb each other.
+    /// The program's threads interfere with each other.
     Race,
-    /// It fails after some requests, although its calls show no reason.
+    /// A server fails after a number of requests, although its calls show no reason.
     Exhaustion,
 }
 
-/// A mistake, and the call that shows it.
+/// A mistake with its location, before its IDs are computed.
 pub(super) struct Diagnosis<'a> {
     pub(super) mistake: Mistake,
     pub(super) title: String,
     pub(super) location: Location,
+    /// The call whose stack the report shows.
     pub(super) call: Option<&'a RecordedCall>,
 }
 
 impl Cause {
-    /// Returns all IDs that its finding can have.
+    /// Returns every ID that a report can show for this cause.
     pub(crate) fn ids(&self) -> impl Iterator<Item = &String> {
         [&self.id, &self.key].into_iter().chain(self.by_trigger.iter().flat_map(|(id, key)| [id, key]))
     }
 
-    /// Puts the title before a run's reason. That of a server which stays down begins with it already.
+    /// Prefixes a run's reason with the title. The reason for a server that stays down has that prefix
+    /// already.
     pub(crate) fn headline(&self, reason: &str) -> String {
         if reason.starts_with(&self.title) { reason.to_owned() } else { format!("{}: {reason}", self.title) }
     }
 }
 
-impl Case<'_> {
-    /// Adds the cause to a verdict that a rule has made.
-    pub(super) fn explain(&self, mut verdict: Verdict) -> Verdict {
+impl Evaluator<'_> {
+    /// Adds the cause to a verdict that a rule has produced. A verdict without a finding is returned
+    /// unchanged.
+    pub(super) fn add_cause(&self, mut verdict: Verdict) -> Verdict {
         let Some(rule) = verdict.rule.take() else { return verdict };
-        let former = self.former_id(&verdict, &rule);
+        let legacy = self.legacy_id(&verdict, &rule);
         let stall = self.stall();
-        let mut diagnosis = match (self.failure.effect, verdict.result) {
-            (Effect::Load(load), _) => self.diagnose_load(load, &verdict, &rule),
-            (Effect::Answer(answer), _) => self.mishandled(answer),
-            (_, RunResult::Lasting) => self.diagnose_stall(&stall, &mut verdict),
-            (_, RunResult::Hang) if rule == STAYS_DOWN => self.diagnose_stall(&stall, &mut verdict),
+
+        let is_stalled =
+            verdict.result == RunResult::Lasting || (verdict.result == RunResult::Hang && rule == STAYS_DOWN);
+        let mut diagnosis = match self.failure.effect {
+            Effect::Load(load) => self.diagnose_load(load, &verdict, &rule),
+            Effect::Answer(answer) => self.diagnose_unusual_answer(answer),
+            _ if is_stalled => self.diagnose_stall(&stall, &mut verdict),
             _ => self.diagnose(&verdict, &rule),
         };
-        let trigger = self.move_to_cause(&mut diagnosis);
-        let (by_trigger, trigger_aliases) = match trigger {
+
+        let (by_trigger, trigger_aliases) = match self.move_to_root_cause(&mut diagnosis) {
             Some(Identity { id, key, aliases }) => (Some((id, key)), aliases),
             None => (None, Vec::new()),
         };
         let Identity { id, key, aliases } = self.identify(&diagnosis);
-
         let loss = Loss::id(self.failure.loss);
         let symptom = format!("{key} {loss} {}", stall.failure.map_or("", |call| &call.result));
+
         let Diagnosis { mistake, title, call, .. } = diagnosis;
         verdict.has_recurring_code = stall.failure.is_some();
         verdict.stack = call.map(RecordedCall::stack).cloned().unwrap_or_default();
         verdict.cause =
-            Some(Cause { mistake, id, key, symptom, title, former, by_trigger, aliases, trigger_aliases });
+            Some(Cause { mistake, id, key, symptom, title, legacy, by_trigger, aliases, trigger_aliases });
         verdict
     }
 
-    fn identify(&self, Diagnosis { mistake, location, .. }: &Diagnosis<'_>) -> Identity {
+    fn identify(&self, diagnosis: &Diagnosis<'_>) -> Identity {
+        let Diagnosis { mistake, location, .. } = diagnosis;
+        // A missing reconnect has no location, so the lost state distinguishes its keys.
         let variant = if *mistake == Mistake::NoReconnect { Loss::id(self.failure.loss) } else { "" };
-        let id_of = |name: &String| digest(&format!("{mistake:?} {name}"));
-        let key_of = |id: &str, lines: &Lines| {
-            let lines: String =
-                lines.iter().map(|(line, file)| format!("{file}:{};", line.unwrap_or(0))).collect();
-            digest(&format!("{id} {lines} {variant}"))
-        };
 
-        let id = id_of(&location.name);
-        let key = key_of(&id, &location.lines);
+        let id = hash_id(*mistake, &location.name);
+        let key = hash_key(&id, &location.lines, variant);
 
-        let inner_id = id_of(&location.inner_name);
-        let mut aliases = vec![key_of(&inner_id, &location.inner_lines), inner_id];
-        aliases.extend(location.aliases.iter().map(id_of));
+        let inner_id = hash_id(*mistake, &location.inner_name);
+        let mut aliases = vec![hash_key(&inner_id, &location.inner_lines, variant), inner_id];
+        aliases.extend(location.aliases.iter().map(|name| hash_id(*mistake, name)));
         aliases.retain(|alias| *alias != id && *alias != key);
+
         Identity { id, key, aliases }
     }
 
-    /// Moves a crash or a deadlock from its trigger to the place that all of its triggers share. Returns the
-    /// identity that it had.
-    fn move_to_cause<'a>(&'a self, diagnosis: &mut Diagnosis<'a>) -> Option<Identity> {
+    /// Relocates a crash or a deadlock from the call that triggered it to the place that all of its triggers
+    /// share. Returns the identity from before the move, or `None` if the diagnosis is unchanged.
+    fn move_to_root_cause<'a>(&'a self, diagnosis: &mut Diagnosis<'a>) -> Option<Identity> {
         let by_trigger = self.identify(diagnosis);
+
         match diagnosis.mistake {
             Mistake::Crash if !self.plan.is_load() => diagnosis.location = self.crash_location()?,
-            // That of a server is at its last failed call already.
+            // A server's deadlock is already located at its last failed call.
             Mistake::Deadlock if self.run.server.is_none() => {
-                *diagnosis = self.deadlock(Some(self.last_failure_of_thread(diagnosis.call?)?));
+                let last_failure = self.last_failure_of_thread(diagnosis.call?)?;
+                *diagnosis = self.deadlock(Some(last_failure));
             }
             _ => return None,
         }
         Some(by_trigger)
     }
 
-    /// Blames the code that gets an unusual answer, whatever follows from it.
-    fn mishandled(&self, answer: UnusualAnswer) -> Diagnosis<'_> {
-        let (mistake, words) = match answer {
+    /// Blames the code that received an unusual response, whatever the consequences were.
+    fn diagnose_unusual_answer(&self, answer: UnusualAnswer) -> Diagnosis<'_> {
+        let (mistake, title_prefix) = match answer {
             UnusualAnswer::LeadingZeroR | UnusualAnswer::LeadingZeroS => {
                 (Mistake::ShortSignature, "mishandles a leading zero in the result of")
             }
             UnusualAnswer::ShortPage => (Mistake::IncompleteList, "reads only one page of"),
-            // Nothing else is a finding after it.
+            // After `other-slot`, only a crash is a finding.
             UnusualAnswer::OtherSlot => (Mistake::Crash, "crashes on further slots from"),
         };
 
         let call = self.since_fault().first();
-        Diagnosis { location: self.locate(call, Place::of_caller), ..self.at_call(mistake, words, call) }
+        let location = self.locate(call, Place::for_direct_caller);
+        Diagnosis { location, ..self.blame_call(mistake, title_prefix, call) }
     }
 
+    /// Diagnoses every result other than a stall, after a fault that failed a call.
     fn diagnose(&self, verdict: &Verdict, rule: &str) -> Diagnosis<'_> {
         let culprit = self.culprit(verdict.result);
-        let at_culprit = |mistake, words| self.at_call(mistake, words, culprit);
+
         match verdict.result {
             RunResult::Silent if rule == EXTRA_OBJECTS => {
-                at_culprit(Mistake::Duplicate, "leaves an extra object after a failed")
+                self.blame_call(Mistake::Duplicate, "leaves an extra object after a failed", culprit)
             }
-            RunResult::Silent | RunResult::Output => match self.missing_result() {
-                Some((missing, Some(call))) if missing.cause == rule => {
-                    self.at_call(Mistake::IgnoredError, "mishandles a failed", Some(call))
+            RunResult::Silent | RunResult::Output => match self.incomplete_request() {
+                Some((missing, Some(call))) if missing.rule == rule => {
+                    self.blame_call(Mistake::IgnoredError, "mishandles a failed", Some(call))
                 }
                 _ => self.ignored_error(culprit),
             },
-            RunResult::Crash => Diagnosis {
-                location: self
-                    .locate(culprit, |call, depth| Place::of_crash(call, &verdict.crash_stack, depth)),
-                ..at_culprit(Mistake::Crash, "crashes after a failed")
-            },
+            RunResult::Crash => {
+                let location =
+                    self.locate(culprit, |call, depth| Place::for_crash(call, &verdict.crash_stack, depth));
+                Diagnosis { location, ..self.blame_call(Mistake::Crash, "crashes after a failed", culprit) }
+            }
             RunResult::Hang if rule == WAITS => self.deadlock(culprit),
             RunResult::Hang => self.endless_retry(),
             RunResult::Storm => {
-                self.at_call(Mistake::NoBackoff, "has no backoff for", self.loop_head().or(culprit))
+                self.blame_call(Mistake::NoBackoff, "has no backoff for", self.loop_head().or(culprit))
             }
-            RunResult::Damage => {
-                let mut diagnosis = self.half_done(culprit);
-                if let Some(destroyed) = self.baseline.state.destroyed(&self.run.state).into_iter().next() {
-                    diagnosis.location = Location::named(destroyed.text);
-                }
-                Diagnosis {
-                    mistake: Mistake::EarlyOverwrite,
-                    title: "destroys a result too early".into(),
-                    ..diagnosis
-                }
-            }
+            RunResult::Damage => self.early_overwrite(culprit),
             RunResult::Stuck => self.half_done(culprit),
-            RunResult::Leftover => self.leftover_cause(culprit),
+            RunResult::Leftover => self.missing_cleanup(culprit),
             _ => {
-                let mut diagnosis = at_culprit(Mistake::NoRetry, "gives up after a failed");
+                let mut diagnosis = self.blame_call(Mistake::NoRetry, "gives up after a failed", culprit);
                 diagnosis.location.append(Loss::id(self.failure.loss));
                 diagnosis
             }
         }
     }
 
-    /// Describes a mistake in the handling of one call. Its function follows the words.
-    pub(super) fn at_call<'a>(
+    /// Returns a diagnosis that is located at one call. Its title is `title_prefix` and the call's function.
+    pub(super) fn blame_call<'a>(
         &self,
         mistake: Mistake,
-        words: &str,
+        title_prefix: &str,
         call: Option<&'a RecordedCall>,
     ) -> Diagnosis<'a> {
-        let title = format!("{words} {}", call.map_or(&self.plan.function, |call| &call.function));
-        Diagnosis { mistake, title, location: self.locate(call, Place::of_call), call }
+        let function = call.map_or(&self.plan.function, |call| &call.function);
+        let title = format!("{title_prefix} {function}");
+        Diagnosis { mistake, title, location: self.locate(call, Place::for_call), call }
     }
 
     pub(super) fn endless_retry(&self) -> Diagnosis<'_> {
-        self.at_call(
-            Mistake::EndlessRetry,
-            "never stops retrying",
-            self.loop_head().or(self.culprit(RunResult::Hang)),
-        )
+        let call = self.loop_head().or(self.culprit(RunResult::Hang));
+        self.blame_call(Mistake::EndlessRetry, "never stops retrying", call)
     }
 
     pub(super) fn deadlock<'a>(&self, call: Option<&'a RecordedCall>) -> Diagnosis<'a> {
-        let location = self.locate(call, Place::of_deadlock);
-        Diagnosis { location, ..self.at_call(Mistake::Deadlock, "hangs after a failed", call) }
+        let location = self.locate(call, Place::for_deadlock);
+        Diagnosis { location, ..self.blame_call(Mistake::Deadlock, "hangs after a failed", call) }
     }
 
+    /// Blames the call whose error was ignored, or else the script that ignored a program's exit code.
     fn ignored_error<'a>(&'a self, culprit: Option<&'a RecordedCall>) -> Diagnosis<'a> {
-        let recording = &self.run.recording;
-        // A program may tolerate other errors, but not that of a call whose result it uses.
-        let is_needed =
-            |call: &&RecordedCall| functions::result_of(functions::operation(&call.function)).is_some();
-        let mut failed =
-            self.new_failures().filter(|call| culprit.is_some_and(|first| first.process == call.process));
-        let call = failed.find(is_needed).or(culprit);
-        let Some(reported) = call.filter(|call| recording.failed_processes.contains(&call.process)) else {
-            return self.at_call(Mistake::IgnoredError, "mishandles a failed", call);
-        };
-        let program = reported.program.as_deref().unwrap_or("a process");
-        let process = recording.processes().iter().take_while(|other| **other != reported.process).count();
+        // A program may tolerate some errors, but not an error in an operation whose result it uses.
+        let call = self
+            .new_failures()
+            .filter(|call| culprit.is_some_and(|culprit| culprit.process == call.process))
+            .find(|call| functions::result_of(functions::operation(&call.function)).is_some())
+            .or(culprit);
+
+        match call {
+            // The process did report the error in its exit code, so the mistake is in whatever started it.
+            Some(call) if self.run.recording.failed_processes.contains(&call.process) => {
+                self.ignored_exit_code(call)
+            }
+            _ => self.blame_call(Mistake::IgnoredError, "mishandles a failed", call),
+        }
+    }
+
+    /// Blames a script for ignoring the exit code of the process that made `call`. The process is identified
+    /// by its program and by the work that it does in the baseline.
+    fn ignored_exit_code<'a>(&self, call: &'a RecordedCall) -> Diagnosis<'a> {
+        let processes = self.run.recording.processes();
+        let process_index = processes.iter().take_while(|process| **process != call.process).count();
+        let work = self.baseline.sites.work_of(process_index);
+
+        let program = call.program.as_deref().unwrap_or("a process");
         Diagnosis {
             mistake: Mistake::IgnoredError,
             title: format!("ignores the exit code of {program}"),
-            location: Location::named(format!(
-                "{} {}",
-                reported.program_name(),
-                self.baseline.sites.work_of(process)
-            )),
-            call,
+            location: Location::named(format!("{} {work}", call.program_name())),
+            call: Some(call),
         }
     }
 
-    /// Blames the last change that the HSM made. Any later call can fail, and each needs the same cleanup.
-    fn half_done<'a>(&'a self, culprit: Option<&'a RecordedCall>) -> Diagnosis<'a> {
-        let mut until_fault = self.run.recording.calls.iter().take(self.fault().map_or(0, |at| at + 1));
-        let change = until_fault.rfind(|call| self.has_worked(call) && functions::changes(&call.function));
-        if change.is_none() {
-            return self.at_call(Mistake::NoRollback, "doesn't clean up after a failed", culprit);
+    /// Identifies damage by the destroyed file or object, because no call shows where it was destroyed.
+    fn early_overwrite<'a>(&'a self, culprit: Option<&'a RecordedCall>) -> Diagnosis<'a> {
+        let mut diagnosis = self.half_done(culprit);
+        diagnosis.mistake = Mistake::EarlyOverwrite;
+        diagnosis.title = "destroys a result too early".into();
+
+        if let Some(destroyed) = self.baseline.state.destroyed(&self.run.state).into_iter().next() {
+            diagnosis.location = Location::named(destroyed.text);
         }
-        let words = match self.failure.effect {
+        diagnosis
+    }
+
+    /// Blames the last change that took effect up to the fault. Any later call can fail, and all of those
+    /// failures need the same cleanup, so they form one finding.
+    fn half_done<'a>(&'a self, culprit: Option<&'a RecordedCall>) -> Diagnosis<'a> {
+        let until_fault = &self.run.recording.calls[..self.fault_index().map_or(0, |index| index + 1)];
+        let change =
+            until_fault.iter().rfind(|call| self.took_effect(call) && functions::changes(&call.function));
+        if change.is_none() {
+            return self.blame_call(Mistake::NoRollback, "doesn't clean up after a failed", culprit);
+        }
+
+        let title_prefix = match self.failure.effect {
             Effect::LostReply => "overlooks the effect of a failed",
             _ => "leaves its work half done after",
         };
-        let mut diagnosis = self.at_call(Mistake::NoRollback, words, change);
+        let mut diagnosis = self.blame_call(Mistake::NoRollback, title_prefix, change);
         diagnosis.location.append(" done");
         Diagnosis { call: culprit, ..diagnosis }
     }
 
-    /// Keeps a missing cleanup apart from one that has no handle, and from one that fails. Teams often accept
-    /// those two.
-    fn leftover_cause<'a>(&'a self, culprit: Option<&'a RecordedCall>) -> Diagnosis<'a> {
-        let destroys =
-            |call: &&RecordedCall| functions::changes(&call.function) && functions::closes(&call.function);
-        match self.since_fault().iter().find(destroys).filter(|call| call.has_failed()) {
-            _ if self.failure.effect == Effect::LostReply => {
-                let mut diagnosis = self.half_done(culprit);
-                diagnosis.location.append(" lost");
-                diagnosis
-            }
-            None => self.half_done(culprit),
-            cleanup => self.at_call(Mistake::NoRollback, "never retries a failed", cleanup),
+    /// Diagnoses a leftover object. Two special cases get IDs of their own, because teams often accept them:
+    /// a lost reply, which leaves the program no handle to delete, and a cleanup call that fails itself.
+    fn missing_cleanup<'a>(&'a self, culprit: Option<&'a RecordedCall>) -> Diagnosis<'a> {
+        if self.failure.effect == Effect::LostReply {
+            let mut diagnosis = self.half_done(culprit);
+            diagnosis.location.append(" lost");
+            return diagnosis;
         }
+
+        let deletion =
+            self.since_fault().iter().find(|call| functions::changes(&call.function) && call.is_cleanup());
+        if deletion.is_some_and(RecordedCall::has_failed) {
+            return self.blame_call(Mistake::NoRollback, "never retries a failed", deletion);
+        }
+        self.half_done(culprit)
     }
 
-    fn former_id(&self, verdict: &Verdict, rule: &str) -> FormerId {
+    /// Computes the inputs of the ID that the finding had up to version 0.4.
+    fn legacy_id(&self, verdict: &Verdict, rule: &str) -> LegacyId {
         let culprit = self.culprit(verdict.result);
-        let key = self.plan.key.as_deref().filter(|_| culprit.is_some_and(RecordedCall::is_known_by_key));
-        let site = culprit.map_or_else(|| self.plan.function.clone(), |call| call.site_at(Depth::Inner))
-            + key.unwrap_or_default();
+
+        let mut site = culprit.map_or_else(|| self.plan.function.clone(), |call| call.site_at(Depth::Inner));
+        if culprit.is_some_and(RecordedCall::is_identified_by_key)
+            && let Some(key) = &self.plan.key
+        {
+            site += key;
+        }
+
         let loss = if verdict.result == RunResult::Lasting { Loss::id(self.failure.loss) } else { "" };
-        FormerId::new(
-            self.plan,
-            verdict.result,
-            &format!("{rule} {site} {loss} {}", verdict.crash_stack.site(Depth::Inner)),
-            culprit.map(RecordedCall::site).unwrap_or_default(),
-        )
+        let trigger = format!("{rule} {site} {loss} {}", verdict.crash_stack.site(Depth::Inner));
+        let caller = culprit.map(RecordedCall::site).unwrap_or_default();
+        LegacyId::new(self.plan, verdict.result, &trigger, caller)
     }
+}
+
+/// Computes [`Cause::id`] from the name of a location.
+fn hash_id(mistake: Mistake, location_name: &str) -> String {
+    digest(&format!("{mistake:?} {location_name}"))
+}
+
+/// Computes [`Cause::key`] from an ID and the lines of its location.
+fn hash_key(id: &str, lines: &Lines, variant: &str) -> String {
+    let lines: String = lines.iter().map(|(line, file)| format!("{file}:{};", line.unwrap_or(0))).collect();
+    digest(&format!("{id} {lines} {variant}"))
 }

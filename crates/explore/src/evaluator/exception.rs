@@ -1,21 +1,23 @@
-//! Recognizes the exceptions that only a programming error raises. In C, the same mistakes are crashes.
+//! Detects exceptions that only a programming error raises, such as a null dereference. They count as
+//! crashes, because the same mistakes would crash a C program.
 
 use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::{Case, Verdict};
+use super::{Evaluator, Verdict};
 use crate::baseline::Difference;
 use crate::{REQUEST_HEADING, RunResult};
 
-/// The longest message in a report, in characters.
-const MAX_MESSAGE: usize = 120;
+/// The maximum number of characters that a report quotes from an exception's message.
+const MAX_MESSAGE_LEN: usize = 120;
 
-/// A line that reports such an exception. Its one group that matches names the exception. Source code in a
-/// traceback doesn't match, and neither do `KeyError` and `ValueError`, which programs raise on purpose.
+/// Matches a line that reports a programming error. Exactly one group matches, and captures the exception's
+/// name. Source code in a traceback doesn't match, and neither do `KeyError` and `ValueError`, which programs
+/// raise on purpose.
 static EXCEPTION: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = concat!(
-        // Python and JavaScript. pytest puts `E` before the line, and a group of exceptions `|`.
+        // Python and JavaScript. pytest prefixes the line with `E`, and an exception group with `|`.
         r"^(?:E +|[ |]*\| )?((?:Attribute|Type|Name|UnboundLocal|Index|ZeroDivision|Recursion|Reference)Error): ",
         r"|('NoneType') object ",
         r"|\bjava\.(?:lang|util)\.((?:NullPointer|\w*IndexOutOfBounds|ClassCast|Arithmetic|NegativeArraySize",
@@ -28,48 +30,51 @@ static EXCEPTION: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(pattern).expect("the pattern is valid")
 });
 
-/// How Python says that the exception above was caught. Programs test for an attribute or an item that way.
-const CAUGHT: [&str; 2] =
+/// The lines with which Python shows that the preceding exception was caught. Programs often test for an
+/// attribute or an item by catching an exception.
+const CAUGHT_MARKERS: [&str; 2] =
     ["During handling of the above exception", "The above exception was the direct cause"];
-/// The network errors of JavaScript's `fetch` have the type of a programming error.
+/// JavaScript's `fetch` reports network errors as a `TypeError`, although they aren't programming errors.
 const FAILED_FETCH: &str = "TypeError: fetch failed";
 
-impl Case<'_> {
-    /// Finds an exception of a programming error that the baseline doesn't print.
+impl Evaluator<'_> {
+    /// Detects a programming error whose exception the run printed and the baseline didn't.
     pub(super) fn programming_error(&self) -> Option<Verdict> {
-        let usual = exceptions(&self.baseline.messages);
+        let in_baseline = exceptions(&self.baseline.full_output);
         let ended = &self.run.ended;
 
-        // A request command that can't read an error response says nothing about the server.
+        // The output of the request command is cut off. If that command can't parse an error response, the
+        // server isn't to blame.
         let outputs = [&ended.stderr, &ended.stdout].map(|text| text.split(REQUEST_HEADING).next());
         let mut printed = outputs.into_iter().flatten().flat_map(exceptions);
-        let (name, line) = printed.find(|(name, _)| usual.iter().all(|(other, _)| other != name))?;
+        let (name, line) = printed.find(|(name, _)| in_baseline.iter().all(|(known, _)| known != name))?;
 
-        let message: String = line.trim().chars().take(MAX_MESSAGE).collect();
-        Verdict::finding(
-            RunResult::Crash,
-            "",
-            vec![Difference::new(format!("it printed \"{message}\""), name)],
-        )
+        let message: String = line.trim().chars().take(MAX_MESSAGE_LEN).collect();
+        let difference = Difference::new(format!("it printed \"{message}\""), name);
+        Some(Verdict::finding(RunResult::Crash, "", difference))
     }
 }
 
-/// Returns the names and the lines of those exceptions in an output.
+/// Returns the name and the line of each programming error in a program's output.
 fn exceptions(output: &str) -> Vec<(&str, &str)> {
     let mut lines = output.lines().filter(|line| !line.trim().is_empty()).peekable();
     let mut found = Vec::new();
     let mut is_in_destructor = false;
 
     while let Some(line) = lines.next() {
-        // Python ignores the exception of a destructor, which often meets an object that is only half built.
+        // Python prints and then ignores exceptions in destructors. They are common if a constructor failed.
         is_in_destructor |= line.contains("Exception ignored ");
         let Some(groups) = EXCEPTION.captures(line) else { continue };
-        let is_caught = lines.peek().is_some_and(|next| CAUGHT.iter().any(|words| next.starts_with(words)));
+
+        let is_caught =
+            lines.peek().is_some_and(|next| CAUGHT_MARKERS.iter().any(|marker| next.starts_with(marker)));
         if std::mem::take(&mut is_in_destructor) || is_caught || line.contains(FAILED_FETCH) {
             continue;
         }
 
-        found.extend(groups.iter().skip(1).flatten().next().map(|name| (name.as_str(), line)));
+        if let Some(name) = groups.iter().skip(1).flatten().next() {
+            found.push((name.as_str(), line));
+        }
     }
     found
 }

@@ -1,205 +1,226 @@
-//! The rules for runs in which no call fails: many requests, or calls that overlap.
+//! The rules for the plans `repeated` and `parallel`, which add load but fail no call.
+
+use strongroom_model::Function;
 
 use super::cause::{Diagnosis, Mistake};
 use super::location::Location;
-use super::{Case, Verdict, failed_check, judge_command};
+use super::{Evaluator, Verdict, failed_check};
 use crate::baseline::Difference;
 use crate::caller_rules::RuleChecker;
 use crate::recording::{Leak, RecordedCall};
 use crate::report::count;
-use crate::{Exit, Expect, Limit, Load, RunResult, ServerRun, functions};
+use crate::{Exit, Expect, Load, RunResult, ServerRun};
 
-/// The rule for a count that grows with the requests.
+/// The name of the rule for sessions or session objects that accumulate with each request.
 const LEAKS: &str = "it leaks";
-/// The rule for a server that fails after some requests, although its calls show no reason.
+/// The name of the rule for a server that fails after some requests, although its calls show no reason.
 const WEARS_OUT: &str = "it wears out";
-/// The rule for a failure that overlapping calls explain.
+/// The name of the rule for a failure that overlapping calls explain.
 const RACES: &str = "it races";
 
-impl Case<'_> {
-    pub(super) fn judge_load(&self, load: Load) -> Verdict {
+impl Evaluator<'_> {
+    pub(super) fn evaluate_load(&self, load: Load) -> Verdict {
         let mut verdict = match &self.run.server {
-            Some(server) => self.crash().unwrap_or_else(|| self.judge_requests(load, server)),
-            None => self.judge_threads(),
+            Some(server) => self.crash().unwrap_or_else(|| self.evaluate_requests(load, server)),
+            None => self.evaluate_threads(),
         };
 
-        // They explain a race, and would only repeat it as hints.
-        let broken = RuleChecker::check(&self.run.recording, Some(self.run.fault_line));
+        // Broken caller rules explain a race, so they become part of its finding instead of separate hints.
+        let broken_rules = RuleChecker::check(&self.run.recording, Some(self.run.fault_line));
         if load == Load::Parallel && verdict.rule.is_some() {
-            verdict.differences.extend(broken.iter().map(ToString::to_string));
+            verdict.differences.extend(broken_rules.iter().map(ToString::to_string));
         } else {
-            verdict.broken_rules = broken;
+            verdict.broken_rules = broken_rules;
         }
         verdict
     }
 
-    /// Judges a command whose calls were delayed.
-    fn judge_threads(&self) -> Verdict {
-        if self.fault().is_none() {
+    /// Evaluates a command whose calls were delayed to make its threads overlap.
+    fn evaluate_threads(&self) -> Verdict {
+        if self.fault_index().is_none() {
             return Verdict::harmless(RunResult::NotReached, String::new());
         }
 
-        let verdict = judge_command(self, Expect::Clean);
-        match self.race() {
-            Some(call) if verdict.result == RunResult::Error => Verdict::of_rule(
-                RunResult::Error,
-                format!("{}, and {}", verdict.reason, evidence(call)),
-                RACES,
-            ),
-            _ => verdict,
+        let verdict = self.evaluate_command(Expect::Clean);
+        if verdict.result == RunResult::Error
+            && let Some(loser) = self.race_loser()
+        {
+            return race_finding(RunResult::Error, &verdict.reason, loser);
         }
+        verdict
     }
 
-    fn judge_requests(&self, load: Load, server: &ServerRun) -> Verdict {
-        let exit = self.run.ended.exit;
+    /// Evaluates a server that received repeated or overlapping requests.
+    fn evaluate_requests(&self, load: Load, server: &ServerRun) -> Verdict {
         if server.ready_after.is_none() {
             return Verdict::harmless(RunResult::NotReached, "the server didn't get ready".to_owned());
         }
-        if matches!(exit, Exit::Stopped(limit) if limit != Limit::Time) {
-            return Verdict::harmless(
-                RunResult::NotReached,
-                "the requests exceed a limit of the run".to_owned(),
-            );
+        if self.run.ended.exit.exceeded_size_limit() {
+            let reason = "the requests exceed a limit of the run".to_owned();
+            return Verdict::harmless(RunResult::NotReached, reason);
         }
 
-        let failure = self.request_failure(load, server);
-        // Under overlapping requests a pool grows in few steps, which only tells something with a failure.
+        // Overlapping requests make a pool grow in a few large steps, which looks like a leak. So under
+        // `parallel`, growth only counts if requests also fail and no race explains that.
+        let failure = self.describe_request_failure(load, server);
         if let Some(leak) = self.leak()
-            && (load == Load::Repeated || (failure.is_some() && self.race().is_none()))
+            && (load == Load::Repeated || (failure.is_some() && self.race_loser().is_none()))
         {
-            let [first, second, last] = leak.counts;
-            let then = failure.map(|failure| format!(", and then {failure}")).unwrap_or_default();
-            let reason =
-                format!("it holds {first}, {second} and {last} after each third of its requests{then}");
-            return Verdict::of_rule(RunResult::Leak, reason, LEAKS);
+            return leak_finding(&leak, failure.as_deref());
         }
 
         let Some(failure) = failure else { return Verdict::harmless(RunResult::Survived, String::new()) };
-        let result = if self.hangs(server) { RunResult::Hang } else { RunResult::Error };
-        match (load, self.race()) {
-            (Load::Parallel, Some(call)) => {
-                Verdict::of_rule(result, format!("{failure}, and {}", evidence(call)), RACES)
-            }
-            _ if server.exit == Some(Exit::Code(0)) => not_tried(&failure, "It must keep running."),
-            (Load::Parallel, None) if result != RunResult::Hang => not_tried(
+        let result = if self.request_hangs(server) { RunResult::Hang } else { RunResult::Error };
+        if load == Load::Parallel
+            && let Some(loser) = self.race_loser()
+        {
+            return race_finding(result, &failure, loser);
+        }
+
+        if server.exit == Some(Exit::Code(0)) {
+            return inconclusive(&failure, "It must keep running.");
+        }
+        if load == Load::Parallel && result != RunResult::Hang {
+            return inconclusive(
                 &failure,
                 "The server's calls show no race, so the request command may be unable to run twice at once.",
-            ),
-            _ => Verdict {
-                is_uncertain: result == RunResult::Error,
-                ..Verdict::of_rule(result, failure, WEARS_OUT)
-            },
+            );
         }
+
+        let difference = Difference::new(failure, WEARS_OUT).uncertain_if(result == RunResult::Error);
+        Verdict::finding(result, "", difference)
     }
 
-    /// Says how the requests have failed, if they have.
-    fn request_failure(&self, load: Load, server: &ServerRun) -> Option<String> {
+    /// Describes how the server failed. Returns `None` if all requests and `--check` succeeded.
+    fn describe_request_failure(&self, load: Load, server: &ServerRun) -> Option<String> {
         let served = count(server.served.len(), "request");
-        Some(match (load, server.exit) {
-            (Load::Repeated, Some(exit)) => format!("the server ends with {exit} after {served}"),
-            (Load::Parallel, Some(exit)) => format!("the server ends with {exit} when requests overlap"),
-            _ if server.failed == 0 => failed_check(self.run.check.as_ref())?.text,
-            (Load::Repeated, _) if self.hangs(server) => format!("a request gets no response after {served}"),
-            (Load::Parallel, _) if self.hangs(server) => {
-                "requests get no response after they have overlapped".to_owned()
-            }
-            (Load::Repeated, _) => format!("a request fails ({}) after {served}", self.run.ended.exit),
-            (Load::Parallel, _) => "requests fail when they overlap".to_owned(),
+        if let Some(exit) = server.exit {
+            return Some(match load {
+                Load::Repeated => format!("the server ends with {exit} after {served}"),
+                Load::Parallel => format!("the server ends with {exit} when requests overlap"),
+            });
+        }
+        if server.failed == 0 {
+            return failed_check(self.run.check.as_ref()).map(|difference| difference.text);
+        }
+
+        let hangs = self.request_hangs(server);
+        Some(match load {
+            Load::Repeated if hangs => format!("a request gets no response after {served}"),
+            Load::Repeated => format!("a request fails ({}) after {served}", self.run.ended.exit),
+            Load::Parallel if hangs => "requests get no response after they have overlapped".to_owned(),
+            Load::Parallel => "requests fail when they overlap".to_owned(),
         })
     }
 
-    /// Reports whether the last request, which ran alone, timed out.
-    fn hangs(&self, server: &ServerRun) -> bool {
-        server.exit.is_none() && (matches!(self.run.ended.exit, Exit::Stopped(_)) || self.times_out(server))
+    /// Reports whether the last request timed out. That request never overlaps with another.
+    fn request_hangs(&self, server: &ServerRun) -> bool {
+        server.exit.is_none() && (self.run.ended.exit.is_stopped() || self.requests_time_out(server))
     }
 
     fn leak(&self) -> Option<Leak<'_>> {
         self.run.recording.leak(&self.run.server.as_ref()?.served)
     }
 
-    /// Returns the first call that has met the state of another thread, and doesn't in the baseline. Errors
-    /// about data don't count, because two request commands can mix up their files.
-    fn race(&self) -> Option<&RecordedCall> {
+    /// Returns the first call that another thread interfered with, judging by an error or an empty search
+    /// that the baseline doesn't have. Errors about data don't count, because two request commands can
+    /// overwrite each other's files.
+    fn race_loser(&self) -> Option<&RecordedCall> {
         let recording = &self.run.recording;
-        let calls = recording.during(&(recording.ready_at..u64::MAX));
-        let objects_stay = !self.baseline.requests.creates_token_objects;
+        // If requests create token objects, they may also destroy each other's, so a missing object is no
+        // race.
+        let objects_are_stable = !self.baseline.requests.creates_token_objects;
 
-        let is_race = |at: usize, call: &RecordedCall| match call.result.as_str() {
-            "CKR_USER_ALREADY_LOGGED_IN" => gives_up_session(&calls[at..]),
-            "CKR_USER_NOT_LOGGED_IN" => true,
-            _ if call.names_missing_object() => objects_stay,
-            _ => call.blames_caller(),
-        };
-        let error = calls.iter().enumerate().find(|(at, call)| {
-            is_race(*at, call) && !functions::closes(&call.function) && !self.baseline.has_result_of(call)
-        });
-
-        let mut empty = recording.empty_searches().filter(|call| call.offset >= recording.ready_at);
-        let empty = empty.find(|call| objects_stay && !self.baseline.empty_searches.contains(&call.site()));
-        error.map(|(_, call)| call).or(empty)
-    }
-
-    /// Returns the mistake. Which call loses a race is chance, so only a leak and a crash have a place.
-    pub(super) fn diagnose_load(&self, load: Load, verdict: &Verdict, rule: &str) -> Diagnosis<'_> {
-        if let (LEAKS, Some(Leak { resource, call, .. })) = (rule, self.leak()) {
-            return self.at_call(Mistake::Leak, &format!("leaks {}s from", resource.noun()), call);
+        let calls = recording.since_ready();
+        for (index, call) in calls.iter().enumerate() {
+            let is_race = match call.result.as_str() {
+                "CKR_USER_ALREADY_LOGGED_IN" => abandons_session(call, &calls[index + 1..]),
+                "CKR_USER_NOT_LOGGED_IN" => true,
+                _ if call.has_invalid_object_handle() => objects_are_stable,
+                _ => call.is_caller_error(),
+            };
+            if is_race && !call.is_cleanup() && !self.baseline.expects_error(call) {
+                return Some(call);
+            }
         }
 
-        let title = match load {
-            Load::Repeated => "doesn't survive many requests",
-            Load::Parallel => "isn't thread-safe",
+        if !objects_are_stable {
+            return None;
+        }
+        recording.empty_searches().find(|call| {
+            call.offset >= recording.ready_at && !self.baseline.empty_searches.contains(&call.site())
+        })
+    }
+
+    /// Diagnoses a finding under load. Only a leak and a crash under `repeated` get a location in the code,
+    /// because which call loses a race is a matter of chance.
+    pub(super) fn diagnose_load(&self, load: Load, verdict: &Verdict, rule: &str) -> Diagnosis<'_> {
+        if rule == LEAKS
+            && let Some(Leak { resource, call, .. }) = self.leak()
+        {
+            return self.blame_call(Mistake::Leak, &format!("leaks {}s from", resource.noun()), call);
+        }
+
+        let mistake = if verdict.result == RunResult::Crash {
+            Mistake::Crash
+        } else if load == Load::Parallel && rule != WEARS_OUT {
+            Mistake::Race
+        } else {
+            Mistake::Exhaustion
         };
-        let mistake = match load {
-            _ if verdict.result == RunResult::Crash => Mistake::Crash,
-            Load::Parallel if rule != WEARS_OUT => Mistake::Race,
-            Load::Repeated | Load::Parallel => Mistake::Exhaustion,
+        let (title, location) = match load {
+            Load::Repeated => ("doesn't survive many requests", self.crash_location()),
+            Load::Parallel => ("isn't thread-safe", None),
         };
-        let crash = if load == Load::Repeated { self.crash_location() } else { None };
-        let location = crash.unwrap_or_else(|| Location::named("under load"));
+
         Diagnosis {
             mistake,
             title: title.to_owned(),
-            location,
-            call: self.race().map(|loser| self.race_cause(loser)),
+            location: location.unwrap_or_else(|| Location::named("under load")),
+            call: self.race_loser().map(|loser| self.interfering_logout(loser).unwrap_or(loser)),
         }
     }
 
-    /// Returns the call of another thread that has ended the login, if that is why a call lost a race.
-    fn race_cause<'a>(&'a self, loser: &'a RecordedCall) -> &'a RecordedCall {
-        // Without a login, private keys are invisible.
-        if loser.result != "CKR_USER_NOT_LOGGED_IN" && !loser.is_ok() && !loser.names_missing_object() {
-            return loser;
+    /// Returns another thread's `C_Logout`, if that call explains why `loser` lost a race.
+    fn interfering_logout(&self, loser: &RecordedCall) -> Option<&RecordedCall> {
+        // A logout also hides private keys, so it explains an empty search (which returns `CKR_OK`) and an
+        // invalid handle, too.
+        let fits_logout =
+            loser.result == "CKR_USER_NOT_LOGGED_IN" || loser.is_ok() || loser.has_invalid_object_handle();
+        if !fits_logout {
+            return None;
         }
 
         let earlier = self.run.recording.during(&(0..loser.offset)).iter();
-        let mut logouts = earlier.filter(|call| call.function == "C_Logout" && call.is_ok());
-        logouts.rfind(|call| call.process == loser.process && call.thread != loser.thread).unwrap_or(loser)
+        let mut logouts = earlier.filter(|call| call.is(Function::C_Logout) && call.is_ok());
+        logouts.rfind(|call| call.process == loser.process && call.thread != loser.thread)
     }
 }
 
-impl Verdict {
-    fn of_rule(result: RunResult, reason: String, rule: &str) -> Self {
-        Self::finding(result, "", vec![Difference::new(reason, rule)]).expect("there is a difference")
-    }
+fn leak_finding(leak: &Leak<'_>, failure: Option<&str>) -> Verdict {
+    let [first, second, last] = leak.counts;
+    let then = failure.map(|failure| format!(", and then {failure}")).unwrap_or_default();
+    let reason = format!("it holds {first}, {second} and {last} after each third of its requests{then}");
+    Verdict::finding(RunResult::Leak, "", Difference::new(reason, LEAKS))
 }
 
-/// Returns the verdict on requests whose failure may not be the server's mistake.
-fn not_tried(failure: &str, why: &str) -> Verdict {
-    let note = format!("A plan with more requests isn't judged: {failure}. {why}");
+fn race_finding(result: RunResult, failure: &str, loser: &RecordedCall) -> Verdict {
+    let evidence = if loser.is_ok() {
+        format!("{} finds nothing", loser.function)
+    } else {
+        format!("{} returns {}", loser.function, loser.result)
+    };
+    Verdict::finding(result, "", Difference::new(format!("{failure}, and {evidence}"), RACES))
+}
+
+/// Returns the verdict for requests whose failure may not be the server's mistake.
+fn inconclusive(failure: &str, explanation: &str) -> Verdict {
+    let note = format!("A plan with more requests isn't judged: {failure}. {explanation}");
     Verdict { note: Some(note), ..Verdict::harmless(RunResult::NotReached, failure.to_owned()) }
 }
 
-fn evidence(call: &RecordedCall) -> String {
-    if call.is_ok() {
-        format!("{} finds nothing", call.function)
-    } else {
-        format!("{} returns {}", call.function, call.result)
-    }
-}
-
-/// Reports whether the session of the first call does nothing more.
-fn gives_up_session(calls: &[RecordedCall]) -> bool {
-    let session = (calls[0].process, calls[0].arguments.session);
-    let mut later = calls[1..].iter().filter(|call| (call.process, call.arguments.session) == session);
-    later.next().is_none_or(|call| functions::closes(&call.function))
+/// Reports whether the program stops using the session of `call`: its next call, if any, is a cleanup step.
+fn abandons_session(call: &RecordedCall, later_calls: &[RecordedCall]) -> bool {
+    let next = later_calls.iter().find(|later| later.session_id() == call.session_id());
+    next.is_none_or(RecordedCall::is_cleanup)
 }

@@ -1,28 +1,29 @@
-//! Names the place of a mistake, so that the name survives edits elsewhere and fits no second caller.
+//! Names the location of a mistake for its finding ID. The name should survive edits elsewhere in the
+//! program, but must never match a second caller.
 //!
-//! A call is named by all its callers, except the outer ones that the program's calls have in common, such as
-//! `main`. An edit can add callers or change which ones are common, so a location also has aliases: the names
-//! that it may have had before.
+//! A call is named by its chain of callers, without the outer functions that all of the program's calls
+//! share, such as `main`. An edit can add callers or change which functions are shared, so a location also
+//! has aliases: the names that it may have had before such an edit.
 
 use std::collections::{BTreeSet, HashSet};
 
-use super::Case;
+use super::Evaluator;
 use super::place::{Lines, Place};
-use crate::findings::distinct;
+use crate::Effect;
+use crate::collections::distinct;
 use crate::recording::RecordedCall;
-use crate::stack::{Depth, INNER_APPLICATION_FRAMES};
-use crate::{Effect, functions};
+use crate::stack::{Depth, MAX_INNER_APPLICATION_FRAMES};
 
-/// The names of a place, from which the IDs of its mistakes are made.
+/// The strings from which the IDs of a mistake are hashed.
 #[derive(Debug)]
 pub(super) struct Location {
     pub(super) name: String,
     pub(super) lines: Lines,
-    /// Its name at [`Depth::Inner`].
+    /// The name at [`Depth::Inner`], which earlier versions used.
     pub(super) inner_name: String,
-    /// Its lines at [`Depth::Inner`].
+    /// The lines at [`Depth::Inner`].
     pub(super) inner_lines: Lines,
-    /// The names that it may have had before an edit of its outer callers.
+    /// The names that the location may have had before its outer callers were edited.
     pub(super) aliases: Vec<String>,
 }
 
@@ -39,7 +40,7 @@ impl Location {
         }
     }
 
-    fn of_places(whole: Place, inner: Place) -> Self {
+    fn from_places(whole: Place, inner: Place) -> Self {
         Self {
             name: whole.name(),
             lines: whole.lines,
@@ -49,111 +50,127 @@ impl Location {
         }
     }
 
-    /// Appends a text to all of its names.
-    pub(super) fn append(&mut self, text: &str) {
+    /// Appends a suffix to the name, the inner name and all aliases.
+    pub(super) fn append(&mut self, suffix: &str) {
         for name in [&mut self.name, &mut self.inner_name].into_iter().chain(&mut self.aliases) {
-            name.push_str(text);
+            name.push_str(suffix);
         }
     }
 
-    /// Returns it without lines, so that only its names tell it from others.
+    /// Removes the line numbers, so that only the names distinguish this location from others.
     pub(super) fn without_lines(self) -> Self {
         Self { lines: Vec::new(), inner_lines: Vec::new(), ..self }
     }
 }
 
-impl Case<'_> {
-    /// Returns the location of a crash, if its stack tells it from other crashes.
+impl Evaluator<'_> {
+    /// Returns the location of the run's crash, if its stack distinguishes it from other crashes.
     pub(super) fn crash_location(&self) -> Option<Location> {
-        Some(Location::of_places(self.crash_place(Depth::Whole)?, self.crash_place(Depth::Inner)?))
+        Some(Location::from_places(self.crash_place(Depth::Whole)?, self.crash_place(Depth::Inner)?))
     }
 
-    /// Returns the location of a call's operation. `place_of` chooses the frames that matter.
+    /// Returns the location of a call's operation. `place_of` selects the frames that identify a call.
     pub(super) fn locate(
         &self,
         call: Option<&RecordedCall>,
         place_of: impl Fn(&RecordedCall, Depth) -> Place,
     ) -> Location {
         let Some(call) = call else { return Location::named(&self.plan.function) };
+
         let sites = &self.baseline.sites;
-        let [(whole, others), (inner, inner_others)] = [Depth::Whole, Depth::Inner].map(|depth| {
-            let others: Vec<_> = sites.completions(depth).map(|other| place_of(other, depth)).collect();
-            (place_of(sites.completion(call, depth), depth), others)
+        let [(whole, all_places), (inner, all_inner_places)] = [Depth::Whole, Depth::Inner].map(|depth| {
+            let all: Vec<_> = sites.completions(depth).map(|other| place_of(other, depth)).collect();
+            (place_of(sites.completion(call, depth), depth), all)
         });
 
-        let (name, aliases) = if whole.is_call_path {
-            let common = self.common_callers();
-            let name = path_name(&whole, &common);
-            let mut aliases = aliases(&whole);
-
-            // A name that another call has now must not accept this one.
-            let others = others.iter().filter(|other| other.functions != whole.functions);
-            let taken =
-                others.map(|other| path_name(other, &common)).chain(inner_others.iter().map(Place::name));
-            let taken: HashSet<_> = taken.collect();
-            aliases.retain(|alias| !taken.contains(alias));
-            (name, aliases)
-        } else {
-            (whole.name(), Vec::new())
-        };
-
-        let number = self.number(&whole, &others);
+        let (name, aliases) = self.name_and_aliases(&whole, &all_places, &all_inner_places);
+        let ordinal = self.ordinal_suffix(&whole, &all_places);
         let mut location = Location {
-            name: name + &number,
-            aliases: aliases.into_iter().map(|alias| alias + &number).collect(),
-            inner_name: inner.name() + &self.number(&inner, &inner_others),
+            name: name + &ordinal,
+            aliases: aliases.into_iter().map(|alias| alias + &ordinal).collect(),
+            inner_name: inner.name() + &self.ordinal_suffix(&inner, &all_inner_places),
             lines: whole.lines,
             inner_lines: inner.lines,
         };
-        location.append(&self.key_name(call));
+
+        location.append(&self.key_suffix(call));
         location
+    }
+
+    /// Names a place, given the places of all of the baseline's calls at both depths.
+    fn name_and_aliases(
+        &self,
+        place: &Place,
+        all_places: &[Place],
+        all_inner_places: &[Place],
+    ) -> (String, Vec<String>) {
+        if !place.is_call_path {
+            return (place.name(), Vec::new());
+        }
+        let common = self.common_callers();
+
+        // An alias must not be the current name of another call, or that call's known ID would accept this
+        // one.
+        let other_places = all_places.iter().filter(|other| other.functions != place.functions);
+        let mut taken: HashSet<_> = other_places.map(|other| path_name(other, &common)).collect();
+        taken.extend(all_inner_places.iter().map(Place::name));
+
+        let mut aliases = path_aliases(place);
+        aliases.retain(|alias| !taken.contains(alias));
+        (path_name(place, &common), aliases)
     }
 
     /// Returns the outer functions through which the baseline makes all of its calls, the outermost first.
     fn common_callers(&self) -> Vec<String> {
-        // Each test has its own baseline, which lacks the other callers.
+        // With `--test`, the baseline covers only one test, so it doesn't show which callers are shared.
         if self.plan.test.is_some() {
             return Vec::new();
         }
 
-        // Destructors and exit handlers close things from anywhere.
-        let calls =
-            self.baseline.sites.completions(Depth::Whole).filter(|call| !functions::closes(&call.function));
-        let paths = calls.map(|call| Place::of_call(call, Depth::Whole).functions);
+        // Cleanup calls are ignored, because destructors and exit handlers make them from unrelated places.
+        let calls = self.baseline.sites.completions(Depth::Whole).filter(|call| !call.is_cleanup());
+        let paths = calls.map(|call| Place::for_call(call, Depth::Whole).functions);
         let paths = distinct(paths.filter(|path| !path.is_empty()));
         let Some((first, others)) = paths.split_first() else { return Vec::new() };
 
+        // A single path doesn't show where its wrappers end, so only its entry point counts as common.
         let mut common: Vec<_> = first.iter().rev().cloned().collect();
-        // A single path doesn't show where its wrappers end, so only the entry point is left out.
         let length = others.iter().map(|path| common_length(path, &common)).min().unwrap_or(1);
         common.truncate(length);
         common
     }
 
-    /// Returns a number and a count if the baseline has several places with one name. So a new call in the
-    /// same function changes the IDs, and inherits none.
-    fn number(&self, place: &Place, others: &[Place]) -> String {
-        let name = place.name();
-        let namesakes = others.iter().filter(|other| other.name() == name);
-        let lines: BTreeSet<_> = namesakes.chain([place]).map(|namesake| &namesake.lines).collect();
-        // Each test has its own baseline, so the numbers would depend on which test runs first.
-        if lines.len() == 1 || self.plan.test.is_some() {
+    /// Returns a suffix such as ` 0 of 2` if the baseline has several places with the same name. The suffix
+    /// includes the total, so adding a call to a function changes the IDs there and the new call inherits
+    /// none.
+    fn ordinal_suffix(&self, place: &Place, all_places: &[Place]) -> String {
+        // With `--test`, each test has its own baseline, so the numbers would depend on which test runs
+        // first.
+        if self.plan.test.is_some() {
             return String::new();
         }
 
-        let number = lines.iter().take_while(|other| ***other != place.lines).count();
-        format!(" {number} of {}", lines.len())
+        let name = place.name();
+        let same_name = all_places.iter().filter(|other| other.name() == name);
+        let lines: BTreeSet<_> = same_name.chain([place]).map(|other| &other.lines).collect();
+        if lines.len() == 1 {
+            return String::new();
+        }
+
+        let ordinal = lines.iter().take_while(|other| ***other != place.lines).count();
+        format!(" {ordinal} of {}", lines.len())
     }
 
-    /// Names the key of a call that only its key tells from others.
-    fn key_name(&self, call: &RecordedCall) -> String {
-        if matches!(self.failure.effect, Effect::Answer(_)) || !call.is_known_by_key() {
+    /// Returns a suffix that names the key of an AWS call without a stack, because nothing else distinguishes
+    /// such calls.
+    fn key_suffix(&self, call: &RecordedCall) -> String {
+        if matches!(self.failure.effect, Effect::Answer(_)) || !call.is_identified_by_key() {
             return String::new();
         }
 
         match call.key.as_deref() {
             Some(alias) if alias.starts_with("alias/") => alias.to_owned(),
-            // The IDs of keys are random, so those without an alias are numbered.
+            // Key IDs are random, so keys without an alias are numbered in the order of their first use.
             Some(key) => {
                 let keys = distinct(self.run.recording.calls.iter().filter_map(|call| call.key.as_deref()));
                 format!(" key {}", keys.iter().take_while(|other| **other != key).count())
@@ -163,38 +180,40 @@ impl Case<'_> {
     }
 }
 
-/// Returns how many of the `common` callers a path ends with.
+/// Returns how many of the outermost functions of `path` match `common`. `path` lists the innermost function
+/// first, and `common` the outermost.
 fn common_length(path: &[String], common: &[String]) -> usize {
-    path.iter().rev().zip(common).take_while(|(own, common)| own == common).count()
+    path.iter().rev().zip(common).take_while(|(function, common)| function == common).count()
 }
 
-/// Names a call path without the `common` callers. It keeps at least the function that makes the call.
+/// Names a call path without its `common` outer callers. The function that makes the call is always kept.
 fn path_name(place: &Place, common: &[String]) -> String {
     let path = &place.functions;
     let length = (path.len() - common_length(path, common)).max(1).min(path.len());
-    joined(place, &path[..length])
+    join_callers(place, &path[..length])
 }
 
-/// Returns the names of a call path with fewer outer callers, and with any one caller left out.
-fn aliases(place: &Place) -> Vec<String> {
+/// Returns the names that a call path would have with fewer outer callers, or without any one wrapper.
+fn path_aliases(place: &Place) -> Vec<String> {
     let path = &place.functions;
-    let mut aliases: Vec<_> = (1..=path.len()).map(|length| joined(place, &path[..length])).collect();
+    let mut aliases: Vec<_> = (1..=path.len()).map(|length| join_callers(place, &path[..length])).collect();
 
-    for left_out in 1..path.len().saturating_sub(1) {
-        let rest = [&path[..left_out], &path[left_out + 1..]].concat();
-        aliases.extend((left_out + 1..=rest.len()).map(|length| joined(place, &rest[..length])));
+    for omitted in 1..path.len().saturating_sub(1) {
+        let rest = [&path[..omitted], &path[omitted + 1..]].concat();
+        aliases.extend((omitted + 1..=rest.len()).map(|length| join_callers(place, &rest[..length])));
 
-        // The name at `Depth::Inner` has the entry point, so it changes when a function is put before that.
-        if left_out < INNER_APPLICATION_FRAMES {
-            let inner = &rest[..rest.len().min(INNER_APPLICATION_FRAMES)];
+        // A wrapper among the innermost frames also changes the name at `Depth::Inner`, which can include the
+        // entry point. So that name needs an alias, too.
+        if omitted < MAX_INNER_APPLICATION_FRAMES {
+            let inner = &rest[..rest.len().min(MAX_INNER_APPLICATION_FRAMES)];
             aliases.push(format!("{} {}", place.operation, inner.join(";")));
         }
     }
     aliases
 }
 
-/// Joins an operation and its callers. The separator differs from that of [`Place::name`], so that the name
-/// of one caller is never the inner name of another.
-fn joined(place: &Place, callers: &[String]) -> String {
+/// Joins an operation and its callers. [`Place::name`] uses a different separator, so that the name of one
+/// caller never equals the inner name of another.
+fn join_callers(place: &Place, callers: &[String]) -> String {
     format!("{} {}", place.operation, callers.join("<"))
 }

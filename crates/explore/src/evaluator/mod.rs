@@ -1,6 +1,10 @@
-//! Decides what a run shows. The first rule that fits decides.
+//! Evaluates a run with a fault by comparing it with the baseline.
 //!
-//! One false alarm costs more trust than a missed fault. So a rule only fits if no correct program would behave in this way.
+//! Evaluation has two steps. First, rules are tried in a fixed order, and the first rule that matches
+//! determines the run's result. Then `cause.rs` attributes a bad result to a mistake in the program.
+//!
+//! A false alarm costs more trust than a missed bug, so a rule only matches behavior that no correct program
+//! would show.
 
 mod calls;
 mod cause;
@@ -22,16 +26,19 @@ use crate::findings::fixes::duplicate_advice;
 use crate::recording::RecordedCall;
 use crate::report::{Finding, duration};
 use crate::{
-    Baseline, BrokenRule, Crash, Effect, Ended, Exit, FailureSpec, Frame, Limit, Observation, Plan,
-    Recording, RunResult, Stack, Suspicion,
+    Baseline, BrokenRule, Crash, Effect, Exit, FailureSpec, Frame, Limit, Observation, Plan, ProgramResult,
+    Recording, RunHint, RunResult, Stack,
 };
 
-/// The rule for a command that hangs without making calls.
+/// The name of the rule for a command that hangs without making calls.
 const WAITS: &str = "it waits";
-/// The rule for a server that doesn't recover.
+/// The name of the rule for a command that stays active but never finishes.
+const KEEPS_RUNNING: &str = "it goes on";
+/// The name of the rule for a server that doesn't recover.
 const STAYS_DOWN: &str = "the server stays down";
 
-/// What runtimes and shells print about a crash. A test runner or a script hides the signal.
+/// Messages that runtimes and shells print about a crash. They reveal crashes whose signal a test runner or a
+/// script hides.
 const CRASH_MESSAGES: [&str; 11] = [
     "Segmentation fault",
     "core dumped",
@@ -46,151 +53,104 @@ const CRASH_MESSAGES: [&str; 11] = [
     "ERROR: AddressSanitizer",
 ];
 
-/// What the command must do when a call fails.
+/// What the user requires of the command when a call fails (`--expect`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expect {
-    /// It may fail, but nothing may be wrong or left.
+    /// The command may fail, but must not produce wrong results or leave anything behind.
     Clean,
-    /// It must succeed, as long as an HSM answers.
+    /// The command must succeed as long as an HSM responds.
     Success,
 }
 
-/// What a run shows.
+/// The evaluation of one run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Verdict {
-    /// The result.
+    /// The category of the run.
     pub result: RunResult,
-    /// Why, as a clause.
+    /// A lowercase clause that explains the result. It can be empty.
     pub reason: String,
-    /// The mistake, if the run is a finding.
+    /// The mistake in the program, if the run is a finding.
     pub cause: Option<Cause>,
-    /// The rule that fits, until the cause is known.
+    /// The name of the rule that made the run a finding. [`Evaluator::add_cause`] replaces it with `cause`.
     rule: Option<String>,
-    /// Whether the program lost its login, and tried to get it back.
+    /// Whether the program lost its login and tried to restore it.
     pub(crate) reconnects: bool,
-    /// Whether a call keeps failing after the fault.
+    /// Whether a call keeps failing with the same return code after the fault.
     has_recurring_code: bool,
-    /// Whether chance can explain the result, so that one repetition isn't enough.
+    /// Whether chance could explain the result, in which case one repetition doesn't confirm the finding.
     pub is_uncertain: bool,
-    /// The differences from the baseline that the reason doesn't name.
+    /// Further differences from the baseline, besides the one in `reason`.
     pub differences: Vec<String>,
-    /// What is suspicious, but no finding.
-    pub hint: Option<Suspicion>,
-    /// Why the run couldn't be judged, as sentences.
+    /// Behavior that is suspicious, but not a finding.
+    pub hint: Option<RunHint>,
+    /// A note for the user that explains why the run couldn't be evaluated.
     pub(crate) note: Option<String>,
-    /// The rules for callers that a run without a failed call breaks.
+    /// PKCS#11's rules for callers that the run broke. They are only checked in runs in which no call fails.
     pub(crate) broken_rules: Vec<BrokenRule>,
-    /// The stack of the call whose failure the program has mishandled.
+    /// The stack of the call whose failure the program mishandled.
     pub stack: Stack,
-    /// The stack of the crash.
+    /// The stack of the crash, if there was one.
     pub crash_stack: Stack,
 }
 
-/// A run, and what the rules compare it with.
-struct Case<'a> {
+/// One run with a fault, and the baseline to compare it with. The files of this module add rules as methods.
+struct Evaluator<'a> {
     baseline: &'a Baseline,
     plan: &'a Plan,
     failure: &'static FailureSpec,
     run: &'a Observation,
 }
 
-/// Judges a run with a fault.
-pub fn judge(baseline: &Baseline, plan: &Plan, run: &Observation, expect: Expect) -> Verdict {
-    let case = Case { baseline, plan, failure: plan.failure.spec(), run };
-    if let Some(load) = case.failure.load() {
-        return case.explain(case.judge_load(load));
+/// Evaluates a run in which `plan` was loaded.
+pub fn evaluate(baseline: &Baseline, plan: &Plan, run: &Observation, expect: Expect) -> Verdict {
+    let evaluator = Evaluator { baseline, plan, failure: plan.failure.spec(), run };
+    if let Some(load) = evaluator.failure.load() {
+        return evaluator.add_cause(evaluator.evaluate_load(load));
     }
-    if !run.has_happened && case.fault().is_none() {
+    if !run.fault_fired && evaluator.fault_index().is_none() {
         return Verdict::harmless(RunResult::NotReached, String::new());
     }
+
     let verdict = match &run.server {
-        Some(server) => case.judge_server(server, expect),
-        None => judge_command(&case, expect),
+        Some(server) => evaluator.evaluate_server(server, expect),
+        None => evaluator.evaluate_command(expect),
     };
-    if let CleanError::Choice(hint) = case.failure.clean_error
+
+    // If the program's behavior may be a design choice, every bad result except a crash becomes a hint.
+    if let CleanError::Choice(hint) = evaluator.failure.clean_error
         && !matches!(
             verdict.result,
             RunResult::Crash | RunResult::Survived | RunResult::Leak | RunResult::NotReached
         )
     {
-        let hint = Some(Suspicion::new(plan.failure.name(), hint));
+        let hint = Some(RunHint::new(plan.failure.name(), hint));
         return Verdict { hint, ..Verdict::harmless(verdict.result, verdict.reason) };
     }
 
     if verdict.rule.is_none()
-        && let Some(unobserved) = case.unobserved()
+        && let Some(unobserved) = evaluator.unobserved()
     {
         return unobserved;
     }
 
-    let hint = verdict.hint.clone().or_else(|| case.unidentified_retry());
-    Verdict { hint, reconnects: case.tries_to_reconnect(), ..case.explain(verdict) }
+    let hint = verdict.hint.clone().or_else(|| evaluator.unidentified_retry());
+    Verdict { hint, reconnects: evaluator.tries_to_reconnect(), ..evaluator.add_cause(verdict) }
 }
 
-/// Reports whether the plan of an earlier exploration has hit another caller than its own, which still makes
-/// the call. Plans count calls, so an edit of the program can shift them.
+/// Reports whether a replayed plan hit a different caller than intended, although the intended caller still
+/// makes the call. Plans select calls by number, so editing the program can shift a plan to another call.
 pub fn has_missed_caller(plan: &Plan, run: &Observation, baseline: &Recording) -> bool {
-    let Some(planned) = plan.caller.as_ref().map(Frame::stable_name) else { return false };
-    let is_planned = |call: &RecordedCall| {
-        call.function == plan.function && call.stack().0.iter().any(|frame| frame.stable_name() == planned)
-    };
-    let mut hit = run.recording.calls.iter().filter(|call| call.is_fault_of(plan, run.fault_line)).peekable();
-    hit.peek().is_some() && !hit.any(is_planned) && baseline.calls.iter().any(is_planned)
-}
+    let Some(caller) = plan.caller.as_ref().map(Frame::stable_name) else { return false };
+    let is_intended =
+        |call: &RecordedCall| call.function == plan.function && call.stack().find_function(&caller).is_some();
 
-fn judge_command(case: &Case<'_>, expect: Expect) -> Verdict {
-    let rules: [fn(&Case<'_>) -> Option<Verdict>; 11] = [
-        // A script waits in vain for a server that has crashed.
-        |case| case.hang().filter(|_| case.crashed_process().is_none()),
-        |case| case.crash(),
-        |case| case.silent(),
-        |case| case.output(),
-        |case| Verdict::finding(RunResult::Lasting, "", Vec::from_iter(case.lasting())),
-        |case| Verdict::finding(RunResult::Storm, "", Vec::from_iter(case.storm())),
-        |case| case.stuck(),
-        |case| case.leftover(),
-        |case| Verdict::finding(RunResult::Lasting, "", Vec::from_iter(case.never_works_again())),
-        |case| case.damage(),
-        // It comes last, because the other rules say what harm the exception has done.
-        |case| case.programming_error(),
-    ];
-    rules.iter().find_map(|rule| rule(case)).unwrap_or_else(|| case.ordinary(expect))
+    let mut hit = run.recording.calls.iter().filter(|call| call.is_hit_by(plan, run.fault_line)).peekable();
+    hit.peek().is_some() && !hit.any(is_intended) && baseline.calls.iter().any(is_intended)
 }
 
 impl Verdict {
-    /// Returns how bad the run is among those of its finding. The worst one is the finding's example.
-    pub fn severity(&self) -> usize {
-        match self.result {
-            RunResult::Output => self.differences.len(),
-            // The code explains the finding.
-            RunResult::Lasting => self.has_recurring_code.into(),
-            _ => 0,
-        }
-    }
-
-    /// Returns the cause and its evidence.
-    pub fn headline(&self) -> String {
-        self.cause.as_ref().map_or_else(|| self.reason.clone(), |cause| cause.headline(&self.reason))
-    }
-
-    /// Reports whether a replay shows its finding again.
-    pub fn repeats(&self, finding: &Finding) -> bool {
-        let Some(cause) = &self.cause else { return false };
-        // One cause can have several results.
-        if cause.ids().any(|id| *id == finding.id) {
-            return true;
-        }
-
-        // An ID can change with a rebuild, or with the version of Strongroom.
-        let crashed_in = |stack: &Stack| stack.caller().map(Frame::stable_name);
-        self.result == finding.result
-            && (finding.headline.is_empty() || finding.headline.starts_with(&cause.title))
-            && crashed_in(&self.crash_stack) == crashed_in(&finding.crash_stack)
-    }
-
-    /// Returns the verdict on a run that isn't a finding.
+    /// Returns a verdict for a run that isn't a finding.
     pub fn harmless(result: RunResult, reason: String) -> Self {
-        let (differences, stack, crash_stack) = Default::default();
         Self {
             result,
             reason,
@@ -199,156 +159,246 @@ impl Verdict {
             has_recurring_code: false,
             reconnects: false,
             is_uncertain: false,
-            differences,
+            differences: Vec::new(),
             hint: None,
             note: None,
             broken_rules: Vec::new(),
-            stack,
-            crash_stack,
+            stack: Stack::default(),
+            crash_stack: Stack::default(),
         }
     }
 
-    /// Returns a finding if there is a difference. The first names its rule.
-    fn finding(result: RunResult, introduction: &str, differences: Vec<Difference>) -> Option<Self> {
-        let first = differences.first()?;
-        let reason = format!("{introduction}{}", first.text);
-        Some(Self {
-            rule: Some(first.cause.clone()),
-            is_uncertain: first.is_uncertain,
-            differences: differences.into_iter().skip(1).map(|difference| difference.text).collect(),
+    /// Returns a finding whose reason is `prefix` followed by the text of the difference.
+    fn finding(result: RunResult, prefix: &str, difference: Difference) -> Self {
+        let reason = format!("{prefix}{}", difference.text);
+        Self {
+            rule: Some(difference.rule),
+            is_uncertain: difference.is_uncertain,
             ..Self::harmless(result, reason)
-        })
+        }
+    }
+
+    /// Returns a finding that is based on the first difference, or `None` if there are no differences.
+    fn from_differences(result: RunResult, prefix: &str, differences: Vec<Difference>) -> Option<Self> {
+        let mut differences = differences.into_iter();
+        let finding = Self::finding(result, prefix, differences.next()?);
+        Some(Self { differences: differences.map(|difference| difference.text).collect(), ..finding })
+    }
+
+    /// Ranks the run among the runs of its finding. The run with the highest severity becomes the example.
+    pub fn severity(&self) -> usize {
+        match self.result {
+            RunResult::Output => self.differences.len(),
+            // A run with a recurring return code is the better example, because the code explains the
+            // finding.
+            RunResult::Lasting => self.has_recurring_code.into(),
+            _ => 0,
+        }
+    }
+
+    /// Returns the title of the cause followed by the reason, or only the reason if there is no cause.
+    pub fn headline(&self) -> String {
+        self.cause.as_ref().map_or_else(|| self.reason.clone(), |cause| cause.headline(&self.reason))
+    }
+
+    /// Reports whether this verdict of a replay reproduces the finding.
+    pub fn repeats(&self, finding: &Finding) -> bool {
+        let Some(cause) = &self.cause else { return false };
+
+        // A matching ID is enough even if the results differ, because one cause can have several results.
+        if cause.ids().any(|id| *id == finding.id) {
+            return true;
+        }
+
+        // The ID can change when the program is rebuilt or Strongroom is upgraded, so the symptoms count,
+        // too.
+        let crashed_in = self.crash_stack.caller().map(Frame::stable_name);
+        self.result == finding.result
+            && (finding.headline.is_empty() || finding.headline.starts_with(&cause.title))
+            && crashed_in == finding.crash_stack.caller().map(Frame::stable_name)
     }
 }
 
-impl Case<'_> {
-    fn crashed_process(&self) -> Option<&Crash> {
-        self.run.crashes.first().filter(|_| self.run.crashes.len() > self.baseline.crashes)
+impl Evaluator<'_> {
+    /// Applies the rules for a command in order. The first rule that matches decides.
+    fn evaluate_command(&self, expect: Expect) -> Verdict {
+        // A script hangs if it waits for a server that has crashed. The crash is the real finding then.
+        if self.crashed_process().is_none()
+            && let Some(hang) = self.hang()
+        {
+            return hang;
+        }
+
+        self.crash()
+            .or_else(|| self.silent_failure())
+            .or_else(|| self.wrong_output())
+            .or_else(|| self.keeps_failing())
+            .or_else(|| self.retry_storm())
+            .or_else(|| self.stuck())
+            .or_else(|| self.leftover())
+            .or_else(|| self.never_works_again())
+            .or_else(|| self.damage())
+            // An exception is checked last, because the other rules describe the harm that it caused.
+            .or_else(|| self.programming_error())
+            .unwrap_or_else(|| self.default_verdict(expect))
     }
 
+    /// Returns the first crash, if the run has more crashes than the baseline.
+    fn crashed_process(&self) -> Option<&Crash> {
+        if self.run.crashes.len() <= self.baseline.crashes {
+            return None;
+        }
+        self.run.crashes.first()
+    }
+
+    /// Detects a command that had to be killed at a limit.
     fn hang(&self) -> Option<Verdict> {
         let Exit::Stopped(limit) = self.run.ended.exit else { return None };
-        let time = duration(self.run.ended.seconds);
-        let (what, cause) = match (limit, self.run.recording.calls.last()) {
-            (Limit::Output | Limit::Files, _) => ("its output keeps growing".to_owned(), "it goes on"),
+
+        let (text, rule) = match (limit, self.run.recording.calls.last()) {
+            (Limit::Output | Limit::Files, _) => ("its output keeps growing".to_owned(), KEEPS_RUNNING),
             (Limit::Time, Some(last)) if self.backs_off() => (
                 format!(
                     "it retries {} with backoff, so it may give up within a larger --timeout",
                     last.function
                 ),
-                "it goes on",
+                KEEPS_RUNNING,
             ),
-            (_, Some(last)) if limit == Limit::Calls || self.goes_on_calling() => (
+            (_, Some(last)) if limit == Limit::Calls || self.keeps_calling() => (
                 format!("it keeps making calls, the last is {} ({})", last.function, last.result),
-                "it goes on",
+                KEEPS_RUNNING,
             ),
             (_, Some(last)) => (format!("its last call is {} ({})", last.function, last.result), WAITS),
             (_, None) => ("its first call never returned".to_owned(), WAITS),
         };
-        Verdict::finding(
-            RunResult::Hang,
-            &format!("no end after {time}; "),
-            vec![Difference::new(what, cause)],
-        )
+
+        let prefix = format!("no end after {}; ", duration(self.run.ended.seconds));
+        Some(Verdict::finding(RunResult::Hang, &prefix, Difference::new(text, rule)))
     }
 
+    /// Detects a crash from the exit status, from a saved crash stack, or from a message in the output.
     fn crash(&self) -> Option<Verdict> {
-        let Ended { exit, stdout, stderr, .. } = &self.run.ended;
-        let is_new = |message: &&str| {
-            (stderr.contains(message) || stdout.contains(message))
-                && !self.baseline.messages.contains(message)
+        let exit = match &self.run.server {
+            Some(server) => server.exit,
+            None => Some(self.run.ended.exit),
         };
-        let process = self.crashed_process();
-        let own = self.run.server.as_ref().map_or(Some(*exit), |server| server.exit);
-        let difference = match (own.and_then(Exit::crash), process.map(|crash| Exit::Signal(crash.signal))) {
-            (Some(signal), _) => Difference::new(signal.to_string(), signal.to_string()),
-            (None, Some(signal)) => {
-                Difference::new(format!("{signal} in one of its processes"), signal.to_string())
-            }
-            (None, None) => {
-                let message = CRASH_MESSAGES.into_iter().find(is_new)?;
-                let exit = own.map(|exit| format!("{exit}, and ")).unwrap_or_default();
-                Difference::new(format!("{exit}it printed \"{message}\""), message)
-            }
+        let crashed_process = self.crashed_process();
+
+        let difference = if let Some(signal) = exit.and_then(Exit::crash) {
+            Difference::new(signal.to_string(), signal.to_string())
+        } else if let Some(crash) = crashed_process {
+            let signal = Exit::Signal(crash.signal);
+            Difference::new(format!("{signal} in one of its processes"), signal.to_string())
+        } else {
+            let message = self.new_crash_message()?;
+            let exit = exit.map(|exit| format!("{exit}, and ")).unwrap_or_default();
+            Difference::new(format!("{exit}it printed \"{message}\""), message)
         };
-        let crash_stack = process.map(|crash| crash.stack.clone()).unwrap_or_default();
-        Some(Verdict { crash_stack, ..Verdict::finding(RunResult::Crash, "", vec![difference])? })
+
+        let crash_stack = crashed_process.map(|crash| crash.stack.clone()).unwrap_or_default();
+        Some(Verdict { crash_stack, ..Verdict::finding(RunResult::Crash, "", difference) })
     }
 
-    fn silent(&self) -> Option<Verdict> {
+    /// Returns a crash message that the run printed and the baseline didn't.
+    fn new_crash_message(&self) -> Option<&'static str> {
+        let ProgramResult { stdout, stderr, .. } = &self.run.ended;
+        CRASH_MESSAGES.into_iter().find(|message| {
+            (stderr.contains(message) || stdout.contains(message))
+                && !self.baseline.full_output.contains(message)
+        })
+    }
+
+    /// Detects a command that reports success although its results, objects or files are wrong.
+    fn silent_failure(&self) -> Option<Verdict> {
         if !self.run.ended.is_success() {
             return None;
         }
-        let (expected, state) = (&self.baseline.state, &self.run.state);
-        let mut differences = self.results_never_obtained();
-        differences.extend(expected.missing(state));
+
+        let mut differences = self.missing_results();
+        differences.extend(self.baseline.state.missing(&self.run.state));
         differences.extend(self.extra_objects());
         differences.extend(failed_check(self.run.check.as_ref()));
-        differences.extend(expected.changed_files(state, self.strictness()));
-        if let Some(failed) = self.run.failed_tests.filter(|failed| *failed > self.baseline.failed_tests) {
+        differences.extend(self.baseline.state.changed_files(&self.run.state, self.strictness()));
+        if let Some(failed) = self.run.failed_tests
+            && failed > self.baseline.failed_tests
+        {
             differences.push(Difference::new(format!("{failed} of its tests failed"), "tests fail"));
         }
-        Verdict::finding(RunResult::Silent, "exit code 0, but ", differences)
+
+        Verdict::from_differences(RunResult::Silent, "exit code 0, but ", differences)
     }
 
-    fn output(&self) -> Option<Verdict> {
-        if self.baseline.is_suite || self.plan.test.is_some() {
+    /// Detects a command that reports success although lines of its output are missing or changed.
+    fn wrong_output(&self) -> Option<Verdict> {
+        let runs_tests = self.baseline.is_suite || self.plan.test.is_some();
+        if runs_tests || !self.run.ended.is_success() {
             return None;
         }
 
-        // A program that finds the key after a lost reply rightly says that it exists.
-        if !self.run.ended.is_success() || self.failure.effect == Effect::LostReply {
+        // After a lost reply, a correct program finds its new key and may print that the key already exists.
+        if self.failure.effect == Effect::LostReply {
             return None;
         }
+
         let differences = self.baseline.output.compare(&self.run.ended, self.strictness());
-        Verdict::finding(RunResult::Output, "exit code 0, but ", differences)
+        Verdict::from_differences(RunResult::Output, "exit code 0, but ", differences)
     }
 
-    /// If the HSM has given the command all that it usually gets, a changed text probably tells about another attempt.
+    /// Chooses how to compare text. If the command got everything from the HSM that it gets in the baseline,
+    /// changed text probably only mentions a retry.
     fn strictness(&self) -> Strictness {
         if self.has_done_all_work() { Strictness::Tolerant } else { Strictness::Exact }
     }
 
-    /// Judges a run that no rule fits.
-    fn ordinary(&self, expect: Expect) -> Verdict {
-        let exit = self.run.ended.exit;
-        if self.run.ended.is_success() {
-            let more = self.run.recording.open_sessions().saturating_sub(self.baseline.open_sessions);
-            if more > 0 {
-                return Verdict::harmless(
-                    RunResult::Leak,
-                    format!("{more} more sessions than usual are open at the end"),
-                );
-            }
-            let hint = self.baseline.state.extra_objects(&self.run.state, |_| true).map(|extra| {
-                let advice = duplicate_advice(&self.plan.function);
-                Suspicion::new("duplicate", format!("A retry creates {} too many. {advice}", extra.text))
-            });
-            return Verdict { hint, ..Verdict::harmless(RunResult::Survived, String::new()) };
+    /// Evaluates a command that no rule matches: it either failed cleanly or succeeded.
+    fn default_verdict(&self, expect: Expect) -> Verdict {
+        if !self.run.ended.is_success() {
+            let tests = self
+                .run
+                .failed_tests
+                .map(|failed| format!(", {failed} of its tests failed"))
+                .unwrap_or_default();
+            return self.clean_error(format!("{}{tests}", self.run.ended.exit), expect);
         }
-        let tests =
-            self.run.failed_tests.map(|failed| format!(", {failed} of its tests failed")).unwrap_or_default();
-        self.clean_error(format!("{exit}{tests}"), expect)
+
+        let leaked = self.run.recording.open_sessions().saturating_sub(self.baseline.open_sessions);
+        if leaked > 0 {
+            let reason = format!("{leaked} more sessions than usual are open at the end");
+            return Verdict::harmless(RunResult::Leak, reason);
+        }
+
+        // Any extra object at this point is one that the program couldn't avoid, so it's only worth a hint.
+        let hint = self.baseline.state.extra_objects(&self.run.state, |_| true).map(|extra| {
+            let advice = duplicate_advice(&self.plan.function);
+            RunHint::new("duplicate", format!("A retry creates {} too many. {advice}", extra.text))
+        });
+        Verdict { hint, ..Verdict::harmless(RunResult::Survived, String::new()) }
     }
 
+    /// Evaluates a program that failed without doing damage. Whether this is a finding depends on the kind of
+    /// failure and on `--expect`.
     fn clean_error(&self, reason: String, expect: Expect) -> Verdict {
         let mut verdict = Verdict::harmless(RunResult::Error, reason);
-        verdict.reason += match (self.failure.clean_error, expect) {
+
+        let objection = match (self.failure.clean_error, expect) {
             (CleanError::Excused | CleanError::Choice(_), _) | (CleanError::Allowed, Expect::Clean) => {
                 return verdict;
             }
             (CleanError::Suspicious(hint), Expect::Clean) => {
-                return Verdict { hint: Some(Suspicion::new(self.plan.failure.name(), hint)), ..verdict };
+                return Verdict { hint: Some(RunHint::new(self.plan.failure.name(), hint)), ..verdict };
             }
             (CleanError::Finding, _) => ", although no call has failed",
             (_, Expect::Success) if self.run.server.is_some() => ", despite --expect success",
             (_, Expect::Success) => ", but --expect success requires 0",
         };
+
+        verdict.reason += objection;
         Verdict { rule: Some(self.plan.failure.to_string()), ..verdict }
     }
 }
 
-fn failed_check(check: Option<&Ended>) -> Option<Difference> {
+/// Returns a difference if `--check` ran and failed.
+fn failed_check(check: Option<&ProgramResult>) -> Option<Difference> {
     let check = check.filter(|check| !check.is_success())?;
     Some(Difference::new(format!("--check fails ({})", check.exit), "the check fails"))
 }

@@ -1,27 +1,29 @@
-//! Finds the frames of a program to which a mistake belongs.
+//! Selects the stack frames that identify a mistake. Each kind of mistake is identified by the frames where a
+//! single fix would go.
 
-use super::Case;
+use super::Evaluator;
 use crate::recording::RecordedCall;
 use crate::stack::Depth;
 use crate::{Crash, Frame, Stack, functions};
 
-/// The lines or addresses of frames, with their files.
+/// The line number and the file name of each frame. Without debug information, the file name has the address.
 pub(super) type Lines = Vec<(Option<u32>, String)>;
 
-/// A place in a program.
+/// An operation, and the frames that identify where a program performs it.
 #[derive(Debug)]
 pub(super) struct Place {
     pub(super) operation: String,
-    /// Its functions with their files, the innermost first.
+    /// The [`Frame::stable_name`] of each frame, the innermost first.
     pub(super) functions: Vec<String>,
     pub(super) lines: Lines,
-    /// Whether the functions are all callers of a call. Otherwise they are chosen, and each of them matters.
+    /// Whether `functions` is the call's whole chain of callers, whose outer part may be dropped from a name.
+    /// Otherwise the functions were selected individually, and all of them are significant.
     pub(super) is_call_path: bool,
 }
 
 impl Place {
-    fn of_frames(operation: &str, frames: &[&Frame]) -> Self {
-        // An update of a library must not change the IDs of the application's mistakes.
+    fn from_frames(operation: &str, frames: &[&Frame]) -> Self {
+        // Library frames are omitted if possible, so that upgrading a library doesn't change finding IDs.
         let has_application = frames.iter().any(|frame| frame.is_application());
         let named = frames.iter().filter(|frame| frame.is_application() || !has_application);
         let mut functions: Vec<_> = named.map(|frame| frame.stable_name()).collect();
@@ -35,70 +37,93 @@ impl Place {
         }
     }
 
-    pub(super) fn of_call(call: &RecordedCall, depth: Depth) -> Self {
+    /// Returns the place of a call, with its whole chain of callers.
+    pub(super) fn for_call(call: &RecordedCall, depth: Depth) -> Self {
         let frames = call.stack().site_frames(depth);
-        Self { is_call_path: true, ..Self::of_frames(functions::operation(&call.function), &frames) }
+        Self { is_call_path: true, ..Self::from_frames(functions::operation(&call.function), &frames) }
     }
 
-    /// Returns the place of a call after which the program waits forever. A library that keeps a lock does so
-    /// for all of its callers.
-    pub(super) fn of_deadlock(call: &RecordedCall, depth: Depth) -> Self {
+    /// Returns the place of a call after which the program waits forever. If a library makes the call, its
+    /// callers are ignored, because a library that fails to release a lock does so for every caller.
+    pub(super) fn for_deadlock(call: &RecordedCall, depth: Depth) -> Self {
         match call.stack().site_frames(depth)[..] {
             [innermost, ..] if !innermost.is_application() => {
-                Self::of_frames(functions::operation(&call.function), &[innermost])
+                Self::from_frames(functions::operation(&call.function), &[innermost])
             }
-            _ => Self::of_call(call, depth),
+            _ => Self::for_call(call, depth),
         }
     }
 
-    /// Returns the place of the code that makes a call, whoever calls that.
-    pub(super) fn of_caller(call: &RecordedCall, _: Depth) -> Self {
-        Self::of_frames(functions::operation(&call.function), &Vec::from_iter(call.stack().caller()))
+    /// Returns the place of the function that makes a call, without that function's own callers.
+    pub(super) fn for_direct_caller(call: &RecordedCall, _: Depth) -> Self {
+        Self::from_frames(functions::operation(&call.function), &Vec::from_iter(call.stack().caller()))
     }
 
-    /// Returns the place of a call after which the program crashes. A function that uses a bad result needs
-    /// one check, whoever calls it, and whichever call of its helper has failed.
-    pub(super) fn of_crash(call: &RecordedCall, crash: &Stack, depth: Depth) -> Self {
+    /// Returns the place of a call after which the program crashes.
+    ///
+    /// A function that crashes on a bad result needs a single check, no matter who calls that function or
+    /// which call of its helper failed. So if possible, the place has only two frames: where the result comes
+    /// from, and where it's used.
+    pub(super) fn for_crash(call: &RecordedCall, crash: &Stack, depth: Depth) -> Self {
         let stack = call.stack();
-        let in_call = |frame: &Frame| stack.0.iter().find(|other| other.stable_name() == frame.stable_name());
-        let user = crash.caller().filter(|frame| frame.is_application());
-        // An interpreter, or a helper that only aborts, has the same frame for all mistakes.
-        let is_bad_access = user == crash.0.first()
-            && crash.0.iter().any(|frame| frame.is_application() && in_call(frame).is_some());
-        if let Some(user) = user
-            && let Some(source) = in_call(user).or(stack.caller().filter(|_| is_bad_access))
+        if let Some(crashed) = crash.caller()
+            && crashed.is_application()
+            && let Some(source) = source_of_bad_result(stack, crash, crashed)
         {
-            let operation =
-                if Some(source) == stack.caller() { functions::operation(&call.function) } else { "" };
-            return Self::of_frames(operation, &[source, user]);
+            let makes_call = Some(source) == stack.caller();
+            let operation = if makes_call { functions::operation(&call.function) } else { "" };
+            return Self::from_frames(operation, &[source, crashed]);
         }
 
-        let mut place = Self::of_call(call, depth);
-        place.lines.extend(Self::of_frames("", &crash.site_frames(depth)).lines);
+        let mut place = Self::for_call(call, depth);
+        place.lines.extend(Self::from_frames("", &crash.site_frames(depth)).lines);
         place
     }
 
-    /// Returns a text with its operation and all of its functions.
+    /// Joins the operation and all functions into one string.
     pub(super) fn name(&self) -> String {
         format!("{} {}", self.operation, self.functions.join(";"))
     }
 }
 
-impl Case<'_> {
-    /// Returns the place of a crash, if its stack tells it from other crashes.
+impl Evaluator<'_> {
+    /// Returns the place of the run's crash, if its stack distinguishes it from other crashes.
     pub(super) fn crash_place(&self, depth: Depth) -> Option<Place> {
         let Crash { stack, script, .. } = self.crashed_process()?;
         let mut frames = if script.0.is_empty() { stack } else { script }.site_frames(depth);
-        // The JVM aborts in one place after every crash.
-        let innermost =
-            *frames.first().filter(|frame| !frame.is_runtime() && !frame.file.contains("libjvm"))?;
 
-        // A bad access needs one check, whoever calls the function. A helper that aborts needs none.
+        // A runtime's frame identifies nothing. The JVM, for example, aborts in the same place after any
+        // crash.
+        let innermost = *frames.first()?;
+        if innermost.is_runtime() || innermost.file.contains("libjvm") {
+            return None;
+        }
+
+        // A bad memory access needs one check in the crashing function, whoever calls it. If a helper aborts
+        // instead, the mistake is further out, so frames are kept up to the first function that makes calls.
         if innermost.is_application() && stack.0.first() == Some(innermost) {
             frames.truncate(1);
-        } else if let Some(at) = frames.iter().position(|frame| self.baseline.sites.makes_calls(frame)) {
-            frames.truncate(at + 1);
+        } else if let Some(index) = frames.iter().position(|frame| self.baseline.sites.makes_calls(frame)) {
+            frames.truncate(index + 1);
         }
-        Some(Place::of_frames("crash in", &frames))
+        Some(Place::from_frames("crash in", &frames))
     }
+}
+
+/// Returns the frame in a failed call's `stack` that provided the bad result on which the frame `crashed`
+/// failed. `crash` is the whole stack of the crash.
+fn source_of_bad_result<'a>(stack: &'a Stack, crash: &Stack, crashed: &Frame) -> Option<&'a Frame> {
+    if let Some(same_function) = stack.find_function(&crashed.stable_name()) {
+        return Some(same_function);
+    }
+
+    // Any other function only identifies the mistake if it made the bad access itself, below a caller that it
+    // shares with the call. An interpreter, or a helper that only aborts, has the same frame for all
+    // mistakes.
+    let is_bad_access = crash.0.first() == Some(crashed);
+    let shares_caller = crash
+        .0
+        .iter()
+        .any(|frame| frame.is_application() && stack.find_function(&frame.stable_name()).is_some());
+    if is_bad_access && shares_caller { stack.caller() } else { None }
 }

@@ -1,183 +1,240 @@
-//! Explains why a program keeps failing. Its mistake is code that is missing, so the state in which it's
-//! stuck says more than the call at which the fault began.
+//! Diagnoses a stall: a program that keeps failing after the fault has ended.
+//!
+//! The mistake is missing recovery code, so the state in which the program is stuck identifies the mistake
+//! better than the call that the fault happened to hit.
+
+use strongroom_model::Function::{self, C_Initialize, C_Login, C_OpenSession};
 
 use super::calls::MIN_LOOP_CALLS;
 use super::cause::{Diagnosis, Mistake};
 use super::location::Location;
 use super::place::Place;
-use super::{Case, Verdict};
+use super::{Evaluator, Verdict};
 use crate::catalog::Loss;
 use crate::recording::RecordedCall;
-use crate::{Exit, FailedRequest, RunResult, ServerRun, functions};
+use crate::{FailedRequest, RunResult, ServerRun};
 
-/// A request has run into its own timeout if it fails after three times the usual time, and these seconds.
-const OWN_TIMEOUT: f64 = 0.8;
-/// So many of a command's first failures are searched for one that recurs.
+/// A request is assumed to have hit its own timeout if it fails after three times the baseline's duration
+/// plus this many seconds.
+const TIMEOUT_MARGIN_SECONDS: f64 = 0.8;
+/// The maximum number of a command's failed calls that are checked for whether they recur.
 const MAX_CANDIDATES: usize = 50;
 
-/// What a program does once the fault is over.
+/// How a program behaves after the fault has ended.
 pub(super) struct Stall<'a> {
-    /// The first of the calls that keep failing.
+    /// The first call that keeps failing with the same return code.
     pub(super) failure: Option<&'a RecordedCall>,
+    /// Whether the program still makes calls. For a server, each of its latest failed requests must.
     makes_calls: bool,
 }
 
-impl Case<'_> {
+impl Evaluator<'_> {
     pub(super) fn stall(&self) -> Stall<'_> {
-        let Some(server) = &self.run.server else {
-            let failures: Vec<_> = self.new_failures().skip(1).collect();
-            let latest = &failures[failures.len() / 2..];
-            let failure = failures
-                .iter()
-                .take(MAX_CANDIDATES)
-                .find(|call| latest.iter().any(|other| is_same_failure(call, other)));
-            return Stall { failure: failure.copied(), makes_calls: true };
-        };
-        let requests = &server.latest_failures;
-        let during = |request: &FailedRequest| {
-            let bytes = request.calls.clone();
-            self.new_failures().filter(move |call| bytes.contains(&call.offset))
-        };
-        // A timer or another thread can add calls to single requests.
-        let recurs = |call: &&RecordedCall| {
-            requests.iter().all(|request| during(request).any(|other| is_same_failure(call, other)))
-        };
-        let has_calls = |request: &FailedRequest| {
-            self.since_fault().iter().any(|call| request.calls.contains(&call.offset))
-        };
-        Stall {
-            failure: requests.last().and_then(|last| during(last).find(recurs)),
-            makes_calls: !requests.is_empty() && requests.iter().all(has_calls),
+        match &self.run.server {
+            Some(server) => self.server_stall(&server.latest_failures),
+            None => self.command_stall(),
         }
     }
 
-    /// Also gives a server's verdict its reason, and corrects its result if the server hangs.
+    /// Looks for a failure after the injected one that recurs in the second half of all failures.
+    fn command_stall(&self) -> Stall<'_> {
+        let failures: Vec<_> = self.new_failures().skip(1).collect();
+        let second_half = &failures[failures.len() / 2..];
+
+        let mut candidates = failures.iter().copied().take(MAX_CANDIDATES);
+        let failure = candidates.find(|call| second_half.iter().any(|later| is_same_failure(call, later)));
+        Stall { failure, makes_calls: true }
+    }
+
+    /// Looks for a failure that occurs in each of the failed `requests`. One request isn't enough, because a
+    /// timer or another thread can add unrelated calls to it.
+    fn server_stall<'a>(&'a self, requests: &'a [FailedRequest]) -> Stall<'a> {
+        let Some(last_request) = requests.last() else {
+            return Stall { failure: None, makes_calls: false };
+        };
+
+        let failure = self.failures_during(last_request).find(|call| {
+            requests
+                .iter()
+                .all(|request| self.failures_during(request).any(|other| is_same_failure(call, other)))
+        });
+        let makes_calls = requests
+            .iter()
+            .all(|request| self.since_fault().iter().any(|call| request.calls.contains(&call.offset)));
+        Stall { failure, makes_calls }
+    }
+
+    fn failures_during<'a>(&'a self, request: &'a FailedRequest) -> impl Iterator<Item = &'a RecordedCall> {
+        self.new_failures().filter(|call| request.calls.contains(&call.offset))
+    }
+
+    /// Diagnoses a stall. For a server, this also replaces the verdict's reason with a more specific one, and
+    /// changes the result to `hang` if the server doesn't respond.
     pub(super) fn diagnose_stall<'a>(&'a self, stall: &Stall<'a>, verdict: &mut Verdict) -> Diagnosis<'a> {
         let Some(server) = &self.run.server else { return self.missing_recovery(stall) };
-        let calls = &self.run.recording.calls;
-        let last = calls.iter().rfind(|call| !functions::closes(&call.function));
-        let last = last
-            .map(|call| format!("; its last call is {} ({})", call.function, call.result))
-            .unwrap_or_default();
-        let (diagnosis, evidence) = if let Some(hang) = self.server_hang(server, stall) {
+
+        let last_call = match self.run.recording.calls.iter().rfind(|call| !call.is_cleanup()) {
+            Some(call) => format!("; its last call is {} ({})", call.function, call.result),
+            None => String::new(),
+        };
+
+        let (diagnosis, evidence) = if let Some(hang) = self.describe_server_hang(server, stall) {
             verdict.result = RunResult::Hang;
-            let sent = server.latest_failures.last().map_or(u64::MAX, |request| request.calls.start);
-            let diagnosis = match self.new_failures().filter(|call| call.offset >= sent).count() {
-                MIN_LOOP_CALLS.. => self.endless_retry(),
-                _ => self.deadlock(self.new_failures().last().or(self.culprit(RunResult::Hang))),
-            };
-            (diagnosis, format!("{hang}{last}"))
+            (self.diagnose_server_hang(server), format!("{hang}{last_call}"))
         } else {
-            let which = if verdict.is_uncertain { "some requests" } else { "every request" };
+            let requests = if verdict.is_uncertain { "some requests" } else { "every request" };
             let evidence = match stall.failure {
-                Some(call) => format!("{} returns {} for {which}", call.function, call.result),
-                None if stall.makes_calls => format!("its calls succeed, but requests fail{last}"),
-                None => format!("requests fail, and it makes no more calls for them{last}"),
+                Some(call) => format!("{} returns {} for {requests}", call.function, call.result),
+                None if stall.makes_calls => format!("its calls succeed, but requests fail{last_call}"),
+                None => format!("requests fail, and it makes no more calls for them{last_call}"),
             };
             (self.missing_recovery(stall), evidence)
         };
-        let reason = format!("{}: {evidence}", diagnosis.title);
-        verdict.differences.insert(0, std::mem::replace(&mut verdict.reason, reason));
+
+        let general_reason =
+            std::mem::replace(&mut verdict.reason, format!("{}: {evidence}", diagnosis.title));
+        verdict.differences.insert(0, general_reason);
         diagnosis
     }
 
-    /// Says how a server hangs. Returns `None` if it refuses requests promptly.
-    fn server_hang(&self, server: &ServerRun, stall: &Stall<'_>) -> Option<&'static str> {
-        let usual = self.baseline.server.as_ref()?;
-        if usual.is_listening && !server.is_listening && server.ready_after.is_none() && !stall.makes_calls {
+    /// Describes how a server hangs. Returns `None` if the server rejects requests promptly.
+    fn describe_server_hang(&self, server: &ServerRun, stall: &Stall<'_>) -> Option<&'static str> {
+        let baseline = self.baseline.server.as_ref()?;
+
+        let never_listened = baseline.is_listening && !server.is_listening && server.ready_after.is_none();
+        if never_listened && !stall.makes_calls {
             return Some("the server never got ready");
         }
-        let times_out = !stall.makes_calls && self.times_out(server);
-        (times_out || matches!(self.run.ended.exit, Exit::Stopped(_))).then_some("requests get no response")
-    }
-
-    /// Reports whether the latest failed requests have all run into the request command's own timeout.
-    pub(super) fn times_out(&self, server: &ServerRun) -> bool {
-        let Some(usual) = &self.baseline.server else { return false };
-        let fastest = server.latest_failures.iter().map(|request| request.seconds).reduce(f64::min);
-        fastest > Some(3.0 * usual.request_seconds + OWN_TIMEOUT)
-    }
-
-    fn missing_recovery<'a>(&'a self, stall: &Stall<'a>) -> Diagnosis<'a> {
-        let first = self.new_failures().next().or(self.since_fault().first());
-        let code = stall.failure.map(|call| call.result.as_str());
-        if code == Some("CKR_OPERATION_ACTIVE") {
-            return self.at_call(
-                Mistake::ActiveOperation,
-                "leaves the operation active after a failed",
-                first,
-            );
+        if self.run.ended.exit.is_stopped() || (!stall.makes_calls && self.requests_time_out(server)) {
+            return Some("requests get no response");
         }
-        let state = match stall.failure {
+        None
+    }
+
+    /// Distinguishes an endless retry loop from a deadlock, by the failed calls since the last failed
+    /// request.
+    fn diagnose_server_hang(&self, server: &ServerRun) -> Diagnosis<'_> {
+        let request_start = server.latest_failures.last().map_or(u64::MAX, |request| request.calls.start);
+        let failures = self.new_failures().filter(|call| call.offset >= request_start).count();
+        if failures >= MIN_LOOP_CALLS {
+            return self.endless_retry();
+        }
+        self.deadlock(self.new_failures().last().or(self.culprit(RunResult::Hang)))
+    }
+
+    /// Reports whether the latest failed requests were all so slow that they probably hit the request
+    /// command's own timeout.
+    pub(super) fn requests_time_out(&self, server: &ServerRun) -> bool {
+        let Some(baseline) = &self.baseline.server else { return false };
+        let fastest = server.latest_failures.iter().map(|request| request.seconds).reduce(f64::min);
+        fastest.is_some_and(|seconds| seconds > 3.0 * baseline.request_seconds + TIMEOUT_MARGIN_SECONDS)
+    }
+
+    /// Determines which recovery step is missing from the program.
+    fn missing_recovery<'a>(&'a self, stall: &Stall<'a>) -> Diagnosis<'a> {
+        let first_failure = self.new_failures().next().or(self.since_fault().first());
+        if stall.failure.is_some_and(|call| call.result == "CKR_OPERATION_ACTIVE") {
+            let title_prefix = "leaves the operation active after a failed";
+            return self.blame_call(Mistake::ActiveOperation, title_prefix, first_failure);
+        }
+
+        let (mistake, title, mut location) = match self.missing_reconnect_step(stall) {
+            Some(C_Login) => {
+                let title =
+                    if self.has_new_session() { "reconnects without C_Login" } else { "never reconnects" };
+                (Mistake::NoReconnect, title.to_owned(), Location::named(""))
+            }
+            Some(step) => (
+                Mistake::PartialReconnect,
+                format!("reconnects without {step}"),
+                Location::named(step.name()),
+            ),
+            None => {
+                let (mistake, title) = self.classify_stuck_state(stall);
+                (mistake, title.to_owned(), self.stuck_state_location(stall))
+            }
+        };
+
+        // A script can run several programs that have the same mistake, and each needs its own finding.
+        if self.run.server.is_none() {
+            location.append(&first_failure.map(RecordedCall::program_name).unwrap_or_default());
+        }
+        Diagnosis { mistake, title, location, call: stall.failure.or(first_failure) }
+    }
+
+    /// Returns the mistake and its title for a stall that no missing reconnect step explains.
+    fn classify_stuck_state(&self, stall: &Stall<'_>) -> (Mistake, &'static str) {
+        if self.plan.at_start {
+            (Mistake::FailedStart, "starts without its key")
+        } else if self.tries_to_reconnect()
+            && stall.failure.is_some_and(RecordedCall::has_invalid_object_handle)
+        {
+            (Mistake::StaleState, "keeps an old handle after reconnecting")
+        } else {
+            (Mistake::StaleState, "never recovers from an error")
+        }
+    }
+
+    /// Identifies a stall by the call and the return code that keep recurring.
+    fn stuck_state_location(&self, stall: &Stall<'_>) -> Location {
+        match stall.failure {
             Some(call) => {
-                let mut location = self.locate(Some(call), Place::of_call).without_lines();
+                let mut location = self.locate(Some(call), Place::for_call).without_lines();
                 location.append(&format!(" {}", call.result));
                 location
             }
             None if stall.makes_calls => Location::named("calls succeed"),
             None => Location::named("no calls"),
-        };
-        let (mistake, title, mut location) = match self.missing_step(stall) {
-            Some("C_Login") if self.has_new_session() => {
-                (Mistake::NoReconnect, "reconnects without C_Login".to_owned(), Location::named(""))
-            }
-            Some("C_Login") => (Mistake::NoReconnect, "never reconnects".to_owned(), Location::named("")),
-            Some(step) => {
-                (Mistake::PartialReconnect, format!("reconnects without {step}"), Location::named(step))
-            }
-            None if self.plan.at_start => (Mistake::FailedStart, "starts without its key".to_owned(), state),
-            None if self.tries_to_reconnect()
-                && stall.failure.is_some_and(RecordedCall::names_missing_object) =>
-            {
-                (Mistake::StaleState, "keeps an old handle after reconnecting".to_owned(), state)
-            }
-            None => (Mistake::StaleState, "never recovers from an error".to_owned(), state),
-        };
-        if self.run.server.is_none() {
-            // A script can run several programs with the same mistake.
-            location.append(&first.map(RecordedCall::program_name).unwrap_or_default());
         }
-        Diagnosis { mistake, title, location, call: stall.failure.or(first) }
     }
 
-    /// Returns the function that a program needs after losing its login, and never tries.
-    fn missing_step(&self, stall: &Stall<'_>) -> Option<&'static str> {
-        // A program that has given up does so after an outage, too.
-        if !self.failure.disconnects() || !stall.makes_calls || self.tried_too_early() {
+    /// Returns the function that the program needs to call after losing its login, but never calls.
+    fn missing_reconnect_step(&self, stall: &Stall<'_>) -> Option<Function> {
+        // A program that stops calling, or gives up while the token is still removed, would stay down after
+        // any outage. A missing reconnect step isn't its problem.
+        if !self.failure.ends_login() || !stall.makes_calls || self.gave_up_too_early() {
             return None;
         }
+        if !self.tries_to_reconnect() {
+            return Some(C_Login);
+        }
+
         let step = match self.failure.loss {
-            _ if !self.tries_to_reconnect() => "C_Login",
-            Some(Loss::Connection) => "C_Initialize",
-            Some(Loss::Login) => "C_Login",
-            _ if self.tries("C_OpenSession") => "C_Login",
-            _ => "C_OpenSession",
+            Some(Loss::Connection) => C_Initialize,
+            Some(Loss::Login) => C_Login,
+            _ if self.attempts_step(C_OpenSession) => C_Login,
+            _ => C_OpenSession,
         };
-        (!self.tries(step)).then_some(step)
+        if self.attempts_step(step) { None } else { Some(step) }
     }
 
-    /// Reports whether the program has reacted to the loss of its login.
+    /// Reports whether the program lost its login, and then logged in or initialized the module again.
     pub(super) fn tries_to_reconnect(&self) -> bool {
-        self.failure.disconnects() && (self.tries("C_Login") || self.tries("C_Initialize"))
+        self.failure.ends_login() && (self.attempts_step(C_Login) || self.attempts_step(C_Initialize))
     }
 
     fn has_new_session(&self) -> bool {
-        self.since_fault().iter().any(|call| call.function == "C_OpenSession" && call.is_ok())
+        self.since_fault().iter().any(|call| call.is(C_OpenSession) && call.is_ok())
     }
 
-    /// Reports whether the last attempt to open a session came while the token was still removed.
-    fn tried_too_early(&self) -> bool {
-        let last = self.since_fault().iter().rfind(|call| call.function == "C_OpenSession");
-        last.is_some_and(|call| call.result == "CKR_TOKEN_NOT_PRESENT")
+    /// Reports whether the program's last attempt to open a session came while the token was still removed.
+    fn gave_up_too_early(&self) -> bool {
+        let last_attempt = self.since_fault().iter().rfind(|call| call.is(C_OpenSession));
+        last_attempt.is_some_and(|call| call.result == "CKR_TOKEN_NOT_PRESENT")
     }
 
-    /// Reports whether the process that met the fault calls a function afterward. A new process always does.
-    fn tries(&self, function: &str) -> bool {
+    /// Reports whether the process that the fault hit attempts a reconnect step afterward. Other processes
+    /// don't count, because every new process takes these steps. `C_LoginUser` counts as `C_Login`.
+    fn attempts_step(&self, step: Function) -> bool {
         let calls = self.since_fault();
-        calls.iter().any(|call| call.process == calls[0].process && call.function.starts_with(function))
+        calls
+            .iter()
+            .filter(|call| call.process == calls[0].process)
+            .filter_map(RecordedCall::pkcs11_function)
+            .any(|function| function == step || (function.logs_in() && step.logs_in()))
     }
 }
 
-fn is_same_failure(one: &RecordedCall, other: &RecordedCall) -> bool {
-    one.function == other.function && one.result == other.result
+fn is_same_failure(left: &RecordedCall, right: &RecordedCall) -> bool {
+    left.function == right.function && left.result == right.result
 }

@@ -1,91 +1,112 @@
-//! The rules that look at the objects and files that a run leaves.
+//! The rules that examine the token objects and files that a run leaves behind.
 
-use strongroom_model::{AwsService, ISSUED_CERTIFICATE};
+use strongroom_model::ISSUED_CERTIFICATE;
 
-use super::{Case, Verdict, failed_check};
+use super::{Evaluator, Verdict, failed_check};
 use crate::baseline::Difference;
 use crate::{Effect, Object, RunResult, SecondRun, functions};
 
-impl Case<'_> {
+impl Evaluator<'_> {
+    /// Returns a difference if the run created more objects than the baseline, and could have avoided that.
     pub(super) fn extra_objects(&self) -> Option<Difference> {
-        let extra = self.baseline.state.extra_objects(&self.run.state, |object| self.could_avoid(object))?;
-        let holder = if AwsService::of(&self.plan.function).is_some() { "account" } else { "token" };
+        let extra = self.baseline.state.extra_objects(&self.run.state, |object| self.is_avoidable(object))?;
+        let holder = if self.plan.is_aws() { "account" } else { "token" };
         Some(Difference { text: format!("the {holder} has {} more than usual", extra.text), ..extra })
     }
 
-    /// Reports whether a sound program would have no extra object of this kind. On AWS, the SDK's retry
-    /// creates one behind its back, and a key that an outage has left without an alias can't be found again.
-    fn could_avoid(&self, object: &Object) -> bool {
-        let is_helpless = self.failure.effect == Effect::LostReply || self.failure.is_outage();
-        !(object.is_aws && (is_helpless || object.class == ISSUED_CERTIFICATE))
+    /// Reports whether a correct program could avoid an extra object of this kind.
+    ///
+    /// On AWS that isn't always possible. After a lost reply, the SDK's retry creates a duplicate without the
+    /// program's knowledge, and a key that an outage left without an alias can't be found again. Extra issued
+    /// certificates are never counted.
+    fn is_avoidable(&self, object: &Object) -> bool {
+        if !object.is_aws {
+            return true;
+        }
+        self.failure.effect != Effect::LostReply
+            && !self.failure.is_outage()
+            && object.class != ISSUED_CERTIFICATE
     }
 
+    /// Detects a command that failed, and destroyed a file or an object that existed before the run.
     pub(super) fn damage(&self) -> Option<Verdict> {
         if self.run.ended.is_success() {
             return None;
         }
 
-        let exit = self.run.ended.exit;
         let mut differences = self.baseline.state.destroyed(&self.run.state);
-        let check = failed_check(self.run.check.as_ref());
-        differences.extend(check.map(|check| Difference {
-            text: format!("{}, which succeeds before the run", check.text),
-            ..check
-        }));
-        Verdict::finding(RunResult::Damage, &format!("{exit}, and "), differences)
+        if let Some(mut check) = failed_check(self.run.check.as_ref()) {
+            check.text += ", which succeeds before the run";
+            differences.push(check);
+        }
+        Verdict::from_differences(RunResult::Damage, &self.exit_prefix(), differences)
     }
 
+    /// Detects a run that makes the next run fail, although that run has no fault.
     pub(super) fn stuck(&self) -> Option<Verdict> {
         let second = self.run.second.as_ref().filter(|second| !second.ended.is_success())?;
+
+        // If the command never runs twice, and the first run finished its work, the second run fails rightly.
         let missing = self.baseline.state.missing(&self.run.state);
-        // It refuses to do its work twice, and the work is done.
-        if self.baseline.refuses_second_run && missing.is_empty() {
+        if self.baseline.fails_second_run && missing.is_empty() {
             return None;
         }
+
         let text = format!("the next run without a fault fails ({})", second.ended.exit);
         let mut differences = vec![Difference::new(text, "the next run fails").uncertain_if(true)];
         differences.extend(missing);
-        Verdict::finding(RunResult::Stuck, &format!("{}, and ", self.run.ended.exit), differences)
+        Verdict::from_differences(RunResult::Stuck, &self.exit_prefix(), differences)
     }
 
+    /// Detects a failed run whose traces the next, successful run doesn't repair.
     pub(super) fn leftover(&self) -> Option<Verdict> {
-        let second = self
-            .run
-            .second
-            .as_ref()
-            .filter(|second| second.ended.is_success() && !self.run.ended.is_success())?;
-        let extra = self
-            .baseline
-            .state
-            .extra_objects(&second.state, |object| self.could_avoid(object))
-            .filter(|_| !self.could_not_undo(second));
-        let mut differences = Vec::from_iter(
-            extra.map(|extra| Difference { text: format!("it left {}", extra.text), ..extra }),
-        );
-        let mut missing = self.baseline.state.missing(&second.state);
-        // The second run may remove something in the baseline, too.
-        if let Some(after_two) = &self.baseline.after_two {
-            let also = after_two.missing(&second.state);
-            missing.retain(|difference| also.iter().any(|other| other.cause == difference.cause));
+        let second = self.run.second.as_ref()?;
+        if self.run.ended.is_success() || !second.ended.is_success() {
+            return None;
         }
-        missing.extend(failed_check(second.check.as_ref()));
-        let later = |difference: Difference| Difference {
-            text: format!("after the next run, {}", difference.text),
-            ..difference
-        };
-        differences.extend(missing.into_iter().map(later));
-        Verdict::finding(RunResult::Leftover, &format!("{}, and ", self.run.ended.exit), differences)
+
+        let mut differences = Vec::new();
+        if let Some(extra) =
+            self.baseline.state.extra_objects(&second.state, |object| self.is_avoidable(object))
+            && !self.may_keep_objects(second)
+        {
+            differences.push(Difference { text: format!("it left {}", extra.text), ..extra });
+        }
+
+        for missing in self.missing_after_second_run(second) {
+            differences.push(Difference { text: format!("after the next run, {}", missing.text), ..missing });
+        }
+        Verdict::from_differences(RunResult::Leftover, &self.exit_prefix(), differences)
     }
 
-    /// Reports whether a command that adds keys in each run has added just those, when it had no way or no
-    /// reason to remove them.
-    fn could_not_undo(&self, second: &SecondRun) -> bool {
-        let is_as_after_two =
-            self.baseline.after_two.as_ref().is_some_and(|two| {
-                two.extra_objects(&second.state, |object| self.could_avoid(object)).is_none()
-            });
-        is_as_after_two
-            && (self.failure.outlasts_waiting()
-                || (functions::closes(&self.plan.function) && self.has_done_all_work()))
+    fn missing_after_second_run(&self, second: &SecondRun) -> Vec<Difference> {
+        let mut missing = self.baseline.state.missing(&second.state);
+
+        // A second run may remove an object or a file even without a fault, which is no finding.
+        if let Some(after_two_runs) = &self.baseline.state_after_two_runs {
+            let also_missing = after_two_runs.missing(&second.state);
+            missing.retain(|difference| also_missing.iter().any(|other| other.rule == difference.rule));
+        }
+
+        missing.extend(failed_check(second.check.as_ref()));
+        missing
+    }
+
+    /// Reports whether the failed run was right to keep its new objects. That holds for a command that adds
+    /// keys in every run, if it added no more than those, and had either no way or no reason to remove them.
+    fn may_keep_objects(&self, second: &SecondRun) -> bool {
+        let Some(after_two_runs) = &self.baseline.state_after_two_runs else { return false };
+        if after_two_runs.extra_objects(&second.state, |object| self.is_avoidable(object)).is_some() {
+            return false;
+        }
+
+        let could_not_clean_up = self.failure.outlasts_waiting();
+        let failed_only_in_cleanup = functions::closes(&self.plan.function) && self.has_done_all_work();
+        could_not_clean_up || failed_only_in_cleanup
+    }
+
+    /// Returns the start of a reason, such as `exit code 1, and `.
+    fn exit_prefix(&self) -> String {
+        format!("{}, and ", self.run.ended.exit)
     }
 }

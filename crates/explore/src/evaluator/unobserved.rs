@@ -1,11 +1,11 @@
-//! Finds runs that look harmless only because the fault's effect wasn't observed.
+//! Detects runs that look harmless only because the effect of the fault was never observed.
 
-use super::{Case, Verdict};
-use crate::recording::RecordedCall;
-use crate::{Effect, RunResult, functions};
+use super::{Evaluator, Verdict};
+use crate::{Effect, RunResult};
 
-impl Case<'_> {
-    /// Returns the verdict `not-reached` if a run without a finding proves nothing.
+impl Evaluator<'_> {
+    /// Returns the verdict `not-reached`, with a note for the user, if the absence of a finding proves
+    /// nothing.
     pub(super) fn unobserved(&self) -> Option<Verdict> {
         let (reason, note) = if self.has_hit_unrecorded_call() {
             (
@@ -13,7 +13,7 @@ impl Case<'_> {
                 "Some faults hit a process that doesn't record its calls, so their runs aren't judged. Let all \
                  processes keep the variable STRONGROOM_TRACE.",
             )
-        } else if self.has_unasked_worker() {
+        } else if self.has_untested_worker() {
             (
                 "no later request reached the process that met the fault",
                 "After some faults, other workers served all requests, so it's unknown whether the worker that \
@@ -28,27 +28,27 @@ impl Case<'_> {
     }
 
     fn has_hit_unrecorded_call(&self) -> bool {
-        // A program may give up on a slow call, which then never ends and isn't recorded.
-        self.fault().is_none() && !matches!(self.failure.effect, Effect::Delay(_) | Effect::Block)
+        // A call is only recorded when it returns, so a slow call is missing if the program gave up on it.
+        self.fault_index().is_none() && !matches!(self.failure.effect, Effect::Delay(_) | Effect::Block)
     }
 
-    /// Reports whether a server's process has never worked after the fault, while others served the requests.
-    fn has_unasked_worker(&self) -> bool {
+    /// Reports whether the fault hit one worker process of a server, and other workers did all later work.
+    /// It's then unknown whether the affected worker recovers.
+    fn has_untested_worker(&self) -> bool {
         let calls = self.since_fault();
         let Some(fault) = calls.first() else { return false };
         if self.plan.at_start
             || !fault.has_failed()
-            || functions::closes(&fault.function)
+            || fault.is_cleanup()
             || !self.run.recording.running_processes.contains(&fault.process)
         {
             return false;
         }
 
-        let does_work = |call: &&RecordedCall| {
-            call.is_ok()
-                && (call.function == fault.function || functions::result_of(&call.function).is_some())
-        };
-        let mut work = calls.iter().filter(does_work).peekable();
-        work.peek().is_some() && work.all(|call| call.process != fault.process)
+        let mut later_work = calls
+            .iter()
+            .filter(|call| call.is_ok() && (call.function == fault.function || call.produces().is_some()))
+            .peekable();
+        later_work.peek().is_some() && later_work.all(|call| call.process != fault.process)
     }
 }

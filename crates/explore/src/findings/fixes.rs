@@ -1,18 +1,17 @@
-//! What a sound program does in place of a finding.
-
-use strongroom_model::AwsService;
+//! The advice that a report gives for fixing each kind of mistake.
 
 use crate::catalog::Loss;
 use crate::{Effect, Load, Mistake, Plan};
 
-/// The page that remedies link to.
-const PAGE: &str = "docs/guides/surviving-hsm-failures.md";
-const PAGE_TEXT: &str = include_str!("../../../../docs/guides/surviving-hsm-failures.md");
+/// The page of the manual that has an example for each fix.
+const GUIDE_PATH: &str = "docs/guides/surviving-hsm-failures.md";
+const GUIDE_TEXT: &str = include_str!("../../../../docs/guides/surviving-hsm-failures.md");
 
-/// Returns two sentences, and the link to their section of the manual.
-pub(crate) fn remedy(mistake: Mistake, plan: &Plan) -> (&'static str, String) {
+/// Returns two sentences on how to fix a mistake, and a link to the matching section of the manual.
+#[expect(clippy::too_many_lines, reason = "a flat table of messages")]
+pub(crate) fn suggested_fix(mistake: Mistake, plan: &Plan) -> (&'static str, String) {
     let failure = plan.failure.spec();
-    let is_aws = AwsService::of(&plan.function).is_some();
+
     let (anchor, text) = match (mistake, failure.effect) {
         (Mistake::Leak, _) | (_, Effect::Load(Load::Repeated)) => (
             "release-what-a-request-acquires",
@@ -87,7 +86,7 @@ pub(crate) fn remedy(mistake: Mistake, plan: &Plan) -> (&'static str, String) {
             "If new sessions fail too, call C_Finalize and C_Initialize, log in, and search for the key again. \
              If you can't, exit, so that a supervisor restarts the process.",
         ),
-        _ if is_aws => (
+        _ if plan.is_aws() => (
             "retry-with-backoff",
             "Treat throttling, server errors and even a denial as transient. Don't cache the error: retry \
              after a pause, or on the next request.",
@@ -98,10 +97,11 @@ pub(crate) fn remedy(mistake: Mistake, plan: &Plan) -> (&'static str, String) {
              cache an error or an empty search result for later requests.",
         ),
     };
-    (text, format!("{PAGE}#{anchor}"))
+
+    (text, format!("{GUIDE_PATH}#{anchor}"))
 }
 
-/// Returns what a program can do if the retry of an AWS call creates a second resource, without a period.
+/// Returns advice, without a final period, for an AWS operation whose retry creates a duplicate resource.
 pub(crate) fn duplicate_advice(function: &str) -> &'static str {
     match function {
         "acm-pca:CreateCertificateAuthority" | "acm-pca:IssueCertificate" => "Pass an idempotency token",
@@ -110,11 +110,13 @@ pub(crate) fn duplicate_advice(function: &str) -> &'static str {
     }
 }
 
-/// Returns the Markdown of the section that a link names, for reports that are read without the manual.
-pub(crate) fn section(link: &str) -> Option<&'static str> {
+/// Returns the Markdown of the manual's section that a link points to. The HTML report embeds the section,
+/// because its reader may not have the manual.
+pub(crate) fn guide_section(link: &str) -> Option<&'static str> {
     let (_, anchor) = link.split_once('#')?;
-    let mut sections = PAGE_TEXT.split("\n## ").filter_map(|section| section.split_once('\n'));
-    sections.find(|(title, _)| title.to_lowercase().replace(' ', "-") == anchor).map(|(_, text)| text.trim())
+    let mut sections = GUIDE_TEXT.split("\n## ").filter_map(|section| section.split_once('\n'));
+    let (_, text) = sections.find(|(title, _)| title.to_lowercase().replace(' ', "-") == anchor)?;
+    Some(text.trim())
 }
 
 #[cfg(test)]
@@ -153,9 +155,9 @@ mod tests {
                 "name": "", "call": "", "place": 0, "function": function, "failure": failure, "cluster": 0, "plan": "",
             });
             let plan = serde_json::from_value(plan).expect("a plan");
-            for (text, link) in mistakes.map(|mistake| remedy(mistake, &plan)) {
+            for (text, link) in mistakes.map(|mistake| suggested_fix(mistake, &plan)) {
                 assert_eq!(text.matches('.').count(), 2, "{text}");
-                assert!(section(&link).is_some(), "{link}");
+                assert!(guide_section(&link).is_some(), "{link}");
             }
         }
     }

@@ -1,168 +1,244 @@
-//! Gives each run the ID of its finding, and decides which known IDs accept a finding.
+//! Chooses the ID of each finding, and decides which IDs in the file of known findings accept it.
+//!
+//! A [`Cause`] has several IDs:
+//!
+//! - Its `id` has no line numbers, so it survives most edits. Reports show it unless it's ambiguous.
+//! - Its `key` has line numbers, and replaces an ambiguous `id`.
+//! - A crash or a deadlock also has *trigger IDs*, which are computed from the call that failed.
+//! - *Aliases* and *legacy IDs* are what the ID may have been before an edit of the program, or in an earlier
+//!   version of Strongroom. They still accept the finding, but the user is asked to replace them.
+//!
+//! Throughout this file, a `run` is an index into the runs, and a `group` has the indexes of one finding.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use crate::findings::legacy_ids::former_ids;
-use crate::{Cause, Judged, Known, Mistake};
+use super::legacy_ids::legacy_ids;
+use crate::report::Run;
+use crate::{Cause, EvaluatedRun, Known, Mistake};
 
-/// The IDs of an exploration's runs.
-pub(crate) struct Ids<'a> {
-    judged: &'a [Judged],
-    /// The IDs that several mistakes have. Each of those gets its key instead.
+/// The IDs of all runs of an exploration.
+pub(super) struct Ids<'a> {
+    runs: &'a [EvaluatedRun],
+    /// The IDs that several different mistakes have. Each of those mistakes is identified by its key instead.
     ambiguous: HashSet<&'a str>,
-    /// The same for the IDs by trigger.
+    /// The trigger IDs that several different mistakes have.
     ambiguous_triggers: HashSet<&'a str>,
-    former: HashMap<usize, Vec<(String, usize)>>,
-    /// The aliases and former IDs that fit the findings of several callers. They accept none of them.
+    /// The legacy IDs of each run, each with the run from which it was derived.
+    legacy: HashMap<usize, Vec<(String, usize)>>,
+    /// The aliases and legacy IDs that match the findings of several callers. They accept none of the
+    /// findings.
     shared: HashSet<String>,
 }
 
+/// An entry in the file of known findings that accepts a finding.
+#[derive(Clone, Copy)]
+pub(super) struct Acceptance<'a> {
+    /// The reason that the user gave in the entry.
+    pub(super) reason: &'a str,
+    /// The alias or legacy ID that matched. `None` if the entry matched a current ID.
+    pub(super) outdated_id: Option<&'a str>,
+}
+
 impl<'a> Ids<'a> {
-    pub(crate) fn new(judged: &'a [Judged]) -> Self {
-        // A program that can reconnect needs a correction for each loss that it overlooks.
-        let can_reconnect = judged.iter().any(|one| one.reconnects);
-        let mut keys = HashMap::new();
-        let ambiguous =
-            judged.iter().filter_map(|one| one.cause.as_ref()).filter(|cause| match cause.mistake {
-                Mistake::NoReconnect => can_reconnect,
-                _ => *keys.entry(&cause.id).or_insert(&cause.key) != &cause.key,
-            });
-        let ambiguous = ambiguous.map(|cause| &*cause.id).collect();
+    pub(super) fn new(runs: &'a [EvaluatedRun]) -> Self {
+        let causes = runs.iter().filter_map(|run| run.cause.as_ref());
+        let triggers = causes.clone().filter_map(|cause| cause.by_trigger.as_ref());
+        let shared_aliases = ids_with_several_keys(causes.flat_map(aliases_with_keys));
 
-        let mut keys = HashMap::new();
-        let triggers = judged.iter().filter_map(|one| one.cause.as_ref()?.by_trigger.as_ref());
-        let triggers = triggers.filter(|(id, key)| *keys.entry(id).or_insert(key) != key);
-        let ambiguous_triggers = triggers.map(|(id, _)| id.as_str()).collect();
-
-        let former = former_ids(judged);
-        let mut ids = Self { judged, ambiguous, ambiguous_triggers, former, shared: shared_aliases(judged) };
-        ids.shared.extend(ids.shared_former_ids());
+        let mut ids = Self {
+            runs,
+            ambiguous: ambiguous_ids(runs),
+            ambiguous_triggers: ids_with_several_keys(triggers.map(|(id, key)| (id, key))),
+            legacy: legacy_ids(runs),
+            shared: shared_aliases.into_iter().map(str::to_owned).collect(),
+        };
+        ids.shared.extend(ids.shared_legacy_ids());
         ids
     }
 
-    /// Returns the ID of a run's finding.
-    pub(crate) fn of(&self, run: usize) -> Option<String> {
-        let cause = self.judged[run].cause.as_ref()?;
-        Some(if self.ambiguous.contains(&*cause.id) { cause.key.clone() } else { cause.id.clone() })
+    /// Returns the ID by which a run is grouped into a finding, or `None` if the run is no finding.
+    pub(super) fn group_id(&self, run: usize) -> Option<&'a str> {
+        let cause = self.runs[run].cause.as_ref()?;
+        Some(if self.ambiguous.contains(&*cause.id) { &cause.key } else { &cause.id })
     }
 
-    /// Returns the ID that a report shows for the finding with these runs. A crash with one trigger has the
-    /// ID of that, which also tells it from a later crash in the same function.
-    pub(crate) fn shown(&self, members: &[usize]) -> Option<String> {
-        let first = self.by_trigger(members[0]).next();
-        let is_crash = self.judged[members[0]].cause.as_ref()?.mistake == Mistake::Crash;
-        let with_trigger = (0..self.judged.len()).filter(|at| self.by_trigger(*at).next() == first);
+    /// Returns the ID that the report shows for a finding.
+    ///
+    /// A crash with a single trigger shows its trigger ID, because that ID also distinguishes it from a later
+    /// crash in the same function.
+    pub(super) fn reported_id(&self, group: &[usize]) -> Option<&'a str> {
+        let example = group[0];
 
-        if is_crash
-            && first.is_some()
-            && with_trigger.collect::<HashSet<_>>() == members.iter().copied().collect()
+        if self.runs[example].cause.as_ref()?.mistake == Mistake::Crash
+            && let Some(trigger) = self.trigger_ids(example).next()
         {
-            return first.map(str::to_owned);
-        }
-        self.of(members[0])
-    }
-
-    /// Returns why the finding with these runs is known, and the earlier ID if one decides that.
-    pub(crate) fn acceptance<'k>(
-        &self,
-        members: &[usize],
-        known: &'k Known,
-    ) -> Option<(&'k str, Option<&str>)> {
-        let runs: Vec<_> = members.iter().map(|at| &self.judged[*at].run).collect();
-        let by_present =
-            |at: &usize| Some((self.present(*at).iter().find_map(|id| known.reason(id, &runs))?, None));
-        let by_former = |at: &usize, must_be_own: bool| {
-            let mut ids = self.former[at]
-                .iter()
-                .filter(|(id, source)| (source == at || !must_be_own) && !self.shared.contains(id));
-            ids.find_map(|(id, _)| Some((known.reason(id, &runs)?, Some(id.as_str()))))
-        };
-        let by_trigger =
-            |at: &usize| Some((self.by_trigger(*at).find_map(|id| known.reason(id, &runs))?, None));
-        let by_alias = |at: &usize| {
-            let mut aliases = self.aliases(*at).filter(|id| !self.shared.contains(*id));
-            aliases.find_map(|id| Some((known.reason(id, &runs)?, Some(id))))
-        };
-
-        // A former finding can have included some runs of another mistake, which its ID must not accept.
-        members
-            .iter()
-            .map(by_present)
-            .reduce(Option::and)?
-            .or_else(|| members.iter().find_map(by_trigger))
-            .or_else(|| members.iter().find_map(by_alias))
-            .or_else(|| members.iter().find_map(|at| by_former(at, true)))
-            .or_else(|| members.iter().map(|at| by_former(at, false)).reduce(Option::and)?)
-    }
-
-    /// Returns the known IDs that fit the finding with these runs, but also that of another caller.
-    pub(crate) fn shared<'k>(&self, members: &[usize], known: &'k Known) -> BTreeSet<&'k str> {
-        let fits = |id: &str| {
-            members.iter().any(|at| {
-                self.aliases(*at).any(|alias| alias == id)
-                    || self.former[at].iter().any(|(former, _)| former == id)
-            })
-        };
-        known.ids().filter(|id| self.shared.contains(*id) && fits(id)).collect()
-    }
-
-    /// Returns the known IDs that no run has.
-    pub(crate) fn unused<'k>(&self, known: &'k Known) -> Vec<&'k str> {
-        let former = self.former.values().flatten().map(|(id, _)| id.clone());
-        let others = (0..self.judged.len())
-            .flat_map(|at| self.by_trigger(at).chain(self.aliases(at)))
-            .map(str::to_owned);
-        let used: HashSet<_> =
-            (0..self.judged.len()).flat_map(|at| self.present(at)).chain(others).chain(former).collect();
-        known.ids().filter(|id| !used.contains(*id)).collect()
-    }
-
-    fn aliases(&self, run: usize) -> impl Iterator<Item = &'a str> {
-        self.judged[run].cause.iter().flat_map(aliases_with_keys).map(|(alias, _)| alias.as_str())
-    }
-
-    /// Returns the former IDs whose runs have different callers, and belong to different findings.
-    fn shared_former_ids(&self) -> Vec<String> {
-        let mut seen = HashMap::<_, (HashSet<_>, HashSet<_>)>::new();
-        for (at, ids) in &self.former {
-            let caller = self.judged[*at].cause.as_ref().map(|cause| &cause.former.caller);
-            for (id, _) in ids {
-                let (callers, findings) = seen.entry(id).or_default();
-                callers.insert(caller);
-                findings.insert(self.of(*at));
+            let with_trigger =
+                (0..self.runs.len()).filter(|&run| self.trigger_ids(run).next() == Some(trigger));
+            if with_trigger.collect::<HashSet<_>>() == group.iter().copied().collect() {
+                return Some(trigger);
             }
         }
-
-        seen.retain(|_, (callers, findings)| callers.len() > 1 && findings.len() > 1);
-        seen.into_keys().cloned().collect()
+        self.group_id(example)
     }
 
-    /// Returns the IDs of a run's trigger. Each accepts the whole crash or deadlock.
-    fn by_trigger(&self, run: usize) -> impl Iterator<Item = &'a str> {
-        let pair = self.judged[run].cause.as_ref().and_then(|cause| cause.by_trigger.as_ref());
-        let ids = pair.into_iter().flat_map(|(id, key)| [id.as_str(), key.as_str()]);
+    /// Finds the entry that accepts a finding. Current IDs are tried before outdated IDs.
+    pub(super) fn acceptance<'s>(&'s self, group: &[usize], known: &'s Known) -> Option<Acceptance<'s>> {
+        let runs: Vec<_> = group.iter().map(|&run| &self.runs[run].run).collect();
+        let matcher = Matcher { known, runs: &runs };
+
+        // A current ID must accept every run of the finding, whereas one trigger ID accepts the whole
+        // finding.
+        let current = accept_all(group, |run| matcher.current(self.current_ids(run)))
+            .or_else(|| group.iter().find_map(|&run| matcher.current(self.trigger_ids(run))));
+        if current.is_some() {
+            return current;
+        }
+
+        let aliases = group.iter().flat_map(|&run| self.aliases(run)).filter(|id| !self.shared.contains(*id));
+        if let Some(acceptance) = matcher.outdated(aliases) {
+            return Some(acceptance);
+        }
+
+        // A legacy finding could include some runs of another mistake, which its ID must not accept. So the
+        // ID must either be derived from one of this finding's runs, or cover all of them.
+        let own_legacy_ids = group
+            .iter()
+            .flat_map(|&run| self.unshared_legacy_ids(run).filter(move |&(_, source)| source == run));
+        matcher.outdated(own_legacy_ids.map(|(id, _)| id)).or_else(|| {
+            accept_all(group, |run| matcher.outdated(self.unshared_legacy_ids(run).map(|(id, _)| id)))
+        })
+    }
+
+    /// Returns the known IDs that match a finding, but don't accept it because they also match another
+    /// caller.
+    pub(super) fn shared_known_ids<'k>(&self, group: &[usize], known: &'k Known) -> BTreeSet<&'k str> {
+        let shared = known.ids().filter(|id| self.shared.contains(*id));
+        shared.filter(|id| group.iter().any(|&run| self.has_outdated_id(run, id))).collect()
+    }
+
+    /// Returns the known IDs that match no run.
+    pub(super) fn unused_known_ids<'k>(&self, known: &'k Known) -> Vec<&'k str> {
+        let mut used: HashSet<&str> = self.legacy.values().flatten().map(|(id, _)| id.as_str()).collect();
+        for run in 0..self.runs.len() {
+            used.extend(self.current_ids(run).chain(self.trigger_ids(run)).chain(self.aliases(run)));
+        }
+
+        known.ids().filter(|id| !used.contains(id)).collect()
+    }
+
+    /// Returns a run's ID and key. Both accept the run, because which of the two a report shows depends on
+    /// the other findings, and therefore on the budget. An ambiguous ID is omitted, except that the ID of a
+    /// missing reconnect covers every kind of loss.
+    fn current_ids(&self, run: usize) -> impl Iterator<Item = &'a str> {
+        let mut ids = Vec::new();
+        if let Some(cause) = &self.runs[run].cause {
+            if cause.mistake == Mistake::NoReconnect || !self.ambiguous.contains(&*cause.id) {
+                ids.push(cause.id.as_str());
+            }
+            ids.push(cause.key.as_str());
+        }
+        ids.into_iter()
+    }
+
+    /// Returns the unambiguous trigger IDs of a run that crashed or deadlocked.
+    fn trigger_ids(&self, run: usize) -> impl Iterator<Item = &'a str> {
+        let by_trigger = self.runs[run].cause.as_ref().and_then(|cause| cause.by_trigger.as_ref());
+        let ids = by_trigger.into_iter().flat_map(|(id, key)| [id.as_str(), key.as_str()]);
         ids.filter(|id| !self.ambiguous_triggers.contains(id))
     }
 
-    /// Returns the IDs that accept a run. Its finding can have had either of them, with another budget.
-    fn present(&self, run: usize) -> Vec<String> {
-        let Some(cause) = &self.judged[run].cause else { return Vec::new() };
-        let covers_all = cause.mistake == Mistake::NoReconnect || !self.ambiguous.contains(&*cause.id);
-        covers_all.then(|| cause.id.clone()).into_iter().chain([cause.key.clone()]).collect()
+    fn aliases(&self, run: usize) -> impl Iterator<Item = &'a str> {
+        self.runs[run].cause.iter().flat_map(aliases_with_keys).map(|(alias, _)| alias.as_str())
+    }
+
+    /// Returns the legacy IDs that can accept a run, each with the run from which it was derived.
+    fn unshared_legacy_ids(&self, run: usize) -> impl Iterator<Item = (&str, usize)> {
+        let ids = self.legacy[&run].iter().filter(|(id, _)| !self.shared.contains(id));
+        ids.map(|(id, source)| (id.as_str(), *source))
+    }
+
+    fn has_outdated_id(&self, run: usize, id: &str) -> bool {
+        self.aliases(run).any(|alias| alias == id) || self.legacy[&run].iter().any(|(legacy, _)| legacy == id)
+    }
+
+    /// Returns the legacy IDs whose runs have different callers and belong to different findings.
+    fn shared_legacy_ids(&self) -> Vec<String> {
+        let mut uses = HashMap::<_, (HashSet<_>, HashSet<_>)>::new();
+        for (&run, ids) in &self.legacy {
+            let caller = self.runs[run].cause.as_ref().map(|cause| &cause.legacy.caller);
+            for (id, _) in ids {
+                let (callers, findings) = uses.entry(id).or_default();
+                callers.insert(caller);
+                findings.insert(self.group_id(run));
+            }
+        }
+
+        uses.retain(|_, (callers, findings)| callers.len() > 1 && findings.len() > 1);
+        uses.into_keys().cloned().collect()
     }
 }
 
-/// Returns the aliases that fit the mistakes of several places.
-fn shared_aliases(judged: &[Judged]) -> HashSet<String> {
-    let mut keys = HashMap::new();
-    let aliases = judged.iter().filter_map(|one| one.cause.as_ref()).flat_map(aliases_with_keys);
-    let shared = aliases.filter(|(alias, key)| *keys.entry(*alias).or_insert(*key) != *key);
-    shared.map(|(alias, _)| alias.clone()).collect()
+/// Looks up candidate IDs for one finding in the file of known findings.
+struct Matcher<'k, 'r> {
+    known: &'k Known,
+    runs: &'r [&'r Run],
+}
+
+impl<'k> Matcher<'k, '_> {
+    fn current<'i>(&self, mut ids: impl Iterator<Item = &'i str>) -> Option<Acceptance<'k>> {
+        let reason = ids.find_map(|id| self.known.reason(id, self.runs))?;
+        Some(Acceptance { reason, outdated_id: None })
+    }
+
+    fn outdated(&self, mut ids: impl Iterator<Item = &'k str>) -> Option<Acceptance<'k>> {
+        ids.find_map(|id| {
+            Some(Acceptance { reason: self.known.reason(id, self.runs)?, outdated_id: Some(id) })
+        })
+    }
+}
+
+/// Returns the acceptance of the last run, if every run of the group is accepted.
+fn accept_all<'k>(
+    group: &[usize],
+    accept: impl Fn(usize) -> Option<Acceptance<'k>>,
+) -> Option<Acceptance<'k>> {
+    let mut last = None;
+    for &run in group {
+        last = Some(accept(run)?);
+    }
+    last
+}
+
+/// Returns the values of [`Cause::id`] that don't identify a single mistake.
+fn ambiguous_ids(runs: &[EvaluatedRun]) -> HashSet<&str> {
+    let causes = runs.iter().filter_map(|run| run.cause.as_ref());
+    let (reconnects, others): (Vec<_>, Vec<_>) =
+        causes.partition(|cause| cause.mistake == Mistake::NoReconnect);
+    let mut ambiguous = ids_with_several_keys(others.iter().map(|cause| (&cause.id, &cause.key)));
+
+    // A program that never reconnects has one mistake. A program that sometimes reconnects needs a separate
+    // fix for each kind of loss that it overlooks.
+    if runs.iter().any(|run| run.reconnects) {
+        ambiguous.extend(reconnects.iter().map(|cause| cause.id.as_str()));
+    }
+    ambiguous
+}
+
+/// Takes pairs of an ID and a key, and returns the IDs that occur with more than one key.
+fn ids_with_several_keys<'a>(pairs: impl Iterator<Item = (&'a String, &'a String)>) -> HashSet<&'a str> {
+    let mut first_keys = HashMap::new();
+    let mut ids = HashSet::new();
+    for (id, key) in pairs {
+        if *first_keys.entry(id).or_insert(key) != key {
+            ids.insert(id.as_str());
+        }
+    }
+    ids
 }
 
 /// Returns the aliases of a cause and of its trigger, each with the key that it stands for.
 fn aliases_with_keys(cause: &Cause) -> impl Iterator<Item = (&String, &String)> {
-    let own = cause.aliases.iter().map(|alias| (alias, &cause.key));
     let trigger_key = cause.by_trigger.as_ref().map_or(&cause.key, |(_, key)| key);
-    own.chain(cause.trigger_aliases.iter().map(move |alias| (alias, trigger_key)))
+    let trigger_aliases = cause.trigger_aliases.iter().map(move |alias| (alias, trigger_key));
+    cause.aliases.iter().map(|alias| (alias, &cause.key)).chain(trigger_aliases)
 }

@@ -1,52 +1,75 @@
-//! The IDs that findings had up to version 0.4. Users' files of known findings still contain them.
+//! Computes the IDs that findings had up to version 0.4. Users' files of known findings still contain them.
 
 use std::collections::{HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::findings::groups;
-use crate::{Judged, Plan, RunResult, digest};
+use crate::collections::group_indexes;
+use crate::{EvaluatedRun, Plan, RunResult, digest};
 
-/// What made the ID of a run's finding.
+/// The values from which version 0.4 derived the ID of a run's finding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FormerId {
+pub(crate) struct LegacyId {
+    /// The run's own ID, from [`run_id`].
     run: String,
-    /// A hash of the rule and the failed call. Runs with the same one were one finding.
+    /// A hash of the rule and the failed call. Runs with the same hash formed one finding.
     group: String,
-    /// The whole site of the failed call. The group has only its innermost frames.
+    /// The failed call's site with its whole stack. `group` covers only the innermost frames.
     #[serde(default)]
     pub(crate) caller: String,
 }
 
-impl FormerId {
+impl LegacyId {
     pub(crate) fn new(plan: &Plan, result: RunResult, trigger: &str, caller: String) -> Self {
         Self { run: run_id(plan, result), group: digest(&format!("{result} {trigger}")), caller }
     }
 }
 
-/// Returns the ID of a run.
+/// Returns the ID of a run: a hash of its function, its failure and its result.
 pub(crate) fn run_id(plan: &Plan, result: RunResult) -> String {
     digest(&format!("{} {} {result}", plan.function, plan.failure))
 }
 
-/// Returns the IDs that accepted each run, by its index. Each comes with the index of the run that gave it.
-pub(crate) fn former_ids(judged: &[Judged]) -> HashMap<usize, Vec<(String, usize)>> {
-    let former = |at: usize| judged[at].cause.as_ref().map(|cause| &cause.former);
-    let own_id = |at| former(at).map(|former| former.run.clone()).unwrap_or_default();
-    let groups = groups(judged.len(), |at| former(at).map(|former| &former.group));
+/// Maps the index of each run with a finding to the legacy IDs that accepted the run. Each ID comes with the
+/// index of the run from which it was derived.
+pub(crate) fn legacy_ids(runs: &[EvaluatedRun]) -> HashMap<usize, Vec<(String, usize)>> {
+    let groups = group_indexes(runs.len(), |index| Some(&runs[index].cause.as_ref()?.legacy.group));
+
+    // A finding had the ID of its first run, with a numeric suffix if an earlier finding had taken that ID.
     let mut taken = HashSet::new();
-    let mut firsts = Vec::new();
-    for members in &groups {
-        let first = own_id(members[0]);
-        let mut candidates =
-            std::iter::once(first.clone()).chain((2..).map(|number| format!("{first}-{number}")));
-        firsts.extend(candidates.find(|id| taken.insert(id.clone())));
+    let mut finding_ids = Vec::new();
+    for group in &groups {
+        finding_ids.push(claim_unique_id(&legacy_run_id(&runs[group[0]]), &mut taken));
     }
-    let mut by_run = HashMap::new();
-    for (members, first) in groups.iter().zip(firsts) {
-        let others = members.iter().map(|at| (own_id(*at), *at)).filter(|(id, _)| taken.insert(id.clone()));
-        let ids: Vec<_> = others.chain([(first, members[0])]).collect();
-        by_run.extend(members.iter().map(|at| (*at, ids.clone())));
+
+    // The IDs of its other runs also accepted a finding, unless they were taken.
+    let mut ids_by_run = HashMap::new();
+    for (group, finding_id) in groups.iter().zip(finding_ids) {
+        let mut ids = Vec::new();
+        for &index in group {
+            let id = legacy_run_id(&runs[index]);
+            if taken.insert(id.clone()) {
+                ids.push((id, index));
+            }
+        }
+        ids.push((finding_id, group[0]));
+
+        ids_by_run.extend(group.iter().map(|&index| (index, ids.clone())));
     }
-    by_run
+    ids_by_run
+}
+
+fn legacy_run_id(run: &EvaluatedRun) -> String {
+    run.cause.as_ref().map(|cause| cause.legacy.run.clone()).unwrap_or_default()
+}
+
+/// Returns the first of `base`, `base-2`, `base-3` and so on that isn't taken, and marks it as taken.
+fn claim_unique_id(base: &str, taken: &mut HashSet<String>) -> String {
+    let mut id = base.to_owned();
+    let mut number = 1;
+    while !taken.insert(id.clone()) {
+        number += 1;
+        id = format!("{base}-{number}");
+    }
+    id
 }

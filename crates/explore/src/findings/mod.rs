@@ -1,44 +1,42 @@
-//! Groups runs into findings.
+//! Groups the runs that expose the same mistake into findings.
+//!
+//! `ids.rs` decides which runs belong together and which findings are known. `fixes.rs` has the advice for
+//! each kind of mistake.
 
 pub(crate) mod fixes;
 mod ids;
 pub(crate) mod legacy_ids;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap, HashSet};
-use std::hash::Hash;
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
-use strongroom_model::AwsService;
 
-use crate::findings::fixes::remedy;
-use crate::findings::ids::Ids;
-use crate::findings::legacy_ids::run_id;
-use crate::report::detail;
+use self::fixes::suggested_fix;
+use self::ids::Ids;
+use self::legacy_ids::run_id;
+use crate::collections::{distinct, group_indexes};
 use crate::report::{Detail, Finding, Run};
-use crate::{BrokenRule, Cause, Exit, Known, Mistake, Observation, Plan, Suspicion, Verdict};
+use crate::{BrokenRule, Cause, Exit, Known, Mistake, Observation, Plan, RunHint, Verdict};
 
-/// The length of an id, in bytes.
-const ID_LENGTH: usize = 6;
-
-/// A finished run, as `runs.jsonl` has it.
+/// A finished run with its verdict. Each line of `runs.jsonl` is one of these values.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Judged {
-    /// The run. It doesn't name its finding yet.
+pub struct EvaluatedRun {
+    /// The run as the report lists it. [`findings()`] fills in its finding and its details.
     #[serde(flatten)]
     pub run: Run,
-    /// See [`Verdict::cause`].
+    /// The mistake in the program, if the run is a finding.
     pub cause: Option<Cause>,
-    /// Whether the run, or another with its cause, happened again.
+    /// Whether this run, or another run with the same cause, has been reproduced.
     pub confirmed: bool,
-    /// What an earlier run of this plan showed, if that didn't happen again.
-    pub once: Option<String>,
-    /// See [`Verdict::severity`].
+    /// The result and the reason of an earlier run of this plan whose finding couldn't be reproduced.
+    #[serde(rename = "once")]
+    pub unreproduced: Option<String>,
+    /// The value of [`Verdict::severity`].
     severity: usize,
     pub(crate) reconnects: bool,
     #[serde(default, rename = "suspicion")]
-    pub(crate) hint: Option<Suspicion>,
+    pub(crate) hint: Option<RunHint>,
     #[serde(default)]
     note: Option<String>,
     #[serde(default)]
@@ -46,8 +44,8 @@ pub struct Judged {
     detail: Detail,
 }
 
-impl Judged {
-    /// Keeps what the reports need of a run.
+impl EvaluatedRun {
+    /// Extracts what the reports need from an observation and its verdict.
     pub fn new(plan: &Plan, observed: &Observation, verdict: &Verdict, confirmed: bool) -> Self {
         let recovery = observed.server.as_ref().and_then(|server| server.recovery);
         let run = Run {
@@ -64,151 +62,179 @@ impl Judged {
             cut_short: false,
             detail: Detail::default(),
         };
+
         Self {
             run,
             cause: verdict.cause.clone(),
             confirmed,
-            once: None,
+            unreproduced: None,
             severity: verdict.severity(),
             reconnects: verdict.reconnects,
             hint: verdict.hint.clone(),
             note: verdict.note.clone(),
             broken_rules: verdict.broken_rules.clone(),
-            detail: detail::of(plan, observed, verdict),
+            detail: Detail::new(plan, observed, verdict),
         }
     }
 
-    /// Orders the runs of a finding. The first is its example: the worst that was confirmed and waited for.
+    /// Returns a sort key for the runs of a finding. The first run becomes the finding's example: the worst
+    /// run that was confirmed and not cut short.
     pub fn rank(&self) -> impl Ord + use<> {
         (!self.confirmed, self.run.cut_short, self.run.result, Reverse(self.severity))
     }
+
+    /// Reports whether the run needs no further repetition: it's either no finding, or a confirmed finding.
+    pub const fn is_final(&self) -> bool {
+        self.cause.is_none() || self.confirmed
+    }
 }
 
-/// Returns a short hash, which is the same in all versions.
-pub fn digest(text: &str) -> String {
-    strongroom_model::hex(&Sha256::digest(text)[..ID_LENGTH])
-}
-
-/// Returns the runs for a report, their findings, and notes about them and the known findings. The runs
-/// must be in the order of their plans. The findings have no files yet.
-pub fn findings(judged: &[Judged], known: &Known, command: &str) -> (Vec<Run>, Vec<Finding>, Vec<String>) {
-    let mut runs: Vec<Run> =
-        judged.iter().map(|one| Run { detail: one.detail.clone(), ..one.run.clone() }).collect();
-    let ids = Ids::new(judged);
+/// Groups runs into findings. Returns the runs for the report, the findings, and notes for the user.
+///
+/// `evaluated` must be in the order of the plans. The caller must fill in [`Finding::files`].
+pub fn findings(
+    evaluated: &[EvaluatedRun],
+    known: &Known,
+    command: &str,
+) -> (Vec<Run>, Vec<Finding>, Vec<String>) {
+    let ids = Ids::new(evaluated);
     let mut findings = Vec::new();
-    let mut notes: Vec<_> = judged.iter().filter_map(|one| one.note.clone()).collect();
-    let mut shared = BTreeMap::<_, Vec<_>>::new();
-    for mut members in groups(judged.len(), |at| ids.of(at)) {
-        members.sort_by_key(|at| judged[*at].rank());
-        let example = &judged[members[0]];
-        let (Some(cause), Some(id)) = (&example.cause, ids.shown(&members)) else { continue };
-        let accepted = ids.acceptance(&members, known);
-        match accepted {
-            Some((_, Some(earlier))) => notes.push(format!(
-                "The known ID {earlier} is from an earlier version of the program or of Strongroom, and may fit \
-                 another caller, too. Replace it with {id}."
-            )),
-            Some((_, None)) => {}
-            None => {
-                for known_id in ids.shared(&members, known) {
-                    shared.entry(known_id).or_default().push(id.clone());
-                }
+    let mut notes: Vec<_> = evaluated.iter().filter_map(|run| run.note.clone()).collect();
+    // The known IDs that match several callers, each with the IDs of the findings that it therefore can't
+    // accept.
+    let mut shared_ids = BTreeMap::<_, Vec<_>>::new();
+
+    for mut group in group_indexes(evaluated.len(), |index| ids.group_id(index)) {
+        group.sort_by_key(|&index| evaluated[index].rank());
+        let Some(id) = ids.reported_id(&group) else { continue };
+        let Some(mut finding) = build_finding(id, &group, evaluated, command) else { continue };
+
+        if let Some(acceptance) = ids.acceptance(&group, known) {
+            finding.known = Some(acceptance.reason.to_owned());
+            if let Some(outdated_id) = acceptance.outdated_id {
+                notes.push(format!(
+                    "The known ID {outdated_id} is from an earlier version of the program or of Strongroom, and may fit \
+                     another caller, too. Replace it with {id}."
+                ));
+            }
+        } else {
+            for known_id in ids.shared_known_ids(&group, known) {
+                shared_ids.entry(known_id).or_default().push(id);
             }
         }
+        findings.push(finding);
+    }
+    notes.extend(ineffective_id_notes(&shared_ids, &ids.unused_known_ids(known)));
 
-        let first = &runs[members[0]];
-        let mut headline = cause.headline(&first.reason);
-        if cause.mistake == Mistake::NoReconnect
-            && id != cause.id
-            && let Some(loss) = first.plan.failure.spec().loss
-        {
-            headline.insert_str(cause.title.len(), &format!(" after losing {loss}"));
+    findings.sort_by_key(|finding| {
+        (!finding.confirmed, finding.known.is_some(), evaluated[finding.runs[0]].rank())
+    });
+    for (finding, number) in findings.iter_mut().zip(1..) {
+        finding.name = format!("F{number}");
+    }
+
+    (report_runs(evaluated, &findings), findings, notes)
+}
+
+/// Describes the finding that consists of the runs with the indexes in `group`, whose first run is the
+/// example. The finding has no name yet, and isn't marked as known. Returns `None` if the example has no
+/// cause.
+fn build_finding(id: &str, group: &[usize], evaluated: &[EvaluatedRun], command: &str) -> Option<Finding> {
+    let EvaluatedRun { run, cause, confirmed, detail, .. } = &evaluated[group[0]];
+    let cause = cause.as_ref()?;
+
+    // If a missing reconnect is split into one finding for each kind of loss, the headline names the loss.
+    let mut headline = cause.headline(&run.reason);
+    if cause.mistake == Mistake::NoReconnect
+        && id != cause.id
+        && let Some(loss) = run.plan.failure.spec().loss
+    {
+        headline.insert_str(cause.title.len(), &format!(" after losing {loss}"));
+    }
+
+    let plans = group.iter().map(|&index| &evaluated[index].run.plan);
+    let (fix, fix_link) = suggested_fix(cause.mistake, &run.plan);
+    Some(Finding {
+        id: id.to_owned(),
+        name: String::new(),
+        result: run.result,
+        headline,
+        reason: run.reason.clone(),
+        condition: client_condition(plans.clone()),
+        confirmed: *confirmed,
+        known: None,
+        caller: detail.stack.caller().or(run.plan.caller.as_ref()).cloned(),
+        stack: detail.stack.clone(),
+        crash_stack: detail.crash_stack.clone(),
+        remedy: fix.to_owned(),
+        remedy_link: fix_link,
+        calls: distinct(plans.clone().map(|plan| plan.call.clone())),
+        failures: distinct(plans.map(|plan| plan.failure)),
+        plan: commented_plan(run, command),
+        files: Vec::new(),
+        runs: group.to_vec(),
+    })
+}
+
+/// Returns the runs with their details, and with the names of the findings that they belong to.
+fn report_runs(evaluated: &[EvaluatedRun], findings: &[Finding]) -> Vec<Run> {
+    let mut runs: Vec<Run> = evaluated
+        .iter()
+        .map(|EvaluatedRun { run, detail, .. }| Run { detail: detail.clone(), ..run.clone() })
+        .collect();
+
+    for finding in findings {
+        for &index in &finding.runs {
+            runs[index].finding = Some(finding.name.clone());
         }
-        let (remedy, remedy_link) = remedy(cause.mistake, &first.plan);
-        let failures = distinct(members.iter().map(|at| runs[*at].plan.failure));
-        findings.push(Finding {
-            id,
-            name: String::new(),
-            result: first.result,
-            headline,
-            reason: first.reason.clone(),
-            condition: condition(members.iter().map(|at| &runs[*at].plan)),
-            confirmed: example.confirmed,
-            known: accepted.map(|(reason, _)| reason.to_owned()),
-            caller: first.detail.stack.caller().or(first.plan.caller.as_ref()).cloned(),
-            stack: first.detail.stack.clone(),
-            crash_stack: first.detail.crash_stack.clone(),
-            remedy: remedy.to_owned(),
-            remedy_link,
-            calls: distinct(members.iter().map(|at| runs[*at].plan.call.clone())),
-            failures,
-            plan: commented(first, command),
-            files: Vec::new(),
-            runs: members,
-        });
     }
-    findings
-        .sort_by_key(|finding| (!finding.confirmed, finding.known.is_some(), judged[finding.runs[0]].rank()));
-    for (at, finding) in findings.iter_mut().enumerate() {
-        finding.name = format!("F{}", at + 1);
-        finding.runs.iter().for_each(|run| runs[*run].finding = Some(finding.name.clone()));
-    }
+    runs
+}
 
-    for (known_id, fitting) in shared {
+/// Returns notes about known IDs that accept nothing, because they match several callers or no run at all.
+fn ineffective_id_notes(shared_ids: &BTreeMap<&str, Vec<&str>>, unused_ids: &[&str]) -> Vec<String> {
+    let mut notes = Vec::new();
+    for (known_id, finding_ids) in shared_ids {
         notes.push(format!(
             "The known ID {known_id} covers more than one caller, so it doesn't accept {}. Replace it with the ID \
              of the finding that you have reviewed.",
-            fitting.join(" or ")
+            finding_ids.join(" or ")
         ));
     }
-    let unused = ids.unused(known).join(", ");
-    notes.extend(
-        (!unused.is_empty()).then(|| format!("These known IDs match no finding of these runs: {unused}.")),
-    );
-    (runs, findings, notes)
-}
 
-/// Groups the indexes below a length by their keys, in the order of their first members.
-pub(crate) fn groups<K: Eq + Hash>(length: usize, key: impl Fn(usize) -> Option<K>) -> Vec<Vec<usize>> {
-    let mut groups = HashMap::<K, Vec<usize>>::new();
-    for (key, at) in (0..length).filter_map(|at| Some((key(at)?, at))) {
-        groups.entry(key).or_default().push(at);
+    let unused = unused_ids.join(", ");
+    if !unused.is_empty() {
+        notes.push(format!("These known IDs match no finding of these runs: {unused}."));
     }
-    let mut groups: Vec<_> = groups.into_values().collect();
-    groups.sort();
-    groups
+    notes
 }
 
-/// Says with which clients a finding matters, if some never show any of its failures.
-fn condition<'a>(plans: impl Iterator<Item = &'a Plan>) -> Option<String> {
-    let mut habits = Vec::new();
+/// Explains which HSM clients make a finding irrelevant, if some clients hide every failure that triggers it.
+fn client_condition<'a>(plans: impl Iterator<Item = &'a Plan>) -> Option<String> {
+    let mut behaviors = Vec::new();
     for plan in plans {
-        if AwsService::of(&plan.function).is_some() {
+        if plan.is_aws() {
             return None;
         }
-        habits.push(plan.failure.spec().hidden_by?);
+        behaviors.push(plan.failure.spec().hidden_by?);
     }
-    Some(format!("it matters unless your HSM's client {}", distinct(habits.into_iter()).join(", and ")))
+    Some(format!("it matters unless your HSM's client {}", distinct(behaviors.into_iter()).join(", and ")))
 }
 
-/// Returns a run's plan with comments, so that it can go into a bug report as it is.
-fn commented(run: &Run, command: &str) -> String {
+/// Returns a run's fault plan with explanatory comments, ready to be attached to a bug report.
+fn commented_plan(run: &Run, command: &str) -> String {
+    let plan = &run.plan;
     let mut comments = vec![
         format!("Command:  {command}"),
-        format!("Fault:    {} ({})", run.plan.name, run.plan.failure.meaning()),
+        format!("Fault:    {} ({})", plan.name, plan.failure.meaning()),
         "Expected: the right result, or an error that leaves nothing wrong".to_owned(),
         format!("Observed: {}: {}", run.result, run.reason),
     ];
-    if run.plan.cluster > 0 {
-        comments
-            .push(format!("The plan is for cluster {} of those that the command starts.", run.plan.cluster));
+    if plan.cluster > 0 {
+        comments.push(format!("The plan is for cluster {} of those that the command starts.", plan.cluster));
     }
+
     let comments: String =
         comments.iter().map(|line| format!("# {}\n", strongroom_text::visible(line))).collect();
-    comments + &run.plan.text
-}
-
-pub(crate) fn distinct<T: Clone + Eq + Hash>(things: impl Iterator<Item = T>) -> Vec<T> {
-    let mut seen = HashSet::new();
-    things.filter(|thing| seen.insert(thing.clone())).collect()
+    comments + &plan.text
 }

@@ -1,89 +1,127 @@
-//! Chooses the conditions by which a plan names its call.
+//! Chooses the conditions by which a fault selects its call, and computes the call's `nth` under them.
+//!
+//! If a program makes the same calls in the same order in every run, the function and `nth` identify a call.
+//! Otherwise a fault also names the mechanism, the key and perhaps the session, so that it still hits a call
+//! of the same kind.
 
 use std::collections::{BTreeSet, HashMap};
 
-use crate::recording::{RecordedCall, Recording, has_threads};
+use crate::recording::{RecordedCall, Recording, is_multithreaded};
 
-/// A recording cuts longer labels, so a plan can't name them.
-const LONGEST_LABEL: usize = 60;
+/// Recordings truncate long key labels, so a fault can only select labels below this length.
+const MAX_LABEL_LEN: usize = 60;
 
-/// The conditions by which plans name a call, beside its function.
+/// The conditions that faults use in addition to the function and `nth`.
 #[derive(Debug, Default)]
 pub(super) struct Conditions<'a> {
-    has_mechanism: bool,
-    has_session: bool,
-    /// The labels that all baselines have.
+    uses_mechanism: bool,
+    uses_session: bool,
+    /// The key labels that occur in all baselines. Other labels may be random.
     labels: BTreeSet<&'a str>,
 }
 
+/// The values of the conditions for one call. `None` means that the fault doesn't have the condition.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Selector<'a> {
+    /// The numbers of the process and of its session.
+    session: Option<(u64, u64)>,
+    mechanism: Option<&'a str>,
+    key: Option<&'a str>,
+}
+
 impl<'a> Conditions<'a> {
-    /// Uses more conditions if the order of the calls can change, so that a plan still meets a call of the
-    /// same kind.
-    pub(super) fn of(baselines: &'a [Recording]) -> Self {
+    /// Chooses the conditions that are stable across the recordings of all baselines.
+    pub(super) fn new(baselines: &'a [Recording]) -> Self {
         let first = &baselines[0];
-        let has_threads = has_threads(first.counted());
-        if !has_threads && baselines.iter().all(|other| other.outline() == first.outline()) {
+        let is_multithreaded = is_multithreaded(first.targets());
+        if !is_multithreaded && baselines.iter().all(|other| other.outline() == first.outline()) {
             return Self::default();
         }
-        let labels = baselines.iter().map(|recording| {
-            let labels = recording.counted().filter_map(|call| call.key.as_deref());
-            labels.filter(|label| (1..LONGEST_LABEL).contains(&label.len())).collect::<BTreeSet<_>>()
-        });
-        Self {
-            has_mechanism: true,
-            // If sessions do other work each time, the named one may never make the call.
-            has_session: has_threads
-                && baselines.len() > 1
-                && baselines.iter().all(|other| other.sessions() == first.sessions()),
-            labels: labels.reduce(|all, more| &all & &more).unwrap_or_default(),
+
+        // If a session does different work in each run, the selected session may never make the call.
+        let uses_session = is_multithreaded
+            && baselines.len() > 1
+            && baselines.iter().all(|other| other.session_outlines() == first.session_outlines());
+        let labels = baselines.iter().map(key_labels).reduce(|common, labels| &common & &labels);
+
+        Self { uses_mechanism: true, uses_session, labels: labels.unwrap_or_default() }
+    }
+
+    /// Returns the TOML lines of the conditions that select a call.
+    pub(super) fn to_toml(&self, call: &RecordedCall) -> String {
+        let selector = self.selector(call);
+        let mut toml = String::new();
+
+        if let Some((process, session)) = selector.session {
+            toml += &format!("process = {process}\nsession = {session}\n");
         }
+        if let Some(mechanism) = selector.mechanism {
+            toml += &format!("mechanism = {}\n", toml::Value::from(mechanism));
+        }
+        if let Some(key) = selector.key {
+            toml += &format!("key = {}\n", toml::Value::from(key));
+        }
+        toml
     }
 
-    /// Returns the values of the conditions for a call: its process and session, its mechanism, and its key.
-    fn values<'c>(&self, call: &'c RecordedCall) -> (Option<(u64, u64)>, Option<&'c str>, Option<&'c str>) {
-        (
-            call.process_number.zip(call.session_number).filter(|_| self.has_session),
-            call.mechanism.as_deref().filter(|name| self.has_mechanism && name.starts_with("CKM_")),
-            call.key.as_deref().filter(|label| self.labels.contains(label)),
-        )
-    }
-
-    pub(super) fn lines(&self, call: &RecordedCall) -> String {
-        let (session, mechanism, key) = self.values(call);
-        let lines = [
-            session.map(|(process, session)| format!("process = {process}\nsession = {session}\n")),
-            mechanism.map(|mechanism| format!("mechanism = {}\n", toml::Value::from(mechanism))),
-            key.map(|key| format!("key = {}\n", toml::Value::from(key))),
-        ];
-        lines.into_iter().flatten().collect()
+    fn selector<'c>(&self, call: &'c RecordedCall) -> Selector<'c> {
+        Selector {
+            session: if self.uses_session { call.process_number.zip(call.session_number) } else { None },
+            mechanism: call
+                .mechanism
+                .as_deref()
+                .filter(|name| self.uses_mechanism && name.starts_with("CKM_")),
+            key: call.key.as_deref().filter(|label| self.labels.contains(label)),
+        }
     }
 }
 
-/// Returns two numbers for the place of each call: among the calls of its function, and among those that meet
-/// its conditions.
-pub(super) fn numbers(recording: &Recording, conditions: &Conditions<'_>) -> HashMap<usize, (usize, usize)> {
-    let mut calls: Vec<_> =
-        recording.calls.iter().enumerate().filter(|(_, call)| call.cluster.is_some()).collect();
-    // Plans count calls when they begin, and the recording has them when they end.
+/// Maps the index of each call that a plan can fail to two numbers, both from 1: its number among all calls
+/// of its function, and its number among the calls that meet the same conditions. The second is the fault's
+/// `nth`.
+pub(super) fn call_numbers(
+    recording: &Recording,
+    conditions: &Conditions<'_>,
+) -> HashMap<usize, (usize, usize)> {
+    // The daemon counts calls when they start, but the recording lists them in the order in which they end.
+    let mut calls: Vec<_> = recording.indexed_targets().collect();
     calls.sort_by_key(|(_, call)| call.nth);
+
     let mut counts = HashMap::<_, usize>::new();
     let mut numbers = HashMap::new();
-    for (at, call) in calls {
-        let (session, mechanism, key) = conditions.values(call);
-        // A fault with fewer conditions, or with another name of the key, counts this call, too.
-        let keys = call.other_key_names.iter().map(|name| Some(name.as_str())).chain([key, None]);
-        let subsets = keys.flat_map(|key| {
-            (0..4).map(move |bits| {
-                (session.filter(|_| bits & 1 != 0), mechanism.filter(|_| bits & 2 != 0), key)
-            })
-        });
-        for values in subsets.collect::<BTreeSet<_>>() {
-            *counts.entry((call.cluster, &call.function, values)).or_default() += 1;
+    for (index, call) in calls {
+        let selector = conditions.selector(call);
+        for matching in matching_selectors(call, selector) {
+            *counts.entry((call.cluster, &call.function, matching)).or_default() += 1;
         }
-        let count = |values| counts[&(call.cluster, &call.function, values)];
-        numbers.insert(at, (count((None, None, None)), count((session, mechanism, key))));
+
+        let among_function = counts[&(call.cluster, &call.function, Selector::default())];
+        let among_selected = counts[&(call.cluster, &call.function, selector)];
+        numbers.insert(index, (among_function, among_selected));
     }
     numbers
+}
+
+/// Returns every selector that matches a call: its own `selector`, and all selectors with fewer conditions or
+/// with another name of the same key.
+fn matching_selectors<'c>(call: &'c RecordedCall, selector: Selector<'c>) -> BTreeSet<Selector<'c>> {
+    let other_key_names = call.other_key_names.iter().map(|name| Some(name.as_str()));
+
+    let mut selectors = BTreeSet::new();
+    for key in other_key_names.chain([selector.key, None]) {
+        for session in [selector.session, None] {
+            for mechanism in [selector.mechanism, None] {
+                selectors.insert(Selector { session, mechanism, key });
+            }
+        }
+    }
+    selectors
+}
+
+/// Returns the key labels in a recording that a fault can select.
+fn key_labels(recording: &Recording) -> BTreeSet<&str> {
+    let labels = recording.targets().filter_map(|call| call.key.as_deref());
+    labels.filter(|label| (1..MAX_LABEL_LEN).contains(&label.len())).collect()
 }
 
 #[cfg(test)]
@@ -102,6 +140,6 @@ mod tests {
         let calls = [call(1, "id", "alias/a"), call(2, "alias/b", "other"), call(3, "alias/a", "id")];
         let recording = Recording::of_one_cluster(calls.map(|call| call.to_string()).join("\n").as_bytes());
         let conditions = Conditions { labels: ["alias/a"].into(), ..Conditions::default() };
-        assert_eq!(numbers(&recording, &conditions)[&2], (3, 2));
+        assert_eq!(call_numbers(&recording, &conditions)[&2], (3, 2));
     }
 }

@@ -1,4 +1,7 @@
-//! Makes the plans for the calls of a baseline, and sorts them.
+//! Creates the fault plans for the calls of a baseline.
+//!
+//! Similar calls form a [`Group`]. One representative of each group gets a plan for every failure that can
+//! happen to it. The other calls of the group get *spare* plans, which only run if the budget allows.
 
 mod conditions;
 mod load;
@@ -9,103 +12,128 @@ use std::collections::{HashMap, HashSet};
 use serde::{Deserialize, Serialize};
 use strongroom_model::UnusualAnswer;
 
-use self::conditions::{Conditions, numbers};
+use self::conditions::{Conditions, call_numbers};
 pub use self::order::History;
 use crate::catalog::{Action, Targets};
 use crate::recording::{RecordedCall, Recording};
 use crate::{FailureKind, Plan, Selection, digest, functions};
 
-/// The most calls that get plans.
+/// The maximum number of calls that get plans, not counting spare plans.
 const MAX_CALLS: usize = 10_000;
-/// The most calls that get spare plans.
+/// The maximum number of calls that get spare plans.
 const MAX_SPARE_CALLS: usize = 2000;
-/// The number of calls that show whether the command looks at return codes.
+/// The number of sample calls that show whether the command treats return codes differently.
 const CODE_PROBES: usize = 3;
 
-/// Collects the plans of one command, or of several tests.
+/// Collects the plans for one command, or for several tests.
 #[derive(Debug)]
 pub struct Planner<'a> {
     selection: &'a Selection,
-    /// What has plans already.
-    pub planned: Planned,
+    /// The calls that were planned so far. Replace the state to continue the work of an earlier planner.
+    pub state: PlannerState,
     plans: Vec<(Rank, Plan)>,
     spare: Vec<(Rank, Plan)>,
-    /// See [`Recording::request_sites`].
+    /// The call sites that a server uses for requests. It uses all other sites only at startup.
     request_sites: HashSet<String>,
 }
 
-/// What a planner has seen. An exploration that continues begins with it.
+/// The counters that a planner carries from one test to the next. They are saved in `exploration.json`, so
+/// that a resumed exploration doesn't plan the same groups again.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Planned {
-    /// How many calls each group has, by its digest.
+pub struct PlannerState {
+    /// For the digest of each group, the index of its latest call within the group.
     groups: HashMap<String, usize>,
-    /// How many calls of each function have plans.
-    turns: HashMap<String, usize>,
-    /// The functions or clusters that have a plan for a failure that only one of their calls gets.
-    served: HashSet<(String, FailureKind)>,
-    /// The calls that show whether the command looks at return codes.
+    /// For each function, the [`Rank::occurrence`] of its latest call that got plans.
+    #[serde(rename = "turns")]
+    occurrences: HashMap<String, usize>,
+    /// The failures that need only one plan for each function or cluster, and have that plan already.
+    #[serde(rename = "served")]
+    covered: HashSet<(String, FailureKind)>,
+    /// The [`Plan::place`] of each sample call for return codes.
     probes: HashSet<usize>,
-    /// The number of calls to which a chosen failure can happen.
+    /// The number of calls to which any selected failure can happen.
     pub calls: usize,
-    /// The number of those for which another call of their group stands.
+    /// How many of `calls` are represented by another call of their group.
     spare_calls: usize,
 }
 
 /// A test of a suite.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Test {
-    /// Its name.
+    /// The name that the test runner reported.
     pub name: String,
-    /// The number of its calls of the chosen functions.
+    /// How often the test calls the selected functions.
     pub calls: usize,
-    /// Whether it makes a kind of call that no earlier test makes.
+    /// Whether the test makes a kind of call that no earlier test makes.
     pub is_required: bool,
 }
 
-/// The plans, in the order in which they run.
+/// The plans of an exploration. Each list is in the order in which its plans run.
 #[derive(Debug, Default)]
 pub struct Plans {
     /// The plans that always run.
     pub required: Vec<Plan>,
-    /// More plans with return codes. They only run if a code has changed a result.
+    /// Further plans with return codes, which only run if the command treats the codes differently.
     pub optional: Vec<Plan>,
-    /// Plans for the other calls of each group. They get the rest of the budget.
+    /// Plans for the remaining calls of each group, which run as long as the budget lasts.
     pub spare: Vec<Plan>,
-    /// Whether calls got no plan, because there are too many.
-    pub is_cut: bool,
+    /// Whether some calls got no plan because there are too many calls.
+    pub exceeds_limit: bool,
 }
 
-/// Calls that a program probably handles with the same code. The first stands for the others.
+/// The properties shared by calls that a program probably handles with the same code.
+///
+/// [`PlannerState::groups`] stores a hash of the `Debug` output, which includes the field names.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Group {
     program: Option<String>,
-    /// The function, and the place in the program that calls it.
+    /// The function and its call site.
     site: String,
-    /// Whether it uses something new.
+    /// Whether the call uses an AWS resource that the same run has created.
     can_be_stale: bool,
-    /// Which unusual answers it can give.
+    /// Which unusual responses apply to the call.
     answers: [bool; UnusualAnswer::ALL.len()],
     mechanism: Option<String>,
     class: Option<u64>,
-    /// The attributes that it reads.
+    /// The attributes that the call reads.
     attributes: Vec<String>,
     result: String,
-    /// The function before it in its session.
+    /// The function of the previous call in the same session.
     before: Option<String>,
 }
 
-/// The round, the function's turn, its priority, and the place of the call. So a short budget covers all
-/// functions.
-type Rank = (u8, usize, u8, usize);
+/// The sort key of a plan. Within a round, every function fails once before any function fails twice, so even
+/// a short budget covers all functions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    round: u8,
+    /// How many earlier calls of the function have plans. For a spare plan, the call's index in its group.
+    occurrence: usize,
+    /// See [`functions::priority`].
+    priority: u8,
+    place: usize,
+}
+
+/// A call that gets plans.
+struct Target<'a> {
+    call: &'a RecordedCall,
+    /// The call's name in reports, such as `C_Sign #2`.
+    name: String,
+    /// The TOML lines that select this call among the calls of its function.
+    conditions: String,
+    test: Option<&'a str>,
+    /// The call's index in its group, if another call represents the group and this call gets spare plans.
+    spare_index: Option<usize>,
+}
 
 impl Plans {
-    /// Checks that no call was left out.
+    /// Checks that no call was left without plans.
     ///
     /// # Errors
     ///
-    /// A message, if there were too many calls.
+    /// Fails if there were too many calls.
     pub fn check_limit(&self) -> Result<(), String> {
-        if self.is_cut {
+        if self.exceeds_limit {
             return Err(format!(
                 "more than {MAX_CALLS} calls would get plans: leave out --thorough, or choose functions with --calls"
             ));
@@ -115,94 +143,113 @@ impl Plans {
 }
 
 impl<'a> Planner<'a> {
-    /// Begins with no plans.
+    /// Creates a planner for the selected calls and failures.
     pub fn new(selection: &'a Selection) -> Self {
         Self {
             selection,
-            planned: Planned::default(),
+            state: PlannerState::default(),
             plans: Vec::new(),
             spare: Vec::new(),
             request_sites: HashSet::new(),
         }
     }
 
-    /// Returns the tests of a recording that call a chosen function, the required ones first.
+    /// Returns the tests in a recording that call a selected function, the required tests first.
     pub fn tests(&self, recording: &Recording) -> Vec<Test> {
-        let mut seen = HashSet::new();
-        let mut places = HashMap::new();
+        let mut seen_groups = HashSet::new();
+        let mut test_indexes = HashMap::new();
         let mut tests = Vec::new();
-        for (at, _, group) in self.selected(recording) {
-            let Some(name) = recording.test_of(at) else { continue };
-            let place = *places.entry(name).or_insert_with(|| {
+
+        for (call_index, _, group) in self.selected_calls(recording) {
+            let Some(name) = recording.test_of(call_index) else { continue };
+            let index = *test_indexes.entry(name).or_insert(tests.len());
+            if index == tests.len() {
                 tests.push(Test { name: name.to_owned(), calls: 0, is_required: self.selection.thorough });
-                tests.len() - 1
-            });
-            tests[place].calls += 1;
-            tests[place].is_required |= seen.insert(group);
+            }
+            tests[index].calls += 1;
+            tests[index].is_required |= seen_groups.insert(group);
         }
+
         tests.sort_by_key(|test| !test.is_required);
         tests
     }
 
-    /// Returns those of [`groups`] that get plans.
-    fn selected<'r>(
+    /// Adds the plans for the calls of the first baseline. The other baselines only show what varies between
+    /// runs. `nodes` is the number of nodes that were still running at the end of the baseline.
+    pub fn add(&mut self, baselines: &[Recording], test: Option<&str>, nodes: usize) {
+        let Some(recording) = baselines.first() else { return };
+        let conditions = Conditions::new(baselines);
+        let numbers = call_numbers(recording, &conditions);
+
+        let mut remaining_in_group = HashMap::new();
+        if self.selection.has_server {
+            self.request_sites = recording.request_sites();
+            for (.., group) in grouped_calls(recording) {
+                *remaining_in_group.entry(group).or_insert(0) += 1;
+            }
+        }
+
+        for (index, call, group) in self.selected_calls(recording) {
+            if self.failures().all(|failure| failure.spec().actions(call, nodes).is_empty()) {
+                continue;
+            }
+
+            let spare_index = self.count_call(group, &mut remaining_in_group);
+            if self.exceeds_limit() || (spare_index.is_some() && self.state.spare_calls > MAX_SPARE_CALLS) {
+                continue;
+            }
+
+            let (number, nth) = numbers[&index];
+            let target = Target {
+                call,
+                name: qualified_name(&format!("{} #{number}", call.function), call, test),
+                conditions: format!("{}nth = {nth}\n", conditions.to_toml(call)),
+                test,
+                spare_index,
+            };
+            self.add_call_plans(&target, nodes);
+        }
+
+        self.add_load_plans(recording, test);
+    }
+
+    /// Returns the plans that were added since the last call of this method.
+    pub fn finish(&mut self) -> Plans {
+        // Failures that mostly test the module come last in their round.
+        self.plans.sort_by_key(|(rank, plan)| {
+            (rank.round, plan.failure.spec().targets == Targets::EachFunction, *rank)
+        });
+        self.spare.sort_by_key(|(rank, _)| *rank);
+
+        let mut plans = Plans { exceeds_limit: self.exceeds_limit(), ..Plans::default() };
+        plans.spare.extend(self.spare.drain(..).map(|(_, plan)| plan));
+
+        let tries_all_codes =
+            self.selection.thorough || self.selection.failures.iter().copied().any(is_probe);
+        let probes = &mut self.state.probes;
+        for (_, plan) in self.plans.drain(..) {
+            if is_probe(plan.failure) && probes.len() < CODE_PROBES {
+                probes.insert(plan.place);
+            }
+            if !is_probe(plan.failure) || tries_all_codes || probes.contains(&plan.place) {
+                plans.required.push(plan);
+            } else {
+                plans.optional.push(plan);
+            }
+        }
+        plans
+    }
+
+    /// Returns the items of [`grouped_calls`] that the user's options select.
+    fn selected_calls<'r>(
         &self,
         recording: &'r Recording,
     ) -> impl Iterator<Item = (usize, &'r RecordedCall, Group)> + use<'a, 'r> {
         let selection = self.selection;
         let skips_setup = selection.skips_setup(recording);
-        groups(recording).filter(move |(_, call, _)| {
+        grouped_calls(recording).filter(move |(_, call, _)| {
             selection.has_function(&call.function) && !(skips_setup && is_setup(call))
         })
-    }
-
-    /// Adds the plans for the calls of the first baseline. The others show what differs by itself. `nodes`
-    /// run to the end of a baseline.
-    pub fn add(&mut self, baselines: &[Recording], test: Option<&str>, nodes: usize) {
-        let Some(recording) = baselines.first() else { return };
-        let conditions = Conditions::of(baselines);
-        let numbers = numbers(recording, &conditions);
-        let mut later = HashMap::new();
-        if self.selection.has_server {
-            self.request_sites = recording.request_sites();
-            for (.., group) in groups(recording) {
-                *later.entry(group).or_insert(0) += 1;
-            }
-        }
-        for (at, call, group) in self.selected(recording) {
-            if self.failures().all(|failure| failure.spec().actions(call, nodes).is_empty()) {
-                continue;
-            }
-            let members = self.planned.groups.entry(digest(&format!("{group:?}")));
-            let member = *members.and_modify(|member| *member += 1).or_default();
-            // For a server, the last call stands for its group: by then the server is known to work.
-            let member = if self.selection.has_server {
-                *later.entry(group).and_modify(|later| *later -= 1).or_default()
-            } else {
-                member
-            };
-            let spare_turn = (member > 0 && !self.selection.thorough).then_some(member);
-            self.planned.calls += 1;
-            self.planned.spare_calls += usize::from(spare_turn.is_some());
-            if self.is_cut() || (spare_turn.is_some() && self.planned.spare_calls > MAX_SPARE_CALLS) {
-                continue;
-            }
-            let (of_function, nth) = numbers[&at];
-            let lines = format!("{}nth = {nth}\n", conditions.lines(call));
-            self.add_call(call, of_function, &lines, test, nodes, spare_turn);
-        }
-        self.add_loads(recording, test);
-    }
-
-    fn add_loads(&mut self, recording: &Recording, test: Option<&str>) {
-        for failure in self.failures() {
-            let Some(load) = failure.spec().load() else { continue };
-            let Some((call, text)) = load::plan(load, recording, self.selection) else { continue };
-
-            let name = full_name(if self.selection.has_server { "requests" } else { "threads" }, call, test);
-            let plan = Plan { place: self.planned.calls, text, ..self.plan(call, &name, failure, test) };
-            self.plans.push(((failure.round(), 0, 0, plan.place), plan));
-        }
     }
 
     fn failures(&self) -> impl Iterator<Item = FailureKind> + use<'a> {
@@ -210,71 +257,100 @@ impl<'a> Planner<'a> {
         FailureKind::ALL.into_iter().filter(|failure| selection.has_failure(*failure))
     }
 
-    fn is_cut(&self) -> bool {
-        self.planned.calls - self.planned.spare_calls > MAX_CALLS
+    /// Counts the next call of a group, and returns its [`Target::spare_index`].
+    fn count_call(&mut self, group: Group, remaining_in_group: &mut HashMap<Group, usize>) -> Option<usize> {
+        let latest = self.state.groups.entry(digest(&format!("{group:?}")));
+        let mut index = *latest.and_modify(|index| *index += 1).or_default();
+
+        // A server's calls are counted from the end, so the last call represents its group. By then the
+        // server is known to work.
+        if self.selection.has_server {
+            index = *remaining_in_group.entry(group).and_modify(|remaining| *remaining -= 1).or_default();
+        }
+
+        self.state.calls += 1;
+        if index == 0 || self.selection.thorough {
+            return None;
+        }
+        self.state.spare_calls += 1;
+        Some(index)
     }
 
-    /// Adds the plans for a call. `lines` tell it from other calls of its function. A call that isn't the
-    /// first of its group has a `spare_turn`.
-    fn add_call(
-        &mut self,
-        call: &RecordedCall,
-        number: usize,
-        lines: &str,
-        test: Option<&str>,
-        nodes: usize,
-        spare_turn: Option<usize>,
-    ) {
-        let name = full_name(&format!("{} #{number}", call.function), call, test);
-        let turns = &mut self.planned.turns;
-        let turn = spare_turn.unwrap_or_else(|| {
-            *turns.entry(call.function.clone()).and_modify(|turn| *turn += 1).or_default()
+    fn exceeds_limit(&self) -> bool {
+        self.state.calls - self.state.spare_calls > MAX_CALLS
+    }
+
+    /// Adds a plan for each selected failure that can happen to the most recently counted call.
+    fn add_call_plans(&mut self, target: &Target<'_>, nodes: usize) {
+        let call = target.call;
+        let place = self.state.calls - 1;
+        let priority = functions::priority(&call.function);
+        let occurrence = target.spare_index.unwrap_or_else(|| {
+            let latest = self.state.occurrences.entry(call.function.clone());
+            *latest.and_modify(|occurrence| *occurrence += 1).or_default()
         });
 
         for failure in self.failures() {
             let actions = failure.spec().actions(call, nodes);
-            if actions.is_empty() || !self.is_wanted(failure, call, test, spare_turn.is_some()) {
+            if actions.is_empty() || !self.claim_failure(failure, target) {
                 continue;
             }
 
-            let lines = if failure.spec().targets == Targets::AllCalls { "" } else { lines };
+            let rank = Rank { round: failure.round(), occurrence, priority, place };
+            let conditions =
+                if failure.spec().targets == Targets::AllCalls { "" } else { &target.conditions };
             for Action { variant, text } in actions {
-                let mut plan = self.plan(call, &name, failure, test);
-                plan.place = self.planned.calls - 1;
-                plan.text = format!("[[fault]]\nfunction = \"{}\"\n{lines}{text}\n", call.function);
+                let text = format!("[[fault]]\nfunction = \"{}\"\n{conditions}{text}\n", call.function);
+                let mut plan =
+                    Plan { place, text, ..self.base_plan(call, &target.name, failure, target.test) };
                 if let Some(variant) = variant {
                     plan.name += &format!(" {variant}");
-                    plan.code = is_probe(failure).then(|| variant.to_owned());
+                    if is_probe(failure) {
+                        plan.code = Some(variant.to_owned());
+                    }
                 }
 
-                let plans = if spare_turn.is_some() { &mut self.spare } else { &mut self.plans };
-                plans.push(((failure.round(), turn, functions::priority(&call.function), plan.place), plan));
+                let plans = if target.spare_index.is_some() { &mut self.spare } else { &mut self.plans };
+                plans.push((rank, plan));
             }
         }
     }
 
-    /// Decides whether a call gets a failure that can happen to it.
-    fn is_wanted(
-        &mut self,
-        failure: FailureKind,
-        call: &RecordedCall,
-        test: Option<&str>,
-        is_spare: bool,
-    ) -> bool {
-        let served = &mut self.planned.served;
+    /// Decides whether a call gets a plan for a failure. Some failures need only one plan for each function
+    /// or cluster, and are marked as covered here.
+    fn claim_failure(&mut self, failure: FailureKind, target: &Target<'_>) -> bool {
+        let is_spare = target.spare_index.is_some();
+        let covered = &mut self.state.covered;
+
         match failure.spec().targets {
-            Targets::AllCalls => !is_spare && served.insert((full_name("", call, test), failure)),
+            Targets::AllCalls => {
+                !is_spare && covered.insert((qualified_name("", target.call, target.test), failure))
+            }
             _ if is_spare => failure.round() == 1 || self.selection.failures.contains(&failure),
             Targets::EachFunction => {
-                served.insert((call.function.clone(), failure)) || self.selection.thorough
+                covered.insert((target.call.function.clone(), failure)) || self.selection.thorough
             }
             Targets::EachGroup | Targets::Probes => true,
             Targets::WholeRun => false,
         }
     }
 
-    /// Returns a plan without its place and its text.
-    fn plan(&self, call: &RecordedCall, name: &str, failure: FailureKind, test: Option<&str>) -> Plan {
+    fn add_load_plans(&mut self, recording: &Recording, test: Option<&str>) {
+        let place = self.state.calls;
+        let subject = if self.selection.has_server { "requests" } else { "threads" };
+
+        for failure in self.failures() {
+            let Some(load) = failure.spec().load() else { continue };
+            let Some((call, text)) = load::plan(load, recording, self.selection) else { continue };
+
+            let name = qualified_name(subject, call, test);
+            let plan = Plan { place, text, ..self.base_plan(call, &name, failure, test) };
+            self.plans.push((Rank { round: failure.round(), occurrence: 0, priority: 0, place }, plan));
+        }
+    }
+
+    /// Returns a plan whose `place` and `text` the caller must still set.
+    fn base_plan(&self, call: &RecordedCall, name: &str, failure: FailureKind, test: Option<&str>) -> Plan {
         Plan {
             name: format!("{name}: {failure}"),
             call: name.to_owned(),
@@ -291,41 +367,23 @@ impl<'a> Planner<'a> {
             text: String::new(),
         }
     }
-
-    /// Returns the plans that were added since the last time.
-    pub fn finish(&mut self) -> Plans {
-        self.plans.sort_by_key(|(rank, plan)| {
-            (rank.0, plan.failure.spec().targets == Targets::EachFunction, *rank)
-        });
-        let tries_all = self.selection.thorough || self.selection.failures.iter().copied().any(is_probe);
-        let probes = &mut self.planned.probes;
-        let (required, optional) = self.plans.drain(..).map(|(_, plan)| plan).partition(|plan| {
-            if is_probe(plan.failure) && probes.len() < CODE_PROBES {
-                probes.insert(plan.place);
-            }
-            !is_probe(plan.failure) || tries_all || probes.contains(&plan.place)
-        });
-        self.spare.sort_by_key(|(rank, _)| *rank);
-        let spare = self.spare.drain(..).map(|(_, plan)| plan).collect();
-        Plans { required, optional, spare, is_cut: self.is_cut() }
-    }
 }
 
 impl Selection {
-    /// Returns whether a recording has calls of `softhsm2-util` that get no plans. A suite that was written
-    /// for SoftHSM prepares its tokens with that tool, and can't use `--setup` without an edit.
+    /// Reports whether a recording has calls from `softhsm2-util` that get no plans. A suite that was written
+    /// for SoftHSM prepares its tokens with that tool, and would need an edit to use `--setup` instead.
     pub fn skips_setup(&self, recording: &Recording) -> bool {
         let calls = &recording.calls;
         !self.thorough && self.calls.is_empty() && calls.iter().any(is_setup) && !calls.iter().all(is_setup)
     }
 }
 
-/// Adds a call's cluster and test to a name.
-fn full_name(name: &str, call: &RecordedCall, test: Option<&str>) -> String {
+/// Appends a call's cluster and test to a name: `C_Sign #2 of cluster 1 in test_sign`.
+fn qualified_name(name: &str, call: &RecordedCall, test: Option<&str>) -> String {
     let cluster = call.cluster.unwrap_or_default();
     let of_cluster = if cluster > 0 { format!(" of cluster {cluster}") } else { String::new() };
-    let of_test = test.map(|test| format!(" in {test}")).unwrap_or_default();
-    format!("{name}{of_cluster}{of_test}")
+    let in_test = test.map(|test| format!(" in {test}")).unwrap_or_default();
+    format!("{name}{of_cluster}{in_test}")
 }
 
 fn is_probe(failure: FailureKind) -> bool {
@@ -336,24 +394,24 @@ fn is_setup(call: &RecordedCall) -> bool {
     call.program.as_deref() == Some("softhsm2-util")
 }
 
-/// Returns the calls that a plan can fail, with their places and groups.
-fn groups(recording: &Recording) -> impl Iterator<Item = (usize, &RecordedCall, Group)> {
-    // Threads take turns in another order each time, but the order in a session stays.
-    let mut latest = HashMap::new();
-    let counted = recording.calls.iter().enumerate().filter(|(_, call)| call.cluster.is_some());
-    counted.map(move |(at, call)| {
-        let before = latest.insert((call.process, call.arguments.session), &call.function);
+/// Returns the calls that a plan can fail, each with its index in the recording and its group.
+fn grouped_calls(recording: &Recording) -> impl Iterator<Item = (usize, &RecordedCall, Group)> {
+    // The previous call is tracked for each session, because threads interleave differently in each run.
+    let mut last_functions = HashMap::new();
+
+    recording.indexed_targets().map(move |(index, call)| {
+        let before = last_functions.insert(call.session_id(), &call.function);
         let group = Group {
             program: call.program.clone(),
             site: call.site(),
-            can_be_stale: call.if_stale.is_some(),
-            answers: UnusualAnswer::ALL.map(|answer| call.can_answer(answer)),
+            can_be_stale: call.stale_exception.is_some(),
+            answers: UnusualAnswer::ALL.map(|answer| call.can_return(answer)),
             mechanism: call.mechanism.clone(),
             class: call.class(),
             attributes: call.read_attributes().to_vec(),
             result: call.result.clone(),
             before: before.cloned(),
         };
-        (at, call, group)
+        (index, call, group)
     })
 }

@@ -1,71 +1,105 @@
-//! Decides which plans run first. It changes neither the shards nor the order in the report.
+//! Decides which plans run first, so that likely findings appear early. The order affects neither the shards
+//! nor the report.
 
 use std::collections::HashSet;
 
-use crate::FailureKind::{self, Logout, Outage, Restart};
-use crate::{Judged, Plan};
+use strongroom_model::Function;
 
-/// A function, and the function that calls it.
+use crate::FailureKind::{Logout, Outage, Restart};
+use crate::{EvaluatedRun, Plan};
+
+/// A PKCS#11 function or AWS operation, and the application's function that calls it.
 type Caller = (String, Option<String>);
 
-/// What the last exploration has tried and found.
+/// What the previous exploration tried and found.
 #[derive(Debug, Default)]
 pub struct History {
     tried: HashSet<Caller>,
-    /// One plan of each finding.
+    /// One plan for each finding.
     found: Vec<Plan>,
 }
 
 impl History {
-    /// Learns from the runs of an exploration.
-    pub fn new(runs: &[Judged]) -> Self {
+    /// Summarizes the runs of the previous exploration.
+    pub fn new(runs: &[EvaluatedRun]) -> Self {
+        let mut history = Self::default();
         let mut causes = HashSet::new();
-        let found =
-            runs.iter().filter(|one| one.cause.as_ref().is_some_and(|cause| causes.insert(&cause.key)));
-        Self {
-            tried: runs.iter().map(|one| caller(&one.run.plan)).collect(),
-            found: found.map(|one| one.run.plan.clone()).collect(),
+
+        for EvaluatedRun { run, cause, .. } in runs {
+            history.tried.insert(caller(&run.plan));
+            if let Some(cause) = cause
+                && causes.insert(&cause.key)
+            {
+                history.found.push(run.plan.clone());
+            }
         }
+        history
     }
 
-    /// Reports whether a test had a finding.
+    /// Reports whether the previous exploration had a finding in this test.
     pub fn has_finding_in(&self, test: &str) -> bool {
         self.found.iter().any(|plan| plan.test.as_deref() == Some(test))
     }
 
-    /// Sorts indexes of plans. Earlier findings come first, then a server's four big questions, its loads,
-    /// its requests and its start. Within a round, new callers come first.
+    /// Sorts `indexes`, which point into `plans`, into the order in which the plans should run.
+    ///
+    /// Plans that had findings last time come first. For a server, the most revealing plans follow, then the
+    /// calls of its requests, and finally the calls of its startup. Within a round, callers that are new
+    /// since the previous exploration come first.
     pub fn sort(&self, indexes: &mut [usize], plans: &[Plan], has_server: bool) {
-        let chosen = || indexes.iter().map(|index| (*index, &plans[*index]));
-        let again = |old: &Plan| {
-            let alike = chosen().filter(|(_, plan)| {
-                (plan.failure, &plan.code, &plan.test) == (old.failure, &old.code, &old.test)
-                    && caller(plan) == caller(old)
-            });
-            // An edit of the program can change the number of the call.
-            alike.min_by_key(|(_, plan)| plan.name != old.name)
-        };
-        let mut first: Vec<_> = self.found.iter().filter_map(again).collect();
+        let mut urgent: Vec<_> =
+            self.found.iter().filter_map(|previous| find_equivalent(previous, indexes, plans)).collect();
         if has_server {
-            let with = |failure: FailureKind| chosen().filter(move |(_, plan)| plan.failure == failure);
-            // Only calls that do a request's work have a plan for a restart.
-            let work = with(Restart).map(|(_, plan)| plan.place).max();
-            let last = |failure| with(failure).max_by_key(|(_, plan)| (Some(plan.place) == work, plan.place));
-            first.extend([Restart, Logout, Outage].into_iter().filter_map(last));
-            let login = plans.iter().filter(|plan| plan.function == "C_Login").map(|plan| plan.place).min();
-            first.extend(
-                with(Outage).filter(|(_, plan)| Some(plan.place) > login).min_by_key(|(_, plan)| plan.place),
-            );
-            first.extend(chosen().filter(|(_, plan)| plan.is_load()));
+            urgent.extend(first_server_plans(indexes, plans));
         }
+
         indexes.sort_by_cached_key(|index| {
             let plan = &plans[*index];
-            let urgency = first.iter().position(|(urgent, _)| urgent == index).unwrap_or(usize::MAX);
+            let urgency = urgent.iter().position(|urgent| urgent == index).unwrap_or(usize::MAX);
             (urgency, plan.at_start, plan.failure.round(), self.tried.contains(&caller(plan)), *index)
         });
     }
 }
 
+/// Finds the plan that injects the same failure at the same caller as a plan of the previous exploration.
+fn find_equivalent(previous: &Plan, indexes: &[usize], plans: &[Plan]) -> Option<usize> {
+    let equivalent = indexes.iter().copied().filter(|&index| {
+        let plan = &plans[index];
+        plan.failure == previous.failure
+            && plan.code == previous.code
+            && plan.test == previous.test
+            && caller(plan) == caller(previous)
+    });
+
+    // The same name is preferred but not required, because editing the program can renumber its calls.
+    equivalent.min_by_key(|&index| plans[index].name != previous.name)
+}
+
+/// Returns the plans that reveal most about a server: `restart`, `logout` and `outage` at the end of a
+/// request, `outage` right after the login, and the loads.
+fn first_server_plans(indexes: &[usize], plans: &[Plan]) -> Vec<usize> {
+    let with_failure =
+        |failure| indexes.iter().copied().filter(move |&index| plans[index].failure == failure);
+    let mut first = Vec::new();
+
+    // Only calls that do real work have a `restart` plan, so the last of them marks the end of a request.
+    let request_end = with_failure(Restart).map(|index| plans[index].place).max();
+    for failure in [Restart, Logout, Outage] {
+        first.extend(with_failure(failure).max_by_key(|&index| {
+            let place = plans[index].place;
+            (Some(place) == request_end, place)
+        }));
+    }
+
+    let logins = plans.iter().filter(|plan| plan.function == Function::C_Login.name());
+    let first_login = logins.map(|plan| plan.place).min();
+    let outages_after_login = with_failure(Outage).filter(|&index| Some(plans[index].place) > first_login);
+    first.extend(outages_after_login.min_by_key(|&index| plans[index].place));
+
+    first.extend(indexes.iter().filter(|&&index| plans[index].is_load()));
+    first
+}
+
 fn caller(plan: &Plan) -> Caller {
-    (plan.function.clone(), plan.caller.as_ref().and_then(|frame| frame.function.clone()))
+    (plan.function.clone(), plan.calling_function().map(str::to_owned))
 }

@@ -1,18 +1,20 @@
-//! One call of a run.
+//! One line of a recording: a PKCS#11 or AWS call with its arguments and its return code.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
-use strongroom_model::{AWS_OK, AwsService, UnusualAnswer};
+use strongroom_model::{AWS_OK, AwsService, Function, UnusualAnswer};
 
 use crate::stack::Depth;
 use crate::{Frame, Plan, Stack, functions};
 
-const DAY: f64 = 86_400.0;
+const SECONDS_PER_DAY: f64 = 86_400.0;
+/// Recordings round times to microseconds, so an overlap of up to this many seconds can be a rounding error.
+const OVERLAP_TOLERANCE: f64 = 2e-6;
 
-/// A line of a recording. `docs/reference/fault-plans.md` describes the members.
+/// A recorded call. `docs/reference/fault-plans.md` describes the JSON members that the fields are read from.
 #[derive(Clone, Debug, Deserialize)]
 pub struct RecordedCall {
     time: String,
@@ -20,56 +22,66 @@ pub struct RecordedCall {
     pub(crate) process: u64,
     pub(crate) thread: u64,
     pub(crate) program: Option<String>,
+    /// The name of a PKCS#11 function, an AWS operation, or a function that this version doesn't know.
     pub(crate) function: String,
     #[serde(default)]
     pub(crate) arguments: Arguments,
+    /// The name of the return code, or for AWS `OK` or the name of an exception.
     pub(crate) result: String,
     pub(crate) node: Option<u16>,
+    /// The call's number among the calls of its function. `None` if the daemon didn't count the call.
     pub(crate) nth: Option<u64>,
     pub(crate) process_number: Option<u64>,
     pub(crate) session_number: Option<u64>,
     pub(crate) mechanism: Option<String>,
     pub(crate) key: Option<String>,
-    /// Further IDs and aliases by which the condition `key` selects a KMS call.
+    /// Other IDs and aliases of the KMS key. A fault's `key` condition matches any of them.
     #[serde(default)]
     pub(crate) other_key_names: Vec<String>,
-    /// The first handles that it has returned.
+    /// The handles that the call returned. The recording lists only the first few.
     #[serde(default)]
     pub(crate) handles: Vec<u64>,
-    /// Whether a forked child has used its parent's initialization or session.
+    /// Whether a forked child made the call with its parent's initialization or session.
     #[serde(default)]
     pub(crate) inherited: bool,
+    /// The plan line of the fault that hit the call.
     pub(crate) fault: Option<usize>,
+    /// The `source` of the fault plan that the cluster had loaded.
     pub(super) plan: Option<String>,
-    /// How many attempts the SDK has made at an AWS call. The result is that of the last.
+    /// The number of attempts that the SDK made at an AWS call, or 0 for PKCS#11. `result` is from the last
+    /// one.
     #[serde(default)]
     pub(crate) attempt: u32,
+    /// The KMS key or alias that the call created.
     pub(super) created: Option<String>,
-    /// The lines of a twin's file that refuse the call.
+    /// The lines of a twin's file that made the module reject the call.
     #[serde(default)]
     pub(super) twin: Vec<String>,
-    /// The name of the file with its stack.
+    /// The name of the file that contains the call's stack. For AWS calls, this is the SDK's invocation ID.
     #[serde(rename = "stack", alias = "invocation")]
     pub(crate) stack_name: Option<String>,
     #[serde(skip)]
     pub(crate) frames: Option<Arc<Stack>>,
-    /// A hash of the frames that identify its site. Many calls share a stack, so it's computed once for each.
+    /// A hash of the frames that identify the call site. It's computed once for all calls with the same
+    /// stack.
     #[serde(skip)]
     pub(super) site_digest: String,
-    /// The exception that AWS can answer, because the call needs something that this run has created.
+    /// The exception that AWS could return for this call because of eventual consistency. It's only set if
+    /// the call uses a resource that the same run has created.
     #[serde(skip)]
-    pub(crate) if_stale: Option<&'static str>,
-    /// The cluster, as [`Plan::cluster`] numbers it. `None` if no plan of ours can fail the call.
+    pub(crate) stale_exception: Option<&'static str>,
+    /// The cluster, numbered as in [`Plan::cluster`]. `None` if no plan of the exploration can fail the call.
     #[serde(skip)]
     pub(crate) cluster: Option<u32>,
-    /// The line of the recording, from 1.
+    /// The call's line in the recording, from 1.
     #[serde(skip)]
     pub(crate) line: usize,
-    /// The offset of that line, in bytes.
+    /// The byte offset of the call's line in the recording.
     #[serde(skip)]
     pub(crate) offset: u64,
 }
 
+/// The recorded arguments that the planner and the evaluator use.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub(crate) struct Arguments {
     pub(crate) session: Option<u64>,
@@ -88,30 +100,29 @@ pub(crate) struct Arguments {
     signing_algorithm: Option<String>,
 }
 
-/// The thread of a call, and its time in seconds of the day.
+/// The thread that made a call, and the call's start and end in seconds since midnight.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timing {
     thread: u64,
-    begin: f64,
+    start: f64,
     end: f64,
 }
 
 impl Timing {
-    /// Reports whether two threads were in these calls at the same time.
+    /// Reports whether two different threads were inside the two calls at the same time.
     pub(crate) fn overlaps(self, other: Self) -> bool {
-        // Recordings round their times to microseconds.
-        self.thread != other.thread && self.end.min(other.end) - self.begin.max(other.begin) > 2e-6
+        let overlap = self.end.min(other.end) - self.start.max(other.start);
+        self.thread != other.thread && overlap > OVERLAP_TOLERANCE
     }
 }
 
-/// What matters of a template.
+/// The parts of an attribute template that distinguish calls from each other.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(from = "BTreeMap<String, Value>")]
 struct Template {
     class: Option<u64>,
     is_token: bool,
-    /// The names of its attributes.
-    names: Vec<String>,
+    attribute_names: Vec<String>,
 }
 
 impl From<BTreeMap<String, Value>> for Template {
@@ -119,7 +130,7 @@ impl From<BTreeMap<String, Value>> for Template {
         Self {
             class: attributes.get("CKA_CLASS").and_then(Value::as_u64),
             is_token: attributes.get("CKA_TOKEN").and_then(Value::as_bool).unwrap_or(false),
-            names: attributes.into_keys().collect(),
+            attribute_names: attributes.into_keys().collect(),
         }
     }
 }
@@ -130,18 +141,32 @@ fn template_unless_handle<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
     Ok(Template::deserialize(Value::deserialize(deserializer)?).ok())
 }
 
-/// The function, mechanism and result of a call.
+/// The function, mechanism and return code of a call. Unlike handles and times, these repeat in every run of
+/// a deterministic program.
 pub(crate) type Outline<'a> = (&'a str, Option<&'a str>, &'a str);
 
 impl RecordedCall {
-    /// Parses the line of a recording that has this number. Returns `None` if the line is no call.
+    /// Parses one line of a recording. `line` is its number. Returns `None` if the line isn't a call.
     pub fn parse(line: usize, text: &str) -> Option<Self> {
         Some(Self { line, ..serde_json::from_str(text).ok()? })
     }
 
-    pub(super) fn add_attempt(&mut self, retry: Self) {
+    /// Merges the SDK's retry of an AWS call into this call, because the application sees only one call.
+    pub(super) fn merge_retry(&mut self, retry: Self) {
         self.duration_us += (self.seconds_until(&retry) * 1e6) as u64 + retry.duration_us;
-        (self.attempt, self.result, self.created) = (retry.attempt, retry.result, retry.created);
+        self.attempt = retry.attempt;
+        self.result = retry.result;
+        self.created = retry.created;
+    }
+
+    /// Reports whether this is a call of the given PKCS#11 function.
+    pub(crate) fn is(&self, function: Function) -> bool {
+        self.function == function.name()
+    }
+
+    /// Returns the PKCS#11 function, or `None` for an AWS call or an unknown name.
+    pub(crate) fn pkcs11_function(&self) -> Option<Function> {
+        Function::named(&self.function)
     }
 
     /// Returns the API of an AWS call.
@@ -149,12 +174,32 @@ impl RecordedCall {
         AwsService::of(&self.function)
     }
 
-    /// Returns a text that is the same for the calls of one function from one place.
+    /// Reports whether the daemon counted the call, which it does for all calls that a fault can hit.
+    pub(crate) const fn is_counted(&self) -> bool {
+        self.nth.is_some()
+    }
+
+    /// Reports whether the call is a cleanup step, whose errors a program may ignore.
+    pub(crate) fn is_cleanup(&self) -> bool {
+        functions::closes(&self.function)
+    }
+
+    /// Returns the result that the call's function produces. See [`functions::result_of`].
+    pub(crate) fn produces(&self) -> Option<&'static str> {
+        functions::result_of(&self.function)
+    }
+
+    /// Returns the process and the session handle, which together identify the call's session.
+    pub(crate) const fn session_id(&self) -> (u64, Option<u64>) {
+        (self.process, self.arguments.session)
+    }
+
+    /// Returns a string that is equal for all calls of one function from one call site.
     pub(crate) fn site(&self) -> String {
         format!("{} {}", self.function, self.site_digest)
     }
 
-    /// Returns such a text for a depth of the stack.
+    /// Like [`Self::site`], but considers the stack only to the given depth.
     pub(crate) fn site_at(&self, depth: Depth) -> String {
         match depth {
             Depth::Whole => self.site(),
@@ -162,18 +207,19 @@ impl RecordedCall {
         }
     }
 
-    /// Reports whether only its key tells it from other calls: it's an AWS call without a stack.
-    pub(crate) fn is_known_by_key(&self) -> bool {
+    /// Reports whether this is an AWS call without a stack. Only the key distinguishes such calls.
+    pub(crate) fn is_identified_by_key(&self) -> bool {
         self.service().is_some() && self.frames.is_none()
     }
 
-    /// Returns its stack, which is empty if it isn't known.
+    /// Returns the call's stack, which is empty if none was saved.
     pub(crate) fn stack(&self) -> &Stack {
         static EMPTY: Stack = Stack(Vec::new());
         self.frames.as_deref().unwrap_or(&EMPTY)
     }
 
-    /// Names its program by the outermost frame, if that is known, since one interpreter runs many scripts.
+    /// Identifies the calling program. The outermost application frame is preferred to the executable's name,
+    /// because one interpreter runs many scripts.
     pub(crate) fn program_name(&self) -> String {
         let main = self.stack().0.iter().rfind(|frame| frame.is_application());
         main.map(Frame::stable_name).or_else(|| self.program.clone()).unwrap_or_default()
@@ -183,9 +229,8 @@ impl RecordedCall {
         (&self.function, self.mechanism.as_deref(), &self.result)
     }
 
-    /// Reports whether a plan's fault happened to the call. `line` is the fault's line in the text that was
-    /// loaded.
-    pub(crate) fn is_fault_of(&self, plan: &Plan, line: usize) -> bool {
+    /// Reports whether the plan's fault hit this call. `line` is the fault's line in the loaded fault plan.
+    pub(crate) fn is_hit_by(&self, plan: &Plan, line: usize) -> bool {
         self.fault == Some(line) && self.cluster == Some(plan.cluster)
     }
 
@@ -193,13 +238,13 @@ impl RecordedCall {
         self.result == "CKR_OK" || self.result == AWS_OK
     }
 
-    /// Reports whether the call failed.
+    /// Reports whether the call failed. This isn't the opposite of [`Self::is_ok`]: see [`is_failure`].
     pub(crate) fn has_failed(&self) -> bool {
         is_failure(&self.result)
     }
 
-    /// Reports whether its code says that the caller has mixed up its sessions, operations or objects.
-    pub(crate) fn blames_caller(&self) -> bool {
+    /// Reports whether the return code means that the caller misused a session, an operation or a handle.
+    pub(crate) fn is_caller_error(&self) -> bool {
         const CODES: [&str; 5] = [
             "CKR_CRYPTOKI_NOT_INITIALIZED",
             "CKR_OPERATION_ACTIVE",
@@ -210,27 +255,27 @@ impl RecordedCall {
 
         // A waiting call gets `CKR_CRYPTOKI_NOT_INITIALIZED` when another thread calls `C_Finalize`, which is
         // the standard's way to end the wait.
-        if self.function == "C_WaitForSlotEvent" {
+        if self.is(Function::C_WaitForSlotEvent) {
             return false;
         }
-        CODES.contains(&self.result.as_str()) || self.names_missing_object()
+        CODES.contains(&self.result.as_str()) || self.has_invalid_object_handle()
     }
 
-    /// Reports whether it failed because the handle of a key or another object is invalid.
-    pub(crate) fn names_missing_object(&self) -> bool {
+    /// Reports whether the call failed because the handle of a key or another object is invalid.
+    pub(crate) fn has_invalid_object_handle(&self) -> bool {
         self.result.ends_with("KEY_HANDLE_INVALID") || self.result == "CKR_OBJECT_HANDLE_INVALID"
     }
 
-    /// Reports whether it creates an object that can outlast its session. A copy may inherit that.
+    /// Reports whether the call may create a token object. Every `C_CopyObject` may, because the copy can
+    /// inherit `CKA_TOKEN` from the original.
     pub(crate) fn may_create_token_object(&self) -> bool {
         let Arguments { template, public, private, .. } = &self.arguments;
-        let asks_for_token =
-            [template, public, private].into_iter().flatten().any(|template| template.is_token);
-        functions::creates(&self.function) && (asks_for_token || self.function == "C_CopyObject")
+        let sets_token = [template, public, private].into_iter().flatten().any(|template| template.is_token);
+        functions::creates(&self.function) && (sets_token || self.is(Function::C_CopyObject))
     }
 
-    /// Reports whether this answer would differ from the call's usual one.
-    pub(crate) fn can_answer(&self, answer: UnusualAnswer) -> bool {
+    /// Reports whether injecting this unusual response would change what the call returns.
+    pub(crate) fn can_return(&self, answer: UnusualAnswer) -> bool {
         if !self.is_ok() || !answer.suits_function(&self.function) {
             return false;
         }
@@ -240,68 +285,78 @@ impl RecordedCall {
                 let algorithm = self.mechanism.as_ref().or(self.arguments.signing_algorithm.as_ref());
                 algorithm.is_some_and(|name| name.trim_start_matches("CKM_").starts_with("ECDSA"))
             }
-            // The daemon doesn't count the items of an AWS response in CBOR.
-            UnusualAnswer::ShortPage => {
-                self.arguments.returned_count.map_or(self.service().is_some(), |count| count > 1)
-            }
+            UnusualAnswer::ShortPage => match self.arguments.returned_count {
+                Some(count) => count > 1,
+                // The daemon doesn't count the items of an AWS response in CBOR, so there may be several.
+                None => self.service().is_some(),
+            },
             UnusualAnswer::OtherSlot => true,
         }
     }
 
     pub(crate) fn timing(&self) -> Timing {
-        let begin = self.begin();
-        Timing { thread: self.thread, begin, end: begin + self.duration_us as f64 / 1e6 }
+        let start = self.start_time();
+        Timing { thread: self.thread, start, end: start + self.duration_us as f64 / 1e6 }
     }
 
-    /// Returns the class of the objects that the call looks for or creates.
+    /// Returns the class of the objects that the call searches for or creates.
     pub(crate) fn class(&self) -> Option<u64> {
-        // The template of this function has its results.
-        self.arguments.template.as_ref().filter(|_| self.function != "C_GetAttributeValue")?.class
+        // The template of `C_GetAttributeValue` is an output, and says nothing about what the caller wants.
+        if self.is(Function::C_GetAttributeValue) {
+            return None;
+        }
+        self.arguments.template.as_ref()?.class
     }
 
     /// Returns the names of the attributes that the call reads.
     pub(crate) fn read_attributes(&self) -> &[String] {
-        let template = self.arguments.template.as_ref().filter(|_| self.function == "C_GetAttributeValue");
-        template.map_or(&[], |template| &template.names)
+        match &self.arguments.template {
+            Some(template) if self.is(Function::C_GetAttributeValue) => &template.attribute_names,
+            _ => &[],
+        }
     }
 
-    /// Returns what tells the call from others of its function: its attributes, its mechanism and its key.
+    /// Describes the call's attributes, mechanism and key, so that a report's reader can recognize the call.
     pub(crate) fn subject(&self) -> String {
-        let attribute = Some(self.read_attributes().join(" ")).filter(|names| !names.is_empty());
-        let key = self.key.as_ref().map(|key| format!("\"{key}\""));
-        let uncounted =
-            (self.nth.is_none() && self.function != "C_Finalize").then(|| "(not counted)".to_owned());
-        let attempts = (self.attempt > 1).then(|| format!("({} attempts)", self.attempt));
-        [attribute, self.mechanism.clone(), key, uncounted, attempts]
-            .into_iter()
-            .flatten()
-            .collect::<Vec<_>>()
-            .join(" ")
+        let mut parts = self.read_attributes().to_vec();
+        parts.extend(self.mechanism.clone());
+        if let Some(key) = &self.key {
+            parts.push(format!("\"{key}\""));
+        }
+
+        if !self.is_counted() && !self.is(Function::C_Finalize) {
+            parts.push("(not counted)".to_owned());
+        }
+        if self.attempt > 1 {
+            parts.push(format!("({} attempts)", self.attempt));
+        }
+        parts.join(" ")
     }
 
-    /// Reports whether the call does cryptography with a key that exists.
+    /// Reports whether the call performs a cryptographic operation with an existing key.
     pub(crate) fn uses_key(&self) -> bool {
         self.key.is_some() && functions::uses_as_key(&self.function)
     }
 
-    /// Returns the second of the day at which the call began.
-    fn begin(&self) -> f64 {
+    /// Returns the call's start, in seconds since midnight.
+    fn start_time(&self) -> f64 {
         let clock = self.time.split_once('T').map_or("", |(_, clock)| clock.trim_end_matches('Z'));
         clock.split(':').fold(0.0, |sum, part| sum * 60.0 + part.parse().unwrap_or(0.0))
     }
 
-    /// Returns the seconds from this call's end to the beginning of another. They are negative if the other
-    /// began earlier.
+    /// Returns the seconds from the end of this call to the start of `other`. The value is negative if
+    /// `other` started before this call ended.
     pub(crate) fn seconds_until(&self, other: &Self) -> f64 {
-        let seconds = other.begin() - self.begin() - self.duration_us as f64 / 1e6;
-        // Midnight can lie between them.
-        (seconds + DAY / 2.0).rem_euclid(DAY) - DAY / 2.0
+        let seconds = other.start_time() - self.start_time() - self.duration_us as f64 / 1e6;
+        // Times wrap around at midnight, which can lie between the two calls.
+        (seconds + SECONDS_PER_DAY / 2.0).rem_euclid(SECONDS_PER_DAY) - SECONDS_PER_DAY / 2.0
     }
 }
 
-/// Reports whether a return code tells of a failure. Programs expect some codes as answers.
+/// Reports whether a return code is a failure. Programs expect some codes other than `CKR_OK` in normal
+/// operation, such as `CKR_BUFFER_TOO_SMALL`.
 pub(crate) fn is_failure(code: &str) -> bool {
-    const ANSWERS: [&str; 7] = [
+    const EXPECTED_CODES: [&str; 7] = [
         AWS_OK,
         "CKR_OK",
         "CKR_BUFFER_TOO_SMALL",
@@ -310,7 +365,7 @@ pub(crate) fn is_failure(code: &str) -> bool {
         "CKR_ATTRIBUTE_TYPE_INVALID",
         "CKR_ATTRIBUTE_SENSITIVE",
     ];
-    !ANSWERS.contains(&code)
+    !EXPECTED_CODES.contains(&code)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The calls of a run.
+//! Parses and queries a recording: the file with one JSON line for each call that a run made.
 
 mod call;
 mod resources;
@@ -8,136 +8,164 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use serde::Deserialize;
-use strongroom_model::AwsService;
 use strongroom_model::function::Stage;
+use strongroom_model::{AwsService, Function};
 
 use self::call::Outline;
 pub use self::call::RecordedCall;
 pub(crate) use self::call::{Timing, is_failure};
 pub(crate) use self::resources::Leak;
 pub use self::resources::{ObjectCounter, ObjectPeak};
+use crate::collections::{distinct, tally};
 use crate::stack::Depth;
 use crate::{Plan, Stack, digest, functions};
 
-/// The longest recording from which plans are made, in bytes.
+/// The maximum size of a recording from which plans are created, in bytes.
 pub const MAX_RECORDING: u64 = 128 << 20;
-/// A call is counted when it begins and recorded when it ends, so a recording may lack this many.
+/// The daemon counts a call when it starts, but the module records it when it ends. So this many calls may be
+/// missing even from a complete recording.
 const MAX_UNFINISHED_CALLS: usize = 2;
-/// The `source` of the plan in the run's own cluster.
-const SOURCE: &str = "explore";
+/// The prefix of the `source` of every fault plan that `explore` loads.
+const SOURCE_PREFIX: &str = "explore";
 
 /// The calls of a run, in the order in which they ended.
 #[derive(Clone, Debug, Default)]
 pub struct Recording {
     pub(crate) calls: Vec<RecordedCall>,
-    /// The calls that a server has made after the last request of a baseline. They get no plans.
+    /// The calls that a server made after the last request of a baseline. The planner ignores them.
     pub(crate) idle_calls: Vec<RecordedCall>,
-    /// The tests that a kit has named, each with the place of its first call.
+    /// The names of the tests that a test kit reported, each with the index of the test's first call.
     pub(crate) tests: Vec<(usize, String)>,
-    /// The processes that are known to have ended with an exit code other than 0.
+    /// The processes that are known to have exited with a nonzero exit code.
     pub failed_processes: HashSet<u64>,
-    /// The processes of a server that still ran after its last request.
+    /// The processes of a server that were still running after its last request.
     pub running_processes: HashSet<u64>,
-    /// The number of calls that the run's cluster got in a baseline, and that the recording lacks.
+    /// The number of calls that reached the cluster in a baseline, but are missing from the recording.
     pub unrecorded_calls: usize,
-    /// The length of the recording when a server had answered its first request, in bytes.
+    /// The length of the recording in bytes when a server completed its first request. 0 for a command.
     pub ready_at: u64,
 }
 
+/// The line with which a test kit marks the start of a test.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct TestLine {
     test: String,
 }
 
-/// Returns the `source` under which a cluster gets its plan. Each recorded call has it, which tells the clusters apart.
+/// Returns the `source` under which a cluster loads its fault plan. Each recorded call repeats this string,
+/// which shows the cluster that the call went to.
 pub fn plan_source(cluster: u32) -> String {
-    format!("{SOURCE}-{cluster}")
+    format!("{SOURCE_PREFIX}-{cluster}")
+}
+
+/// The inverse of [`plan_source`]. Returns `None` for a fault plan that `explore` didn't load.
+fn cluster_from_source(source: &str) -> Option<u32> {
+    source.strip_prefix(SOURCE_PREFIX)?.strip_prefix('-')?.parse().ok()
 }
 
 impl Recording {
-    /// Reads the recording of a run. It skips lines that aren't whole, which a killed process leaves.
-    pub fn of_run(text: &[u8]) -> Self {
-        Self::parse(text, |call| call.plan.as_ref()?.strip_prefix(SOURCE)?.strip_prefix('-')?.parse().ok())
+    /// Parses the recording of a run of `explore`. Skips incomplete lines, which a killed process leaves
+    /// behind.
+    pub fn parse(text: &[u8]) -> Self {
+        Self::parse_with(text, |call| cluster_from_source(call.plan.as_ref()?))
     }
 
-    /// Reads a recording whose calls all went to one cluster.
+    /// Parses a recording whose calls all went to one cluster, whatever fault plan that cluster had.
     pub fn of_one_cluster(text: &[u8]) -> Self {
-        Self::parse(text, |_| Some(0))
+        Self::parse_with(text, |_| Some(0))
     }
 
-    fn parse(text: &[u8], cluster: impl Fn(&RecordedCall) -> Option<u32>) -> Self {
+    fn parse_with(text: &[u8], cluster_of: impl Fn(&RecordedCall) -> Option<u32>) -> Self {
         let mut recording = Self::default();
-        let mut first_attempts = HashMap::<_, Option<usize>>::new();
-        let mut end = 0;
-        for (at, line) in text.split(|byte| *byte == b'\n').enumerate() {
-            let offset = end;
-            end += line.len() as u64 + 1;
+        let mut first_attempts = HashMap::new();
+        let mut offset = 0;
+
+        for (line, number) in text.split(|byte| *byte == b'\n').zip(1..) {
             if let Ok(mut call) = serde_json::from_slice::<RecordedCall>(line) {
-                let cluster = call.nth.and_then(|_| cluster(&call));
-                if call.attempt > 0 {
-                    let first = first_attempts.entry((cluster, call.function.clone(), call.nth)).or_default();
-                    match *first {
-                        Some(first) if call.attempt > 1 => {
-                            recording.calls[first].add_attempt(call);
-                            continue;
-                        }
-                        _ => *first = Some(recording.calls.len()),
-                    }
+                call.line = number;
+                call.offset = offset;
+                if call.is_counted() {
+                    call.cluster = cluster_of(&call);
                 }
-                (call.cluster, call.line, call.offset) = (cluster, at + 1, offset);
-                recording.calls.push(call);
+                recording.push(call, &mut first_attempts);
             } else if let Ok(TestLine { test }) = serde_json::from_slice(line) {
                 recording.tests.push((recording.calls.len(), test));
             }
+            offset += line.len() as u64 + 1;
         }
-        recording.mark_stale();
+
+        recording.set_stale_exceptions();
         recording
     }
 
-    fn mark_stale(&mut self) {
+    /// Appends a call, or merges it into its first attempt if it's an AWS SDK's retry. `first_attempts` maps
+    /// the cluster, function and `nth` of each AWS call to its index.
+    fn push(
+        &mut self,
+        call: RecordedCall,
+        first_attempts: &mut HashMap<(Option<u32>, String, Option<u64>), usize>,
+    ) {
+        if call.attempt > 0 {
+            let id = (call.cluster, call.function.clone(), call.nth);
+            if call.attempt > 1
+                && let Some(&first) = first_attempts.get(&id)
+            {
+                return self.calls[first].merge_retry(call);
+            }
+            first_attempts.insert(id, self.calls.len());
+        }
+        self.calls.push(call);
+    }
+
+    /// Finds the AWS calls that use a resource created earlier in the run, which AWS might not show yet.
+    fn set_stale_exceptions(&mut self) {
+        const IN_PROGRESS: &str = "RequestInProgressException";
         let mut created = HashSet::new();
         let mut called = HashSet::new();
+
         for call in self.calls.iter_mut().filter(|call| call.attempt > 0 && call.is_ok()) {
-            let in_progress =
-                |earlier: &str| called.contains(earlier).then_some("RequestInProgressException");
-            call.if_stale = match call.function.as_str() {
-                "acm-pca:GetCertificate" => in_progress("acm-pca:IssueCertificate"),
-                "acm-pca:GetCertificateAuthorityCsr" => in_progress("acm-pca:CreateCertificateAuthority"),
-                _ => {
-                    call.key.as_ref().filter(|key| created.contains(*key)).map(|_| AwsService::KMS.not_found)
+            let (is_new, exception) = match call.function.as_str() {
+                "acm-pca:GetCertificate" => (called.contains("acm-pca:IssueCertificate"), IN_PROGRESS),
+                "acm-pca:GetCertificateAuthorityCsr" => {
+                    (called.contains("acm-pca:CreateCertificateAuthority"), IN_PROGRESS)
                 }
+                _ => (call.key.as_ref().is_some_and(|key| created.contains(key)), AwsService::KMS.not_found),
             };
+            if is_new {
+                call.stale_exception = Some(exception);
+            }
+
             created.extend(call.created.clone());
             called.insert(call.function.clone());
         }
     }
 
-    /// Gives each call the stack that its line names.
+    /// Attaches to each call the stack that `find` returns for the name of the call's stack file.
     pub fn attach_stacks(&mut self, mut find: impl FnMut(&str) -> Option<Arc<Stack>>) {
         let mut digests = HashMap::new();
         for call in &mut self.calls {
             call.frames = call.stack_name.as_deref().and_then(&mut find);
             if let Some(stack) = &call.frames {
-                let known = digests.entry(call.stack_name.clone());
-                call.site_digest.clone_from(known.or_insert_with(|| digest(&stack.site(Depth::Whole))));
+                let cached = digests.entry(call.stack_name.clone());
+                call.site_digest.clone_from(cached.or_insert_with(|| digest(&stack.site(Depth::Whole))));
             }
         }
     }
 
-    /// Sets the calls aside that came when the recording had this length, and a server got no more requests.
-    pub fn set_idle_from(&mut self, length: u64) {
-        self.idle_calls = self.calls.split_off(self.during(&(0..length)).len());
+    /// Separates the calls from this byte offset on as idle calls, which a server made without any request.
+    pub fn set_idle_from(&mut self, offset: u64) {
+        self.idle_calls = self.calls.split_off(self.calls_before(offset));
     }
 
-    /// Returns the call sites that a server uses once it's ready, or all those of a command.
+    /// Returns the call sites that a server uses once it's ready. For a command, returns all call sites.
     pub(crate) fn request_sites(&self) -> HashSet<String> {
-        self.counted().filter(|call| call.offset >= self.ready_at).map(RecordedCall::site).collect()
+        self.targets().filter(|call| call.offset >= self.ready_at).map(RecordedCall::site).collect()
     }
 
-    /// Returns the processes, in the order of their first calls.
+    /// Returns the process IDs, in the order of their first calls.
     pub fn processes(&self) -> Vec<u64> {
-        crate::findings::distinct(self.calls.iter().map(|call| call.process))
+        distinct(self.calls.iter().map(|call| call.process))
     }
 
     /// Returns the number of AWS calls.
@@ -145,28 +173,32 @@ impl Recording {
         self.calls.iter().filter(|call| call.service().is_some()).count()
     }
 
-    /// Reports whether an AWS call may have changed something.
+    /// Reports whether any AWS call may have changed a resource.
     pub fn changes_aws(&self) -> bool {
         self.calls.iter().any(|call| call.service().is_some() && functions::changes(&call.function))
     }
 
-    /// Returns the calls of `Final` functions that only cancel an operation: it got no data, or they return
-    /// none. PKCS#11 2.40 has no other way to cancel.
+    /// Returns the function and `nth` of each `Final` call that only cancels its operation: the operation got
+    /// no data, or the call returned none. PKCS#11 2.40 has no other way to cancel an operation.
     pub(crate) fn cancellations(&self) -> BTreeSet<(String, Option<u64>)> {
-        let mut latest = HashMap::new();
-        let cancellations = self.counted().filter(|call| {
-            let before = latest.insert((call.process, call.arguments.session), call.function.clone());
+        let mut cancellations = BTreeSet::new();
+        let mut last_functions = HashMap::new();
+
+        for call in self.targets() {
+            let previous = last_functions.insert(call.session_id(), &call.function);
             if functions::stage(&call.function) != Stage::Final {
-                return false;
+                continue;
             }
 
-            let follows_init = before.is_some_and(|before| {
-                functions::stage(&before) == Stage::Init
-                    && functions::operation(&before) == functions::operation(&call.function)
+            let follows_init = previous.is_some_and(|previous| {
+                functions::stage(previous) == Stage::Init
+                    && functions::operation(previous) == functions::operation(&call.function)
             });
-            follows_init || call.arguments.returned_len == Some(0)
-        });
-        cancellations.map(|call| (call.function.clone(), call.nth)).collect()
+            if follows_init || call.arguments.returned_len == Some(0) {
+                cancellations.insert((call.function.clone(), call.nth));
+            }
+        }
+        cancellations
     }
 
     /// Returns the number of calls.
@@ -174,26 +206,41 @@ impl Recording {
         self.calls.len()
     }
 
-    /// Reports whether there is no call.
+    /// Reports whether the recording has no calls.
     pub fn is_empty(&self) -> bool {
         self.calls.is_empty()
     }
 
     /// Returns the calls that a plan can fail.
-    pub(crate) fn counted(&self) -> impl Iterator<Item = &RecordedCall> {
-        self.calls.iter().filter(|call| call.cluster.is_some())
+    pub(crate) fn targets(&self) -> impl Iterator<Item = &RecordedCall> {
+        self.indexed_targets().map(|(_, call)| call)
     }
 
-    /// Compares the recording with the number of PKCS#11 calls that the run's cluster has counted.
-    pub fn note_counted_calls(&mut self, counted: usize) {
+    /// Returns the calls that a plan can fail, each with its index among all calls.
+    pub(crate) fn indexed_targets(&self) -> impl Iterator<Item = (usize, &RecordedCall)> {
+        self.calls.iter().enumerate().filter(|(_, call)| call.cluster.is_some())
+    }
+
+    /// Reports whether a plan can fail any call.
+    pub fn has_targets(&self) -> bool {
+        self.targets().next().is_some()
+    }
+
+    /// Sets [`Self::unrecorded_calls`], given the number of PKCS#11 calls that the run's cluster has counted.
+    pub fn detect_unrecorded_calls(&mut self, counted: usize) {
         let recorded = self.calls.iter().filter(|call| call.cluster == Some(0) && call.service().is_none());
         let missing = counted.saturating_sub(recorded.count());
         self.unrecorded_calls = if missing > MAX_UNFINISHED_CALLS { missing } else { 0 };
     }
 
-    /// Returns the number of calls that went to a cluster with another plan than ours, or with none.
+    /// Returns the number of calls that went to a cluster whose fault plan `explore` doesn't control.
     pub fn foreign_calls(&self) -> usize {
-        self.calls.iter().filter(|call| call.nth.is_some() && call.cluster.is_none()).count()
+        self.calls.iter().filter(|call| call.is_counted() && call.cluster.is_none()).count()
+    }
+
+    /// Returns the number of failed calls.
+    pub(crate) fn failed_calls(&self) -> usize {
+        self.calls.iter().filter(|call| call.has_failed()).count()
     }
 
     /// Returns the function and the return code of the first call that failed.
@@ -202,70 +249,86 @@ impl Recording {
     }
 
     /// Returns the name of the test that made the call with this index.
-    pub(crate) fn test_of(&self, call: usize) -> Option<&str> {
-        let begun = self.tests.partition_point(|(first, _)| *first <= call);
-        self.tests[..begun].last().map(|(_, name)| name.as_str())
+    pub(crate) fn test_of(&self, call_index: usize) -> Option<&str> {
+        let started = self.tests.partition_point(|(first_call, _)| *first_call <= call_index);
+        self.tests[..started].last().map(|(_, name)| name.as_str())
     }
 
-    /// Returns the line of a twin's file that was the last to refuse a call.
-    pub fn last_twin_refusal(&self) -> Option<&str> {
+    /// Returns the line of a twin's file that most recently made the module reject a call.
+    pub fn last_twin_rejection(&self) -> Option<&str> {
         self.calls.iter().rev().find_map(|call| call.twin.first()).map(String::as_str)
     }
 
-    /// Reports whether a plan's fault has hit a call. `line` is the fault's line in the text that was loaded.
-    pub fn has_fault_of(&self, plan: &Plan, line: usize) -> bool {
-        self.calls.iter().any(|call| call.is_fault_of(plan, line))
+    /// Reports whether the plan's fault hit any call. `line` is the fault's line in the loaded fault plan.
+    pub fn is_hit_by(&self, plan: &Plan, line: usize) -> bool {
+        self.calls.iter().any(|call| call.is_hit_by(plan, line))
     }
 
-    /// Reports whether a plan can fail any call.
-    pub fn has_targets(&self) -> bool {
-        self.counted().next().is_some()
-    }
-
-    /// Returns what each call does, without what differs by itself, such as handles.
+    /// Returns the [`Outline`] of each call, which shows whether two runs made the same calls.
     pub(crate) fn outline(&self) -> Vec<Outline<'_>> {
         self.calls.iter().map(RecordedCall::outline).collect()
     }
 
-    /// Returns the outline of each session, by the numbers with which a plan names it.
-    pub(crate) fn sessions(&self) -> BTreeMap<[Option<u64>; 3], Vec<Outline<'_>>> {
+    /// Returns the outlines of each session's calls, by the numbers of the cluster, the process and the
+    /// session.
+    pub(crate) fn session_outlines(&self) -> BTreeMap<[Option<u64>; 3], Vec<Outline<'_>>> {
         let mut sessions = BTreeMap::<_, Vec<_>>::new();
-        for call in self.counted().filter(|call| call.session_number.is_some()) {
+        for call in self.targets().filter(|call| call.session_number.is_some()) {
             let session = [call.cluster.map(u64::from), call.process_number, call.session_number];
             sessions.entry(session).or_default().push(call.outline());
         }
         sessions
     }
 
-    /// Returns the calls whose lines begin in these bytes of the recording.
+    /// Returns the calls whose lines start within a byte range of the recording.
     pub(crate) fn during(&self, bytes: &Range<u64>) -> &[RecordedCall] {
-        let [first, end] =
-            [bytes.start, bytes.end].map(|at| self.calls.partition_point(|call| call.offset < at));
-        &self.calls[first..end]
+        &self.calls[self.calls_before(bytes.start)..self.calls_before(bytes.end)]
     }
 
-    /// Returns the calls of `C_FindObjects` that begin a search, and find nothing.
+    /// Returns the calls that a server made after its first request. For a command, returns all calls.
+    pub(crate) fn since_ready(&self) -> &[RecordedCall] {
+        self.during(&(self.ready_at..u64::MAX))
+    }
+
+    fn calls_before(&self, offset: u64) -> usize {
+        self.calls.partition_point(|call| call.offset < offset)
+    }
+
+    /// Returns the first `C_FindObjects` call of each search that finds nothing.
     pub(crate) fn empty_searches(&self) -> impl Iterator<Item = &RecordedCall> {
-        let mut latest = HashMap::new();
+        let mut last_calls = HashMap::new();
         self.calls.iter().filter(move |call| {
-            let before = latest.insert((call.process, call.arguments.session), call.function.as_str());
-            before == Some("C_FindObjectsInit") && call.arguments.returned_count == Some(0)
+            let previous = last_calls.insert(call.session_id(), *call);
+            previous.is_some_and(|previous| previous.is(Function::C_FindObjectsInit))
+                && call.arguments.returned_count == Some(0)
         })
     }
 
-    /// Counts the calls by their functions.
-    pub(crate) fn tally(&self, counts: impl Fn(&RecordedCall) -> bool) -> BTreeMap<String, usize> {
-        let mut tally = BTreeMap::new();
-        for call in self.calls.iter().filter(|call| call.nth.is_some() && counts(call)) {
-            *tally.entry(call.function.clone()).or_default() += 1;
-        }
-        tally
+    /// Returns, for each function, the number of counted calls that satisfy the predicate.
+    pub(crate) fn count_by_function(
+        &self,
+        predicate: impl Fn(&RecordedCall) -> bool,
+    ) -> BTreeMap<String, usize> {
+        let calls = self.calls.iter().filter(|call| call.is_counted() && predicate(call));
+        tally(calls.map(|call| call.function.clone()))
     }
 }
 
-/// Reports whether a process makes these calls with several threads.
-pub(crate) fn has_threads<'a>(calls: impl Iterator<Item = &'a RecordedCall>) -> bool {
+/// Reports whether any one process made these calls from more than one thread.
+pub(crate) fn is_multithreaded<'a>(calls: impl Iterator<Item = &'a RecordedCall>) -> bool {
     let threads: BTreeSet<_> = calls.map(|call| (call.process, call.thread)).collect();
     let processes: BTreeSet<_> = threads.iter().map(|(process, _)| process).collect();
     threads.len() > processes.len()
+}
+
+/// Returns the number of calls and the first call for each call site, in a deterministic order.
+pub(crate) fn count_by_site<'a>(
+    calls: impl Iterator<Item = &'a RecordedCall>,
+) -> Vec<(usize, &'a RecordedCall)> {
+    let mut sites = BTreeMap::new();
+    for call in calls {
+        let (count, _) = sites.entry(call.site()).or_insert((0, call));
+        *count += 1;
+    }
+    sites.into_values().collect()
 }

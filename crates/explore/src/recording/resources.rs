@@ -1,107 +1,118 @@
-//! What the processes of a run hold on the HSM.
+//! Tracks the sessions and session objects that each process holds, and detects leaks.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
-use super::{RecordedCall, Recording};
-use crate::functions;
+use strongroom_model::Function;
 
-/// A leak adds at least one thing in so many requests. Less is the noise of a server that cleans up late.
+use super::{RecordedCall, Recording, count_by_site};
+
+/// Growth counts as a leak only if it adds at least one resource in this many requests. Slower growth is
+/// noise from a server that cleans up late.
 const MAX_REQUESTS_PER_LEAK: usize = 10;
 
-/// Something that a process must give back.
+/// A resource on the HSM that a process must release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Resource {
     Session,
     SessionObject,
 }
 
-/// A count that grows with a server's requests.
+/// A resource whose count keeps growing while a server handles requests.
 #[derive(Debug)]
 pub(crate) struct Leak<'a> {
     pub(crate) resource: Resource,
     /// The count after each third of the requests.
     pub(crate) counts: [usize; 3],
-    /// A call from the place that has acquired the most, if the recording has handles.
+    /// A call from the site that acquired most of the resources. `None` if the recording has no handles.
     pub(crate) call: Option<&'a RecordedCall>,
 }
 
 /// The moment at which a process holds the most session objects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ObjectPeak {
-    /// The session objects of the process.
+    /// The number of the process's session objects.
     pub objects: usize,
-    /// Its open sessions.
+    /// The number of the process's open sessions.
     pub sessions: usize,
-    /// The line of the recording, from 1.
+    /// The line of the recording at which the peak was reached, from 1.
     pub line: usize,
 }
 
-/// Counts the session objects of each process, and keeps no calls.
+/// Finds the [`ObjectPeak`] of a recording in one pass, without keeping its calls in memory.
 #[derive(Debug, Default)]
 pub struct ObjectCounter {
-    processes: HashMap<u64, Held<()>>,
+    processes: HashMap<u64, ProcessResources<()>>,
     peak: ObjectPeak,
 }
 
-/// What one process holds. `Source` is what is kept of the call that acquired each thing.
+/// The resources of one process. `Source` is the call that acquired a resource, or `()` if only counts
+/// matter.
 #[derive(Debug)]
-struct Held<Source> {
+struct ProcessResources<Source> {
+    /// One entry for each session that the process has opened, including the closed sessions.
     opened: Vec<Source>,
-    /// The handles of the sessions that it has given up.
+    /// The handles of the sessions that the process has closed or lost.
     closed: BTreeSet<u64>,
-    /// The session objects, with the calls that created them.
+    /// The existing session objects, by handle.
     objects: HashMap<u64, Source>,
-    objects_of_session: HashMap<u64, Vec<u64>>,
+    objects_by_session: HashMap<u64, Vec<u64>>,
 }
 
 impl Recording {
-    /// Returns the number of sessions that the processes hadn't closed when they ended, or finalized the
-    /// module for the last time.
+    /// Returns the number of sessions that were still open when their processes exited, or called
+    /// `C_Finalize` for the last time.
     pub(crate) fn open_sessions(&self) -> usize {
-        self.held(u64::MAX).values().map(|held| held.count(Resource::Session)).sum()
+        self.resources_at(u64::MAX).values().map(|process| process.count(Resource::Session)).sum()
     }
 
-    /// Returns the most sessions that one process has open after each of these requests.
+    /// Returns, for the end of each request, the highest number of open sessions in any one process.
     pub(crate) fn sessions_after(&self, requests: &[Range<u64>]) -> Vec<usize> {
-        let most = |request: &Range<u64>| {
-            self.held(request.end).values().map(|held| held.count(Resource::Session)).max().unwrap_or(0)
-        };
-        requests.iter().map(most).collect()
+        requests.iter().map(|request| self.max_sessions_at(request.end)).collect()
     }
 
-    /// Reports whether a process holds more and more during these requests.
+    /// Reports whether a process keeps accumulating sessions or session objects during these requests.
     pub fn has_leak(&self, requests: &[Range<u64>]) -> bool {
         self.leak(requests).is_some()
     }
 
-    /// Finds a count that grows in both the second and the last third of these requests. A pool levels off.
+    /// Finds a resource whose count grows in both the second and the last third of the requests. A pool also
+    /// grows at first, but then levels off.
     pub(crate) fn leak(&self, requests: &[Range<u64>]) -> Option<Leak<'_>> {
         let third = requests.len() / 3;
         if third == 0 {
             return None;
         }
-        let least = third.div_ceil(MAX_REQUESTS_PER_LEAK);
-        let thirds = [2, 1, 0].map(|left| self.held(requests[requests.len() - 1 - left * third].end));
 
-        // A session takes its objects with it, so its leak comes first.
+        let min_growth = third.div_ceil(MAX_REQUESTS_PER_LEAK);
+        let last = requests.len() - 1;
+        let snapshots =
+            [last - 2 * third, last - third, last].map(|index| self.resources_at(requests[index].end));
+
+        // Sessions are checked first, because a leaked session also keeps its objects alive.
         for resource in [Resource::Session, Resource::SessionObject] {
-            for (process, held) in &thirds[2] {
-                let counts =
-                    thirds.each_ref().map(|all| all.get(process).map_or(0, |held| held.count(resource)));
-                if counts[0] > 0 && counts[1] >= counts[0] + least && counts[2] >= counts[1] + least {
-                    return Some(Leak { resource, counts, call: held.main_source(resource) });
+            for (process, resources) in &snapshots[2] {
+                let counts = snapshots
+                    .each_ref()
+                    .map(|snapshot| snapshot.get(process).map_or(0, |resources| resources.count(resource)));
+                if counts[0] > 0 && counts[1] >= counts[0] + min_growth && counts[2] >= counts[1] + min_growth
+                {
+                    return Some(Leak { resource, counts, call: resources.main_source(resource) });
                 }
             }
         }
         None
     }
 
-    /// Returns what each process holds when the recording has this length.
-    fn held(&self, length: u64) -> BTreeMap<u64, Held<&RecordedCall>> {
-        let mut processes = BTreeMap::<_, Held<_>>::new();
-        for call in self.calls.iter().take_while(|call| call.offset < length) {
-            processes.entry(call.process).or_default().add(call, call);
+    fn max_sessions_at(&self, offset: u64) -> usize {
+        self.resources_at(offset).values().map(|process| process.count(Resource::Session)).max().unwrap_or(0)
+    }
+
+    /// Returns the resources of each process after the calls that precede a byte offset in the recording.
+    fn resources_at(&self, offset: u64) -> BTreeMap<u64, ProcessResources<&RecordedCall>> {
+        let mut processes = BTreeMap::<_, ProcessResources<_>>::new();
+        for call in self.calls.iter().take_while(|call| call.offset < offset) {
+            processes.entry(call.process).or_default().apply(call, call);
         }
         processes
     }
@@ -110,57 +121,68 @@ impl Recording {
 impl ObjectCounter {
     /// Counts the next call of a recording.
     pub fn add(&mut self, call: &RecordedCall) {
-        let held = self.processes.entry(call.process).or_default();
-        held.add(call, ());
+        let process = self.processes.entry(call.process).or_default();
+        process.apply(call, ());
 
-        let objects = held.count(Resource::SessionObject);
+        let objects = process.count(Resource::SessionObject);
         if objects > self.peak.objects {
-            self.peak = ObjectPeak { objects, sessions: held.count(Resource::Session), line: call.line };
+            self.peak = ObjectPeak { objects, sessions: process.count(Resource::Session), line: call.line };
         }
     }
 
-    /// Returns the most session objects that one process has held so far.
+    /// Returns the peak among the calls that were added so far.
     pub const fn peak(&self) -> ObjectPeak {
         self.peak
     }
 }
 
-impl<Source> Default for Held<Source> {
+impl<Source> Default for ProcessResources<Source> {
     fn default() -> Self {
         Self {
             opened: Vec::new(),
             closed: BTreeSet::new(),
             objects: HashMap::new(),
-            objects_of_session: HashMap::new(),
+            objects_by_session: HashMap::new(),
         }
     }
 }
 
-impl<Source: Copy> Held<Source> {
-    fn add(&mut self, call: &RecordedCall, source: Source) {
+impl<Source: Copy> ProcessResources<Source> {
+    /// Updates the resources with the effect of one call.
+    fn apply(&mut self, call: &RecordedCall, source: Source) {
+        use Function::{
+            C_CloseAllSessions, C_CloseSession, C_DestroyObject, C_Initialize, C_Logout, C_OpenSession,
+        };
+
         let session = call.arguments.session;
-        match (call.function.as_str(), call.result.as_str()) {
-            ("C_OpenSession", "CKR_OK") => self.opened.push(source),
-            ("C_Initialize", "CKR_OK") | ("C_CloseAllSessions", _) | (_, "CKR_DEVICE_REMOVED") => {
+        match (call.pkcs11_function(), call.result.as_str()) {
+            (Some(C_OpenSession), "CKR_OK") => self.opened.push(source),
+            (Some(C_Initialize), "CKR_OK") | (Some(C_CloseAllSessions), _) | (_, "CKR_DEVICE_REMOVED") => {
                 *self = Self::default();
             }
-            // A program that tries to close a session, or learns that it's gone, has done its part.
-            ("C_CloseSession", _) | (_, "CKR_SESSION_HANDLE_INVALID" | "CKR_SESSION_CLOSED") => {
-                self.closed.extend(session);
-                for object in
-                    session.and_then(|session| self.objects_of_session.remove(&session)).unwrap_or_default()
-                {
-                    self.objects.remove(&object);
+            // A session isn't leaked if the program tried to close it, or learned that it no longer exists.
+            (Some(C_CloseSession), _) | (_, "CKR_SESSION_HANDLE_INVALID" | "CKR_SESSION_CLOSED") => {
+                if let Some(session) = session {
+                    self.close_session(session);
                 }
             }
-            // It destroys only the private objects, but the recording doesn't tell which are.
-            ("C_Logout", _) => self.objects.clear(),
-            ("C_DestroyObject", _) => _ = self.objects.remove(&call.arguments.object.unwrap_or(0)),
-            (function, "CKR_OK") if functions::creates(function) && !call.may_create_token_object() => {
+            // `C_Logout` destroys only private objects, but the recording doesn't show which are private.
+            (Some(C_Logout), _) => self.objects.clear(),
+            (Some(C_DestroyObject), _) => {
+                self.objects.remove(&call.arguments.object.unwrap_or(0));
+            }
+            (Some(function), "CKR_OK") if function.creates() && !call.may_create_token_object() => {
                 self.objects.extend(call.handles.iter().map(|handle| (*handle, source)));
-                self.objects_of_session.entry(session.unwrap_or(0)).or_default().extend(&call.handles);
+                self.objects_by_session.entry(session.unwrap_or(0)).or_default().extend(&call.handles);
             }
             _ => {}
+        }
+    }
+
+    fn close_session(&mut self, session: u64) {
+        self.closed.insert(session);
+        for object in self.objects_by_session.remove(&session).unwrap_or_default() {
+            self.objects.remove(&object);
         }
     }
 
@@ -172,20 +194,19 @@ impl<Source: Copy> Held<Source> {
     }
 }
 
-impl<'a> Held<&'a RecordedCall> {
-    /// Returns a call from the place that has acquired most of what is held.
+impl<'a> ProcessResources<&'a RecordedCall> {
+    /// Returns a call from the site that acquired most of the resources that the process still holds.
     fn main_source(&self, resource: Resource) -> Option<&'a RecordedCall> {
-        let is_open = |call: &&RecordedCall| call.handles.iter().any(|handle| !self.closed.contains(handle));
-        let calls: Vec<_> = match resource {
-            Resource::Session => self.opened.iter().copied().filter(is_open).collect(),
-            Resource::SessionObject => self.objects.values().copied().collect(),
+        let sites = match resource {
+            Resource::Session => count_by_site(self.opened.iter().copied().filter(|call| self.is_open(call))),
+            Resource::SessionObject => count_by_site(self.objects.values().copied()),
         };
+        sites.into_iter().max_by_key(|(count, _)| *count).map(|(_, call)| call)
+    }
 
-        let mut sites = BTreeMap::new();
-        for call in calls {
-            sites.entry(call.site()).or_insert((0, call)).0 += 1;
-        }
-        sites.into_values().max_by_key(|(count, _)| *count).map(|(_, call)| call)
+    /// Reports whether the session that a call of `C_OpenSession` returned is still open.
+    fn is_open(&self, call: &RecordedCall) -> bool {
+        call.handles.iter().any(|handle| !self.closed.contains(handle))
     }
 }
 

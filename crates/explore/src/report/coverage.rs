@@ -1,49 +1,41 @@
-//! Which functions and mechanisms the command uses, and which of them met a fault.
-
-use std::collections::BTreeMap;
+//! Computes which functions and mechanisms the command uses, and how many runs injected a fault into each.
 
 use strongroom_model::Function;
-use strongroom_model::function::Scope;
 
-use crate::report::{Coverage, Run, Used};
+use super::{Coverage, Run, Usage};
+use crate::collections::tally;
 use crate::{Plan, Recording, functions};
 
-/// Compares the calls of a baseline with the runs.
+/// Computes the coverage from the recording of a baseline and the runs with faults.
 pub fn coverage(baseline: &Recording, runs: &[Run]) -> Coverage {
-    let tried = |is_about: &dyn Fn(&Plan) -> bool| {
-        runs.iter().filter(|run| run.has_hit_call() && is_about(&run.plan)).count()
-    };
     let mut coverage = Coverage::default();
-    for name in functions::with_aws() {
-        match baseline.calls.iter().filter(|call| call.function == name).count() {
-            // A recording begins after the application has fetched the functions.
-            0 if functions::has(name, finds_functions) => {}
-            0 if Function::named(name).is_none() => {}
-            0 => coverage.unused_functions.push(name.to_owned()),
-            calls => coverage.functions.push(Used {
-                name: name.to_owned(),
-                calls,
-                runs: tried(&|plan| plan.function == name),
-            }),
+
+    for name in functions::all_names() {
+        let calls = baseline.calls.iter().filter(|call| call.function == name).count();
+        if calls > 0 {
+            let runs = count_hits(runs, |plan| plan.function == name);
+            coverage.functions.push(Usage { name: name.to_owned(), calls, runs });
+        } else if is_listed_when_unused(name) {
+            coverage.unused_functions.push(name.to_owned());
         }
     }
-    let mut mechanisms = BTreeMap::<&String, usize>::new();
-    // A program that asks about a mechanism doesn't use it.
-    for call in baseline.calls.iter().filter(|call| call.function != "C_GetMechanismInfo") {
-        if let Some(mechanism) = &call.mechanism {
-            *mechanisms.entry(mechanism).or_default() += 1;
-        }
+
+    // Querying a mechanism doesn't count as using it.
+    let calls = baseline.calls.iter().filter(|call| !call.is(Function::C_GetMechanismInfo));
+    for (name, calls) in tally(calls.filter_map(|call| call.mechanism.as_ref())) {
+        let runs = count_hits(runs, |plan| plan.mechanism.as_ref() == Some(name));
+        coverage.mechanisms.push(Usage { name: name.clone(), calls, runs });
     }
-    let used = |(name, calls): (&String, usize)| Used {
-        name: name.clone(),
-        calls,
-        runs: tried(&|plan| plan.mechanism.as_ref() == Some(name)),
-    };
-    coverage.mechanisms = mechanisms.into_iter().map(used).collect();
     coverage
 }
 
-/// Reports whether a function gives a program the others, as `C_GetFunctionList` does.
-fn finds_functions(function: Function) -> bool {
-    function.scope() == Scope::Module && function.is_local() && function.reads()
+/// Counts the runs whose plan satisfies the predicate, and whose fault hit its call.
+fn count_hits(runs: &[Run], predicate: impl Fn(&Plan) -> bool) -> usize {
+    runs.iter().filter(|run| run.has_hit_call() && predicate(&run.plan)).count()
+}
+
+/// Reports whether the report lists a function as unused. It lists only PKCS#11 functions, and omits those
+/// that return the function table, because an application calls them before the recording starts.
+fn is_listed_when_unused(name: &str) -> bool {
+    Function::named(name).is_some() && !functions::returns_function_table(name)
 }

@@ -1,9 +1,13 @@
-//! The report of an exploration. Its members are those of the JSON report, which scripts read.
+//! The report of an exploration, and its renderings as text, HTML and JUnit XML.
 //!
-//! Every text in it can come from the command or its keys, so each form of the report escapes them.
+//! The types here serialize to `report.json`, which users' scripts read, so their field names must not
+//! change.
+//!
+//! Any string in a report can come from the explored command or from its key labels. Every renderer must
+//! therefore escape all strings.
 
 pub(crate) mod coverage;
-pub(crate) mod detail;
+mod detail;
 mod html;
 mod junit;
 mod phrases;
@@ -18,42 +22,43 @@ use crate::{FailureKind, Frame, Plan, RunResult, Stack};
 
 pub use html::html;
 pub use junit::junit;
+pub(crate) use phrases::and_others;
 pub use phrases::{count, duration};
 pub use text::{Layout, finding_lines, text};
 
-/// What an exploration has found.
+/// The results of an exploration.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Report {
-    /// Whether all plans have run.
+    /// Whether all required plans have run.
     pub complete: bool,
-    /// The command, quoted for a shell.
+    /// The explored command, quoted for a shell.
     pub command: String,
-    /// The line of `--server`.
+    /// The value of `--server`.
     pub server: Option<String>,
-    /// The folder with the results.
+    /// The output directory.
     pub out: String,
-    /// The command line that shows a finding again, without the finding's name: `strongroom explore --replay`.
+    /// The command line that replays a finding when its name is appended: `strongroom explore --replay`.
     pub replay: String,
-    /// The file with known findings, which needn't exist.
+    /// The path of the file of known findings. The file may not exist.
     pub known_file: String,
-    /// How long the exploration took.
+    /// The duration of the exploration, in seconds.
     pub seconds: f64,
-    /// The command without faults.
+    /// How the command behaves without faults.
     pub baseline: BaselineReport,
     /// The numbers of plans, runs and findings.
     pub counts: Counts,
-    /// The findings, the worst first. Known and unconfirmed ones come last.
+    /// The findings, the worst first. Known and unconfirmed findings come last.
     pub findings: Vec<Finding>,
-    /// Sentences about what is suspicious, but no finding.
+    /// Messages about behavior that is suspicious, but not a finding.
     pub hints: Vec<String>,
-    /// The same hints with their IDs.
+    /// The same hints as in `hints`, with their IDs.
     #[serde(default)]
     pub hint_details: Vec<Hint>,
-    /// Sentences about what couldn't be compared or tried, and what to change.
+    /// Messages about what the exploration couldn't compare or try, and how the user can change that.
     pub notes: Vec<String>,
-    /// Sentences about the baseline's calls that AWS CloudHSM would refuse.
+    /// Messages about calls in the baseline that AWS CloudHSM would reject.
     pub advice: Vec<String>,
-    /// What the command used.
+    /// The functions and mechanisms that the command uses.
     pub coverage: Coverage,
     /// The runs, in the order of their plans.
     pub runs: Vec<Run>,
@@ -62,102 +67,111 @@ pub struct Report {
     /// The number of tests that have no plans yet, with `--test`.
     #[serde(default)]
     pub tests_left: usize,
-    /// The number of calls that no run has failed, of those that the options choose.
+    /// The number of selected calls into which no run has injected a fault.
     #[serde(default)]
     pub untried_calls: usize,
-    /// The number of the baseline's calls that no plan can reach. The notes say why.
+    /// The number of the baseline's calls that no plan can reach. `notes` explains why.
     #[serde(default)]
     pub unreached_calls: usize,
 }
 
-/// Something that is suspicious, but no finding.
+/// Behavior that is suspicious, but may be intended and is therefore not a finding.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Hint {
-    /// The name of its kind, such as `hint-other-slot`.
+    /// The kind of hint, such as `hint-other-slot`.
     pub id: String,
-    /// What is suspicious, as sentences.
+    /// The message for the user.
     pub text: String,
-    /// The reason in the file of known findings, if it's there.
+    /// The user's reason for accepting the hint, if the file of known findings lists it.
     pub known: Option<String>,
-    /// Whether it makes the exploration fail, with `--fail-on-hints`.
+    /// Whether the hint makes the exploration fail, with `--fail-on-hints`.
     pub fails: bool,
 }
 
-/// The command without faults.
+/// How the command behaves without faults.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct BaselineReport {
-    /// How long it takes.
+    /// The command's running time, in seconds.
     pub seconds: f64,
-    /// How many calls it makes.
+    /// The number of calls that the command makes.
     pub calls: usize,
-    /// Whether it makes the same calls each time.
+    /// Whether the command makes the same calls in every run.
     pub same_calls: bool,
-    /// What it prints. The key is the test, with `--test`, and otherwise empty.
+    /// The output of each test by its name, with `--test`. Otherwise the only key is the empty string.
     #[serde(skip)]
-    pub printed: BTreeMap<String, Printed>,
+    pub printed: BTreeMap<String, CapturedOutput>,
 }
 
-/// The numbers of an exploration.
+/// The totals of an exploration.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Counts {
-    /// All plans.
+    /// The number of all plans.
     pub plans: usize,
-    /// The plans that have run.
+    /// The number of plans that have run.
     pub runs: usize,
-    /// The plans that haven't.
+    /// The number of plans that haven't run.
     pub left: usize,
-    /// The findings that are confirmed and not known. They decide the exit code.
+    /// The number of findings that are confirmed and not known. It determines the exit code.
     pub findings: usize,
-    /// The known findings.
+    /// The number of known findings.
     pub known: usize,
-    /// The number of runs with each result that occurred.
+    /// The number of runs for each result that occurred.
     pub results: BTreeMap<RunResult, usize>,
 }
 
-/// Something that goes wrong, with all runs that show it.
+/// A mistake in the program, with all runs that expose it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Finding {
-    /// A hash of its cause and its place. It stays the same between commits.
+    /// A hash of the mistake and its location, which stays the same across unrelated edits of the program.
     pub id: String,
-    /// Its name in this report: `F1`, `F2` and so on.
+    /// The finding's short name in this report: `F1`, `F2` and so on.
     pub name: String,
-    /// The kind of finding.
+    /// The result of the example run.
     pub result: RunResult,
     /// The cause and its evidence: `never reconnects: C_SignInit returns CKR_DEVICE_ERROR for every request`.
     #[serde(default)]
     pub headline: String,
-    /// When the finding matters, if that depends on the HSM's client.
+    /// When the finding matters, if that depends on the HSM's client library.
     pub condition: Option<String>,
-    /// What goes wrong, as a clause: `exit code 0, but C_GenerateRandom never succeeded`.
+    /// What goes wrong, as a lowercase clause: `exit code 0, but C_GenerateRandom never succeeded`.
     pub reason: String,
-    /// Whether it happened again. False only if the time ended before that.
+    /// Whether the finding was reproduced. It stays unconfirmed if the exploration ends first, or if the
+    /// command also fails without a fault.
     pub confirmed: bool,
-    /// The reason in the file of known findings, if it's there.
+    /// The user's reason for accepting the finding, if the file of known findings lists it.
     pub known: Option<String>,
-    /// The place of the call whose failure the program mishandles.
+    /// The source location of the call whose failure the program mishandles.
     pub caller: Option<Frame>,
-    /// The stack of that call.
+    /// The stack of the call whose failure the program mishandles.
     #[serde(default)]
     pub stack: Stack,
-    /// The stack of the crash.
+    /// The stack of the crash, if there was one.
     #[serde(default)]
     pub crash_stack: Stack,
-    /// What a sound program does, in two sentences.
+    /// Two sentences on how to fix the mistake.
     #[serde(default)]
     pub remedy: String,
-    /// The section of the manual with examples.
+    /// A link to the section of the manual that has examples of the fix.
     #[serde(default)]
     pub remedy_link: String,
-    /// The calls of its runs, each once: `C_Sign #2`.
+    /// The distinct calls that the finding's runs target, such as `C_Sign #2`.
     pub calls: Vec<String>,
-    /// The failures of its runs, each once.
+    /// The distinct failures that trigger the finding.
     pub failures: Vec<FailureKind>,
-    /// The fault plan of its first run, as TOML with comments.
+    /// The fault plan of the example run, as TOML with comments.
     pub plan: String,
-    /// The paths of its plan, output, recording and differences.
+    /// The paths of the saved plan, output, recording and differences.
     pub files: Vec<String>,
-    /// The places of its runs in [`Report::runs`]. There is at least one, and the first is the example.
+    /// The indexes of the finding's runs in [`Report::runs`]. There is at least one. The first is the
+    /// example.
     pub runs: Vec<usize>,
+}
+
+impl Finding {
+    /// Reports whether the finding is confirmed and not known, and so makes the exploration fail.
+    pub const fn is_new(&self) -> bool {
+        self.confirmed && self.known.is_none()
+    }
 }
 
 /// A run of the command with a fault.
@@ -165,80 +179,81 @@ pub struct Finding {
 pub struct Run {
     /// A hash of the function, the failure and the result.
     pub id: String,
-    /// The plan.
+    /// The plan that the run followed.
     #[serde(flatten)]
     pub plan: Plan,
-    /// What the run showed.
+    /// The category of the run.
     pub result: RunResult,
-    /// Why, as a clause. It's empty if there is nothing to say.
+    /// A lowercase clause that explains the result. It can be empty.
     pub reason: String,
     /// The name of the finding that the run belongs to.
     pub finding: Option<String>,
-    /// How long the command ran.
+    /// The command's running time, in seconds.
     pub seconds: f64,
-    /// Its exit code; `None` if a signal or the time limit ended it.
+    /// The command's exit code. `None` if a signal or a limit killed the command.
     pub exit_code: Option<i32>,
-    /// How many calls it made.
+    /// The number of calls that the command made.
     pub calls: usize,
-    /// How many tests failed, with `--results`.
+    /// The number of failed tests, with `--results`.
     pub failed_tests: Option<usize>,
-    /// How long after the fault a server worked again.
+    /// The seconds that a server needed to recover after the fault.
     pub recovery_seconds: Option<f64>,
-    /// Whether it was ended early, because it was stuck in the same way as a run that had its full time.
+    /// Whether the run was stopped early, because it was stuck in the same way as an earlier run that didn't
+    /// recover within the full time.
     #[serde(default)]
     pub cut_short: bool,
-    /// What only the page shows.
+    /// The evidence that the renderers show. It isn't part of `report.json`.
     #[serde(skip)]
     pub detail: Detail,
 }
 
 impl Run {
-    /// Reports whether a fault has hit the plan's call.
+    /// Reports whether the fault hit the plan's call.
     pub fn has_hit_call(&self) -> bool {
         self.result != RunResult::NotReached && !self.plan.is_load()
     }
 }
 
-/// What a person needs to understand a run.
+/// The evidence that a reader needs to understand a run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Detail {
-    /// What the command printed.
-    pub printed: Printed,
-    /// Clauses that say how else the run differs from the baseline: `contract.sig is empty`.
+    /// The command's output.
+    pub printed: CapturedOutput,
+    /// Further differences from the baseline, besides the run's reason: `contract.sig is empty`.
     pub differences: Vec<String>,
-    /// What `--check` printed, if it failed.
-    pub check: Option<Printed>,
-    /// What the next run without a fault printed, if it failed.
-    pub second_run: Option<Printed>,
-    /// Some calls before and after the fault, in their order.
-    pub calls: Vec<ShownCall>,
-    /// See [`Finding::stack`].
+    /// The output of `--check`, if the check failed.
+    pub check: Option<CapturedOutput>,
+    /// The output of the following run without a fault, if that run failed.
+    pub second_run: Option<CapturedOutput>,
+    /// The calls around the fault and at the end of the run, in order.
+    pub calls: Vec<CallSummary>,
+    /// The stack of the call whose failure the program mishandled.
     pub stack: Stack,
-    /// The stack of the crash.
+    /// The stack of the crash, if there was one.
     pub crash_stack: Stack,
 }
 
-/// What a program printed, shortened to some kilobytes.
+/// A program's output, shortened to a few kilobytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Printed {
-    /// Its standard output.
+pub struct CapturedOutput {
+    /// The start and the end of standard output.
     pub stdout: String,
-    /// Its standard error.
+    /// The start and the end of standard error.
     pub stderr: String,
 }
 
-/// A call of a run.
+/// A call as a report lists it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ShownCall {
-    /// Its place in the run's recording, from 1. Calls between two that are shown can be left out.
+pub struct CallSummary {
+    /// The call's line in the run's recording, from 1. A gap between two summaries means omitted calls.
     pub line: usize,
-    /// Its function.
+    /// The name of the function.
     pub function: String,
-    /// Its attribute, its mechanism and the label of its key, as far as it has them.
+    /// The call's attributes, mechanism and key label, where it has them.
     pub subject: String,
-    /// Its return code.
+    /// The name of the return code.
     pub result: String,
-    /// Whether the fault happened to it.
+    /// Whether the fault hit this call.
     pub is_fault: bool,
 }
 
@@ -246,27 +261,20 @@ pub struct ShownCall {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Coverage {
     /// The functions, in the standard's order.
-    pub functions: Vec<Used>,
-    /// The mechanisms, by name.
-    pub mechanisms: Vec<Used>,
-    /// The functions of PKCS#11 that the command never calls.
+    pub functions: Vec<Usage>,
+    /// The mechanisms, sorted by name.
+    pub mechanisms: Vec<Usage>,
+    /// The PKCS#11 functions that the command never calls.
     pub unused_functions: Vec<String>,
 }
 
-/// A function or mechanism.
+/// How often a function or a mechanism was used, and how often it was made to fail.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Used {
-    /// Its name.
+pub struct Usage {
+    /// The name of the function or mechanism.
     pub name: String,
-    /// Its calls in the baseline.
+    /// The number of calls in the baseline.
     pub calls: usize,
-    /// The runs in which a fault happened to one of them. With 0 it was never tried.
+    /// The number of runs in which a fault hit one of the calls.
     pub runs: usize,
-}
-
-impl Finding {
-    /// Reports whether the finding makes the exploration fail.
-    pub const fn is_new(&self) -> bool {
-        self.confirmed && self.known.is_none()
-    }
 }

@@ -1,34 +1,45 @@
-//! Words that all forms of the report use.
+//! Phrases that the text, HTML and JUnit renderers share.
 
-use strongroom_model::AwsService;
+use strongroom_model::{AwsService, Function};
 
-use super::{Finding, Hint, Report, Used};
-use crate::findings::distinct;
-use crate::{Effect, Plan, RunResult};
+use super::{Finding, Hint, Report, Run, Usage};
+use crate::collections::distinct;
+use crate::{Effect, Frame, Plan, RunResult};
 
-/// The most names in a list. The page has all.
+/// The maximum number of names in a list. Only the HTML report shows all names.
 const MAX_NAMES: usize = 6;
+/// The explanation for a finding that doesn't count because it's unconfirmed.
+pub(super) const UNCONFIRMED: &str = "the exploration ended before it could repeat the run";
 
-/// Returns a time as people say it: `0.5 s`, `48 s`, `5 min`, `2 h 10 min`.
+/// Formats a duration for people, with less precision for longer times: `0.5 s`, `48 s`, `5 min`,
+/// `2 h 10 min`.
 pub fn duration(seconds: f64) -> String {
-    // A time above zero never shows as `0 s`. The casts make 0 of negative numbers and NaN.
+    // A positive duration is never shown as `0 s`. The casts turn negative numbers and NaN into 0.
     let tenths = ((seconds * 10.0).round() as u64).max(u64::from(seconds > 0.0));
-    let whole = seconds.round() as u64;
+    if tenths < 100 && !tenths.is_multiple_of(10) {
+        return format!("{}.{} s", tenths / 10, tenths % 10);
+    }
+
+    let whole_seconds = seconds.round() as u64;
     let minutes = (seconds / 60.0).round() as u64;
-    let both = |number: u64, large: &str, small: &str| match (number / 60, number % 60) {
-        (first, 0) => format!("{first} {large}"),
-        (first, rest) => format!("{first} {large} {rest} {small}"),
-    };
-    match whole {
-        _ if tenths < 100 && !tenths.is_multiple_of(10) => format!("{}.{} s", tenths / 10, tenths % 10),
-        0..60 => format!("{whole} s"),
-        60..300 => both(whole, "min", "s"),
+    match whole_seconds {
+        0..60 => format!("{whole_seconds} s"),
+        60..300 => in_two_units(whole_seconds, "min", "s"),
         _ if minutes < 60 => format!("{minutes} min"),
-        _ => both(minutes, "h", "min"),
+        _ => in_two_units(minutes, "h", "min"),
     }
 }
 
-/// Returns a number with its noun: `1 call`, `22 calls`, `2 processes`.
+/// Formats a number of `small` units, of which 60 make one `large` unit: `2 min`, or `2 min 5 s`.
+fn in_two_units(number: u64, large: &str, small: &str) -> String {
+    let whole = number / 60;
+    match number % 60 {
+        0 => format!("{whole} {large}"),
+        rest => format!("{whole} {large} {rest} {small}"),
+    }
+}
+
+/// Formats a number with a noun, which is made plural as needed: `1 call`, `22 calls`, `2 processes`.
 pub fn count(number: usize, noun: &str) -> String {
     match number {
         1 => format!("1 {noun}"),
@@ -37,45 +48,60 @@ pub fn count(number: usize, noun: &str) -> String {
     }
 }
 
-/// Returns the first names of a list, and counts the others.
-pub(super) fn names<'a>(mut list: impl Iterator<Item = &'a str>) -> String {
-    let first: Vec<_> = list.by_ref().take(MAX_NAMES).collect();
-    match list.count() {
-        0 => first.join(", "),
-        more => format!("{}, and {more} more", first.join(", ")),
+/// Returns a suffix such as `, and 2 others` for a message that names only one of `total` items.
+pub(crate) fn and_others(total: usize) -> String {
+    match total {
+        0 | 1 => String::new(),
+        _ => format!(", and {}", count(total - 1, "other")),
     }
 }
 
-/// Returns the reason, or the meaning of the result if there is none.
+/// Joins the first [`MAX_NAMES`] names with commas, and appends the number of the remaining names.
+pub(super) fn name_list<'a>(mut names: impl Iterator<Item = &'a str>) -> String {
+    let listed: Vec<_> = names.by_ref().take(MAX_NAMES).collect();
+    match names.count() {
+        0 => listed.join(", "),
+        more => format!("{}, and {more} more", listed.join(", ")),
+    }
+}
+
+/// Returns a run's reason, or the general meaning of its result if the reason is empty.
 pub(super) fn reason_or_meaning(reason: &str, result: RunResult) -> &str {
     if reason.is_empty() { result.meaning() } else { reason }
 }
 
-/// Returns what a plan does to its call, as a clause.
+/// Returns a lowercase clause that describes what a plan does to its call.
 pub(super) fn fault_clause(plan: &Plan) -> String {
-    match &plan.code {
-        Some(code) => format!("this one call returns {code}"),
-        None if plan.failure.spec().effect == Effect::ReturnCode => match AwsService::of(&plan.function) {
-            Some(service) => format!("every attempt of this call gets {}", service.internal),
-            None => "this one call returns CKR_DEVICE_ERROR".to_owned(),
-        },
-        None => plan.failure.meaning().to_owned(),
+    if let Some(code) = &plan.code {
+        return format!("this one call returns {code}");
+    }
+    if plan.failure.spec().effect != Effect::ReturnCode {
+        return plan.failure.meaning().to_owned();
+    }
+
+    match AwsService::of(&plan.function) {
+        Some(service) => format!("every attempt of this call gets {}", service.internal),
+        None => "this one call returns CKR_DEVICE_ERROR".to_owned(),
     }
 }
 
-/// Why an unconfirmed finding doesn't count, as a clause.
-pub(super) const UNCONFIRMED: &str = "the exploration ended before it could repeat the run";
-
 impl Report {
-    /// Returns the command line that shows a finding again.
-    pub(super) fn replay_of(&self, finding: &Finding) -> String {
+    /// Returns the run that serves as a finding's example.
+    pub fn example_run(&self, finding: &Finding) -> Option<&Run> {
+        self.runs.get(*finding.runs.first()?)
+    }
+
+    pub(super) fn replay_command(&self, finding: &Finding) -> String {
         format!("{} {}", self.replay, finding.name)
     }
 
-    /// Returns what is left to do, as sentences, or `None` if the exploration is complete.
-    pub(super) fn unfinished(&self) -> Option<String> {
-        let rest = match self.counts.left {
-            _ if self.complete => return None,
+    /// Returns a message about the work that is left, or `None` if the exploration is complete.
+    pub(super) fn incomplete_message(&self) -> Option<String> {
+        if self.complete {
+            return None;
+        }
+
+        let plans = match self.counts.left {
             0 => "The exploration ended early".to_owned(),
             1 => "1 plan hasn't run".to_owned(),
             left => format!("{left} plans haven't run"),
@@ -84,80 +110,103 @@ impl Report {
             0 => String::new(),
             tests => format!(", with {} still to explore", count(tests, "test")),
         };
-        Some(format!("{rest}{tests}. Run the same command again to continue."))
+        Some(format!("{plans}{tests}. Run the same command again to continue."))
     }
 
-    /// Returns a clause about the calls that no fault has met, if there are any.
-    pub(super) fn untried_calls(&self) -> Option<String> {
-        let calls = self.untried_calls;
-        (calls > 0).then(|| format!("no run has failed {} of the baseline", count(calls, "other call")))
+    /// Returns a lowercase clause about the calls that no fault has hit, if there are any.
+    pub(super) fn untried_clause(&self) -> Option<String> {
+        if self.untried_calls == 0 {
+            return None;
+        }
+        Some(format!("no run has failed {} of the baseline", count(self.untried_calls, "other call")))
     }
 
-    /// Returns a sentence about the calls that no plan can reach, if there are any.
-    pub(super) fn unreached(&self) -> Option<String> {
+    /// Returns a message about the calls that no plan can reach, if there are any.
+    pub(super) fn unreached_message(&self) -> Option<String> {
         if self.unreached_calls == 0 {
             return None;
         }
-        Some(format!(
-            "Not tried: {} that no plan can reach. A note says why.",
-            count(self.unreached_calls, "call")
-        ))
+        let calls = count(self.unreached_calls, "call");
+        Some(format!("Not tried: {calls} that no plan can reach. A note says why."))
     }
 
-    /// Names what the plans make fail: `HSM`, `AWS` or both.
-    pub(super) fn service(&self) -> &'static str {
-        match self.runs.iter().filter(|run| AwsService::of(&run.plan.function).is_some()).count() {
+    /// Names the service whose calls the plans fail: `HSM`, `AWS` or both.
+    pub(super) fn service_name(&self) -> &'static str {
+        match self.runs.iter().filter(|run| run.plan.is_aws()).count() {
             0 => "HSM",
             aws if aws == self.runs.len() => "AWS",
             _ => "HSM or AWS",
         }
     }
 
-    /// Returns a clause about how soon a server worked again, if it ever did.
-    pub(super) fn recovery(&self) -> Option<String> {
-        let runs: Vec<_> =
+    /// Returns a lowercase clause about the server's slowest recovery, if it recovered in any run.
+    pub(super) fn recovery_clause(&self) -> Option<String> {
+        let recoveries: Vec<_> =
             self.runs.iter().filter_map(|run| Some((run.recovery_seconds?, &run.plan.name))).collect();
-        let (seconds, name) = runs.iter().max_by(|one, other| one.0.total_cmp(&other.0))?;
+        let (seconds, plan_name) = recoveries.iter().max_by(|left, right| left.0.total_cmp(&right.0))?;
+
         Some(format!(
-            "the server worked again in {}, after at most {} ({name})",
-            count(runs.len(), "run"),
+            "the server worked again in {}, after at most {} ({plan_name})",
+            count(recoveries.len(), "run"),
             duration(*seconds)
         ))
     }
 }
 
 impl Finding {
-    /// Returns clauses that say where the call and the crash are.
-    pub(super) fn places(&self) -> impl Iterator<Item = String> {
-        let crash = self.crash_stack.caller().map(|frame| format!("crashed in {frame}"));
-        let call = self.caller.iter().map(|frame| {
-            let mut named = self
-                .stack
-                .0
-                .iter()
-                .filter(|outer| !outer.is_runtime())
-                .filter_map(|outer| outer.function.as_ref());
-            match named.next().filter(|_| frame.function.is_none()) {
-                Some(outer) => format!("called in {frame}, from {outer}"),
-                // No call shows where a file is truncated.
-                None if self.result == RunResult::Damage => {
-                    format!("the failed call is in {frame}; other code may have destroyed the result before")
-                }
-                None => format!("called in {frame}"),
-            }
-        });
-        call.chain(crash)
+    /// Returns lowercase clauses with the source locations of the failed call and of the crash.
+    pub(super) fn location_clauses(&self) -> Vec<String> {
+        let mut clauses = Vec::new();
+        if let Some(caller) = &self.caller {
+            clauses.push(self.caller_clause(caller));
+        }
+        if let Some(frame) = self.crash_stack.caller() {
+            clauses.push(format!("crashed in {frame}"));
+        }
+        clauses
     }
 
-    /// Returns clauses about the faults that show it, if there are several, and about when it matters.
-    pub(super) fn triggers(&self) -> impl Iterator<Item = String> {
-        let functions = distinct(self.calls.iter().filter_map(|call| call.split(' ').next()));
-        let failures = names(self.failures.iter().map(|failure| failure.name()));
-        let triggers = format!("triggers: {failures}; at {}", names(functions.into_iter()));
-        (self.runs.len() > 1).then_some(triggers).into_iter().chain(self.condition.clone())
+    fn caller_clause(&self, caller: &Frame) -> String {
+        // A caller without symbols is only an address, so the nearest function that has a name is added.
+        let mut frames = self.stack.0.iter().filter(|frame| !frame.is_runtime());
+        if caller.function.is_none()
+            && let Some(function) = frames.find_map(|frame| frame.function.as_ref())
+        {
+            return format!("called in {caller}, from {function}");
+        }
+
+        // No call shows where a file was truncated, so the reader must not assume that the caller did it.
+        if self.result == RunResult::Damage {
+            return format!(
+                "the failed call is in {caller}; other code may have destroyed the result before"
+            );
+        }
+        format!("called in {caller}")
     }
 
-    /// Returns the lines that accept the finding in the file of known findings.
+    /// Returns lowercase clauses that list the finding's triggers, if it has several, and its condition.
+    pub(super) fn trigger_clauses(&self) -> Vec<String> {
+        let mut clauses = Vec::new();
+        if self.runs.len() > 1 {
+            let failures = name_list(self.failures.iter().map(|failure| failure.name()));
+            let functions = distinct(self.calls.iter().filter_map(|call| call.split(' ').next()));
+            clauses.push(format!("triggers: {failures}; at {}", name_list(functions.into_iter())));
+        }
+
+        clauses.extend(self.condition.clone());
+        clauses
+    }
+
+    /// Explains why the finding doesn't fail the exploration. Returns `None` for a new finding.
+    pub(super) fn exemption_clause(&self) -> Option<String> {
+        match &self.known {
+            Some(reason) => Some(format!("known: {reason}")),
+            None if !self.confirmed => Some(format!("unconfirmed: {UNCONFIRMED}")),
+            None => None,
+        }
+    }
+
+    /// Returns the TOML lines that accept the finding in the file of known findings.
     pub(super) fn known_entry(&self) -> [String; 3] {
         [
             "[[known]]".to_owned(),
@@ -168,16 +217,17 @@ impl Finding {
 }
 
 impl Hint {
-    /// Returns its text with its ID, and why it's known.
-    pub(super) fn line(&self) -> String {
+    /// Returns the hint's text, followed by its ID and, for a known hint, the user's reason.
+    pub(super) fn message(&self) -> String {
         let known = self.known.as_ref().map(|reason| format!("; known: {reason}")).unwrap_or_default();
         format!("{} (id {}{known})", self.text, self.id)
     }
 }
 
-impl Used {
-    /// Reports whether a plan could have failed it, but none did. No plan can fail `C_Finalize`.
+impl Usage {
+    /// Reports whether no fault hit this function or mechanism, although one could have. No plan can fail
+    /// `C_Finalize`.
     pub(super) fn is_untried(&self) -> bool {
-        self.runs == 0 && self.name != "C_Finalize"
+        self.runs == 0 && self.name != Function::C_Finalize.name()
     }
 }

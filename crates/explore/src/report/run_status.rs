@@ -1,17 +1,20 @@
-//! How each run counts. All forms of the report take their numbers from here, so they agree.
+//! Classifies each run for the summaries. All renderers count runs through this module, so their totals
+//! agree.
 
 use std::collections::BTreeMap;
 
 use super::{Finding, Report, Run, count};
 use crate::RunResult;
+use crate::collections::tally;
 
-/// How a run counts. Summaries use this order.
+/// The category under which a summary counts a run. Summaries list the categories in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Standing {
+pub(super) enum RunStatus {
+    /// The run belongs to a confirmed finding that the user hasn't accepted.
     New,
     Unconfirmed,
     Known,
-    /// The result is one that findings have, but no finding lists the run.
+    /// The run has a bad result, but belongs to no finding.
     Dismissed,
     CleanError,
     Survived,
@@ -19,20 +22,20 @@ pub(super) enum Standing {
     NotReached,
 }
 
-/// A run, and the finding that it belongs to.
+/// A run of a report, with its finding and its status.
 #[derive(Clone, Copy)]
-pub(super) struct Judged<'a> {
-    /// The run's place in [`Report::runs`].
+pub(super) struct RunEntry<'a> {
+    /// The run's index in [`Report::runs`].
     pub(super) index: usize,
     pub(super) run: &'a Run,
-    /// The finding, with its place in [`Report::findings`].
+    /// The finding, with its index in [`Report::findings`].
     pub(super) finding: Option<(usize, &'a Finding)>,
-    pub(super) standing: Standing,
+    pub(super) status: RunStatus,
 }
 
-impl Standing {
-    /// Returns how the runs of a finding count.
-    pub(super) const fn of(finding: &Finding) -> Self {
+impl RunStatus {
+    /// Returns the status of the runs that belong to a finding.
+    pub(super) const fn for_finding(finding: &Finding) -> Self {
         match finding.known {
             Some(_) => Self::Known,
             None if finding.confirmed => Self::New,
@@ -40,8 +43,18 @@ impl Standing {
         }
     }
 
-    /// Returns a number of such runs, for a summary.
-    pub(super) fn counted(self, runs: usize) -> String {
+    const fn without_finding(result: RunResult) -> Self {
+        match result {
+            RunResult::Error => Self::CleanError,
+            RunResult::Survived => Self::Survived,
+            RunResult::Leak => Self::Leak,
+            RunResult::NotReached => Self::NotReached,
+            _ => Self::Dismissed,
+        }
+    }
+
+    /// Describes a number of runs with this status, such as `3 survived`.
+    pub(super) fn describe(self, runs: usize) -> String {
         match self {
             Self::New => format!("{runs} with findings"),
             Self::Unconfirmed => format!("{runs} unconfirmed"),
@@ -55,37 +68,25 @@ impl Standing {
     }
 }
 
-/// Returns all runs of a report, in their order.
-pub(super) fn judge(report: &Report) -> Vec<Judged<'_>> {
-    let alone =
-        |(index, run): (usize, _)| Judged { index, run, finding: None, standing: without_finding(run) };
-    let mut runs: Vec<_> = report.runs.iter().enumerate().map(alone).collect();
-    for (place, finding) in report.findings.iter().enumerate() {
+/// Returns an entry for each run of a report, in the same order.
+pub(super) fn run_entries(report: &Report) -> Vec<RunEntry<'_>> {
+    let mut entries = Vec::new();
+    for (index, run) in report.runs.iter().enumerate() {
+        entries.push(RunEntry { index, run, finding: None, status: RunStatus::without_finding(run.result) });
+    }
+
+    for (finding_index, finding) in report.findings.iter().enumerate() {
         for &index in &finding.runs {
-            if let Some(judged) = runs.get_mut(index) {
-                judged.finding = Some((place, finding));
-                judged.standing = Standing::of(finding);
+            if let Some(entry) = entries.get_mut(index) {
+                entry.finding = Some((finding_index, finding));
+                entry.status = RunStatus::for_finding(finding);
             }
         }
     }
-    runs
+    entries
 }
 
-/// Returns the number of runs with each standing that occurs.
-pub(super) fn tally(runs: &[Judged]) -> BTreeMap<Standing, usize> {
-    let mut tally = BTreeMap::new();
-    for judged in runs {
-        *tally.entry(judged.standing).or_default() += 1;
-    }
-    tally
-}
-
-const fn without_finding(run: &Run) -> Standing {
-    match run.result {
-        RunResult::Error => Standing::CleanError,
-        RunResult::Survived => Standing::Survived,
-        RunResult::Leak => Standing::Leak,
-        RunResult::NotReached => Standing::NotReached,
-        _ => Standing::Dismissed,
-    }
+/// Returns the number of runs for each status that occurs.
+pub(super) fn count_by_status(entries: &[RunEntry]) -> BTreeMap<RunStatus, usize> {
+    tally(entries.iter().map(|entry| entry.status))
 }

@@ -1,142 +1,172 @@
-//! The report for a terminal or a log.
+//! Renders the report as plain text, for a terminal or a CI log.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use strongroom_text::visible;
 
-use super::phrases::{UNCONFIRMED, names, reason_or_meaning};
-use super::run_status::{Standing, judge, tally};
+use super::phrases::{and_others, name_list, reason_or_meaning};
+use super::run_status::{RunStatus, count_by_status, run_entries};
 use super::{Coverage, Finding, Report, count, duration};
 use crate::RunResult;
 
-/// Puts a text beside its heading. It may divide the text, and ends each line with a line feed.
+/// Formats a text to the right of its heading. The function may wrap the text, and must end each line with a
+/// line feed.
 pub type Layout = fn(heading: &str, text: &str) -> String;
 
 enum Line {
-    /// A heading with its padding, which can be empty, and the text beside it.
-    Beside(String, String),
-    /// A line that people copy. It stays whole.
-    Whole(String),
+    /// A text that the layout may wrap, with a padded heading that can be empty.
+    Wrapped { heading: String, text: String },
+    /// A line that users copy, such as a command. It's never wrapped.
+    Verbatim(String),
 }
 
-/// Returns what the terminal shows at the end of an exploration. Each line ends with a line feed.
+impl Line {
+    fn plain(text: String) -> Self {
+        Self::Wrapped { heading: String::new(), text }
+    }
+
+    fn labeled(label: &str, text: impl Into<String>) -> Self {
+        Self::Wrapped { heading: format!("{label:<11} "), text: text.into() }
+    }
+
+    /// Returns a line that is aligned with the headline of the finding with this name.
+    fn below_headline(finding_name: &str, text: String) -> Self {
+        Self::Wrapped { heading: " ".repeat(finding_name.chars().count().max(3) + 11), text }
+    }
+}
+
+/// Returns the text that is printed at the end of an exploration. Each line ends with a line feed.
 pub fn text(report: &Report, layout: Layout) -> String {
     let findings = report.findings.iter().flat_map(|finding| finding_block(report, finding)).collect();
-    let blocks = [findings, remarks(report), ending(report)];
-    let blocks = blocks.iter().filter(|lines| !lines.is_empty()).map(|lines| shown(lines, layout));
+    let blocks = [findings, remarks_block(report), summary_block(report)];
+
+    let blocks = blocks.iter().filter(|lines| !lines.is_empty()).map(|lines| render(lines, layout));
     blocks.collect::<Vec<_>>().join("\n")
 }
 
-/// Returns the two lines that announce a finding, each with a line feed. `name` can be empty.
+/// Returns the first two lines of a finding, each ending with a line feed. `name` can be empty.
 pub fn finding_lines(name: &str, result: RunResult, reason: &str, plan_name: &str, layout: Layout) -> String {
-    shown(&announcement(name, result, reason, plan_name.to_owned()), layout)
+    render(&finding_header(name, result, reason, plan_name.to_owned()), layout)
 }
 
-/// Joins lines. All output passes through here, so no text can steer the terminal or begin a line of its own.
-fn shown(lines: &[Line], layout: Layout) -> String {
-    let show = |line: &Line| match line {
-        Line::Beside(heading, text) => layout(&visible(heading), &visible(text)),
-        Line::Whole(line) => visible(line) + "\n",
-    };
-    lines.iter().map(show).collect()
+/// Formats lines and escapes their control characters. All text output passes through this function, so no
+/// string from the explored command can control the terminal or forge a line.
+fn render(lines: &[Line], layout: Layout) -> String {
+    lines
+        .iter()
+        .map(|line| match line {
+            Line::Wrapped { heading, text } => layout(&visible(heading), &visible(text)),
+            Line::Verbatim(line) => visible(line) + "\n",
+        })
+        .collect()
 }
 
-fn announcement(name: &str, result: RunResult, reason: &str, runs: String) -> [Line; 2] {
+fn finding_header(name: &str, result: RunResult, reason: &str, runs: String) -> [Line; 2] {
     let heading = format!("{name:<3} {:<9} ", result.name().to_uppercase());
-    [Line::Beside(heading, reason_or_meaning(reason, result).to_owned()), Line::Beside(indent(name), runs)]
-}
-
-fn indent(name: &str) -> String {
-    " ".repeat(name.chars().count().max(3) + 11)
+    let text = reason_or_meaning(reason, result).to_owned();
+    [Line::Wrapped { heading, text }, Line::below_headline(name, runs)]
 }
 
 fn finding_block(report: &Report, finding: &Finding) -> Vec<Line> {
-    let example = finding.runs.first().and_then(|&index| report.runs.get(index));
-    let plan_name = example.map_or("", |run| &run.plan.name);
-    let others = match finding.runs.len() {
-        0 | 1 => String::new(),
-        runs => format!(", and {}", count(runs - 1, "other")),
-    };
-    let runs = format!("{plan_name}{others} (id {})", finding.id);
-    let mut lines = Vec::from(announcement(&finding.name, finding.result, &finding.headline, runs));
-    let indent = indent(&finding.name);
-    lines.extend(
-        finding.triggers().chain(finding.places()).map(|clause| Line::Beside(indent.clone(), clause)),
-    );
-    let alike = report.findings.iter().find(|other| other.is_new() && other.remedy == finding.remedy);
-    match &finding.known {
-        Some(reason) => lines.push(Line::Beside(indent, format!("known: {reason}"))),
-        None if !finding.confirmed => lines.push(Line::Beside(indent, format!("unconfirmed: {UNCONFIRMED}"))),
-        None => match alike.filter(|first| first.name != finding.name) {
-            Some(first) => lines.push(Line::Beside(indent, format!("remedy: as for {}", first.name))),
-            None => lines.push(Line::Beside(
-                indent,
-                format!("remedy: {} See {}", finding.remedy, finding.remedy_link),
-            )),
-        },
-    }
+    let plan_name = report.example_run(finding).map_or("", |run| &run.plan.name);
+    let runs = format!("{plan_name}{} (id {})", and_others(finding.runs.len()), finding.id);
+    let mut lines = Vec::from(finding_header(&finding.name, finding.result, &finding.headline, runs));
+
+    let mut clauses = finding.trigger_clauses();
+    clauses.extend(finding.location_clauses());
+    clauses.push(finding.exemption_clause().unwrap_or_else(|| fix_clause(report, finding)));
+
+    lines.extend(clauses.into_iter().map(|clause| Line::below_headline(&finding.name, clause)));
     lines
 }
 
-fn remarks(report: &Report) -> Vec<Line> {
+/// Returns the fix for a new finding, or a reference to an earlier finding that has the same fix.
+fn fix_clause(report: &Report, finding: &Finding) -> String {
+    let first = report.findings.iter().find(|other| other.is_new() && other.remedy == finding.remedy);
+    match first {
+        Some(first) if first.name != finding.name => format!("remedy: as for {}", first.name),
+        _ => format!("remedy: {} See {}", finding.remedy, finding.remedy_link),
+    }
+}
+
+/// Returns the labeled lines below the findings: explanations of failures, hints, notes, coverage and advice.
+fn remarks_block(report: &Report) -> Vec<Line> {
     let mut lines = Vec::new();
-    let mut add =
-        |label: &str, text: &str| lines.push(Line::Beside(format!("{label:<11} "), text.to_owned()));
-    let examples = report.findings.iter().filter_map(|finding| report.runs.get(*finding.runs.first()?));
+
+    let examples = report.findings.iter().filter_map(|finding| report.example_run(finding));
     for failure in examples.map(|run| run.plan.failure).collect::<BTreeSet<_>>() {
-        add(failure.name(), &format!("means: {}", failure.meaning()));
+        lines.push(Line::labeled(failure.name(), format!("means: {}", failure.meaning())));
     }
-    for hint in &report.hint_details {
-        add("hint", &hint.line());
+
+    lines.extend(report.hint_details.iter().map(|hint| Line::labeled("hint", hint.message())));
+    lines.extend(report.notes.iter().map(|note| Line::labeled("note", note)));
+    if let Some(recovery) = report.recovery_clause() {
+        lines.push(Line::labeled("recovery", recovery));
     }
-    report.notes.iter().for_each(|note| add("note", note));
-    report.recovery().inspect(|clause| add("recovery", clause));
-    let Coverage { functions, mechanisms, .. } = &report.coverage;
-    if !functions.is_empty() {
-        let used = match mechanisms.len() {
-            0 => "no mechanism".to_owned(),
-            number => format!(
-                "{}: {}",
-                count(number, "mechanism"),
-                names(mechanisms.iter().map(|used| &*used.name))
-            ),
-        };
-        add("coverage", &format!("{}, {used}", count(functions.len(), "function")));
+
+    lines.extend(coverage_lines(&report.coverage));
+    if let Some(untried) = report.untried_clause() {
+        lines.push(Line::labeled("not tried", untried));
     }
-    let untried =
-        names(functions.iter().chain(mechanisms).filter(|used| used.is_untried()).map(|used| &*used.name));
-    if !untried.is_empty() {
-        add("not tried", &untried);
-    }
-    report.untried_calls().inspect(|clause| add("not tried", clause));
-    report.advice.iter().for_each(|advice| add("advice", advice));
+
+    lines.extend(report.advice.iter().map(|advice| Line::labeled("advice", advice)));
     lines
 }
 
-fn ending(report: &Report) -> Vec<Line> {
-    let sentence = |text| Line::Beside(String::new(), text);
-    let mut lines = vec![sentence(summary(report))];
-    lines.extend(report.unfinished().into_iter().chain(report.unreached()).map(sentence));
-    lines.extend(what_fails(report).map(sentence));
-    let new = report.findings.iter().find(|finding| finding.is_new());
-    if let Some(finding) = new.or(report.findings.first()) {
-        lines.push(Line::Whole(format!("See one again: {}", report.replay_of(finding))));
-        lines.push(Line::Whole(format!("Debug it: {} --under gdb", report.replay_of(finding))));
+fn coverage_lines(coverage: &Coverage) -> Vec<Line> {
+    let Coverage { functions, mechanisms, .. } = coverage;
+    let mut lines = Vec::new();
+
+    if !functions.is_empty() {
+        let mechanism_list = if mechanisms.is_empty() {
+            "no mechanism".to_owned()
+        } else {
+            let names = name_list(mechanisms.iter().map(|usage| &*usage.name));
+            format!("{}: {names}", count(mechanisms.len(), "mechanism"))
+        };
+        lines.push(Line::labeled(
+            "coverage",
+            format!("{}, {mechanism_list}", count(functions.len(), "function")),
+        ));
     }
-    if let Some(finding) = new {
-        lines.push(sentence(format!(
+
+    let untried = functions.iter().chain(mechanisms).filter(|usage| usage.is_untried());
+    let untried = name_list(untried.map(|usage| &*usage.name));
+    if !untried.is_empty() {
+        lines.push(Line::labeled("not tried", untried));
+    }
+    lines
+}
+
+/// Returns the totals, followed by the commands that the user is likely to need next.
+fn summary_block(report: &Report) -> Vec<Line> {
+    let mut lines = vec![Line::plain(totals(report))];
+    let caveats = [report.incomplete_message(), report.unreached_message(), failure_causes(report)];
+    lines.extend(caveats.into_iter().flatten().map(Line::plain));
+
+    let first_new = report.findings.iter().find(|finding| finding.is_new());
+    if let Some(finding) = first_new.or(report.findings.first()) {
+        let replay = report.replay_command(finding);
+        lines.push(Line::Verbatim(format!("See one again: {replay}")));
+        lines.push(Line::Verbatim(format!("Debug it: {replay} --under gdb")));
+    }
+
+    if let Some(finding) = first_new {
+        lines.push(Line::plain(format!(
             "To accept {} as known, add this to {}:",
             finding.name, report.known_file
         )));
-        lines.extend(finding.known_entry().map(|line| Line::Whole(format!("    {line}"))));
+        lines.extend(finding.known_entry().map(|line| Line::Verbatim(format!("    {line}"))));
     }
-    lines.push(Line::Whole(format!("Report: {}", Path::new(&report.out).join("report.html").display())));
+
+    lines.push(Line::Verbatim(format!("Report: {}", Path::new(&report.out).join("report.html").display())));
     lines
 }
 
-/// Says what makes the exploration fail, unless that is simply every finding.
-fn what_fails(report: &Report) -> Option<String> {
+/// Lists the findings and hints that make the exploration fail. Returns `None` if there are none, or if they
+/// are exactly the findings printed above.
+fn failure_causes(report: &Report) -> Option<String> {
     let new: Vec<_> = report.findings.iter().filter(|finding| finding.is_new()).collect();
     let hints: Vec<_> = report.hint_details.iter().filter(|hint| hint.fails).collect();
     if hints.is_empty() && (new.is_empty() || new.len() == report.findings.len()) {
@@ -144,17 +174,19 @@ fn what_fails(report: &Report) -> Option<String> {
     }
 
     let findings = new.iter().map(|finding| format!("{} (id {})", finding.name, finding.id));
-    let all: Vec<_> = findings.chain(hints.iter().map(|hint| hint.id.clone())).collect();
-    Some(format!("New, and not in {}: {}", report.known_file, all.join(", ")))
+    let causes: Vec<_> = findings.chain(hints.iter().map(|hint| hint.id.clone())).collect();
+    Some(format!("New, and not in {}: {}", report.known_file, causes.join(", ")))
 }
 
-fn summary(report: &Report) -> String {
-    let tally = tally(&judge(report));
-    let mut parts: Vec<_> = tally.iter().map(|(standing, &runs)| standing.counted(runs)).collect();
-    if !tally.contains_key(&Standing::New) {
-        parts
-            .insert(0, if report.findings.is_empty() { "no findings" } else { "no new findings" }.to_owned());
+fn totals(report: &Report) -> String {
+    let counts = count_by_status(&run_entries(report));
+
+    let mut parts = Vec::new();
+    if !counts.contains_key(&RunStatus::New) {
+        parts.push(if report.findings.is_empty() { "no findings" } else { "no new findings" }.to_owned());
     }
+    parts.extend(counts.iter().map(|(status, &runs)| status.describe(runs)));
+
     let plans = count(report.counts.plans, "run");
     format!("{} of {plans} in {}: {}", report.counts.runs, duration(report.seconds), parts.join(", "))
 }

@@ -2,7 +2,7 @@
 
 use strongroom_explore::report::Finding;
 use strongroom_explore::{
-    Baseline, Expect, FailureKind, Judged, Known, Planner, Selection, digest, findings, judge,
+    Baseline, EvaluatedRun, Expect, FailureKind, Known, Planner, Selection, digest, evaluate, findings,
 };
 
 use crate::causes::ignoring;
@@ -28,7 +28,7 @@ fn explore(login: &str, stacks: &[&str], careless: &[usize], known_id: &str) -> 
     let plan = plan("C_GenerateRandom", FailureKind::Error);
     let judged = careless.iter().map(|at| {
         let run = ignoring(&calls(login, stacks, Some(*at)));
-        Judged::new(&plan, &run, &judge(&baseline, &plan, &run, Expect::Clean), true)
+        EvaluatedRun::new(&plan, &run, &evaluate(&baseline, &plan, &run, Expect::Clean), true)
     });
 
     let known =

@@ -3,8 +3,8 @@
 use strongroom_explore::FailureKind::{Error, Logout, Outage, Reinitialize, Restart};
 use strongroom_explore::report::Finding;
 use strongroom_explore::{
-    Baseline, Crash, Exit, Expect, FailedRequest, FailureKind, Judged, Known, Limit, Observation, Recovery,
-    RunResult, ServerRun, findings, judge,
+    Baseline, Crash, EvaluatedRun, Exit, Expect, FailedRequest, FailureKind, Known, Limit, Observation,
+    Recovery, RunResult, ServerRun, evaluate, findings,
 };
 
 use crate::common::{ended, plan, run, second, stack, state};
@@ -15,7 +15,7 @@ pub(crate) fn found(usual: &Observation, runs: &[Tried], known: &[&str]) -> Vec<
     let baseline = Baseline::new(usual);
     let judged = runs.iter().map(|(failure, run)| {
         let plan = plan("C_Sign", *failure);
-        Judged::new(&plan, run, &judge(&baseline, &plan, run, Expect::Clean), true)
+        EvaluatedRun::new(&plan, run, &evaluate(&baseline, &plan, run, Expect::Clean), true)
     });
     let known: String =
         known.iter().map(|id| format!("[[known]]\nid = '{id}'\nreason = 'a ticket'\n")).collect();
@@ -133,7 +133,8 @@ fn replay_of_another_crash_is_not_the_same_finding() {
         Observation { crashes, ..run(139, &until_failure(calls, 0)) }
     };
     let repeats = |finding: &Finding, again: &Observation| {
-        judge(&Baseline::new(&run(0, calls)), &plan("C_Sign", Error), again, Expect::Clean).repeats(finding)
+        evaluate(&Baseline::new(&run(0, calls)), &plan("C_Sign", Error), again, Expect::Clean)
+            .repeats(finding)
     };
     let crash = found(&run(0, calls), &[(Error, crashing("print@5<main@2"))], &[]).remove(0);
     let silent = after_errors(calls, &[0], ignoring).remove(0);

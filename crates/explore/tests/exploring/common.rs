@@ -4,7 +4,8 @@ use std::collections::HashMap;
 
 use serde_json::json;
 use strongroom_explore::{
-    Ended, Exit, FailureKind, FileState, Frame, Object, Observation, Plan, Recording, SecondRun, Stack, State,
+    Exit, FailureKind, FileState, Frame, Object, Observation, Plan, ProgramResult, Recording, SecondRun,
+    Stack, State,
 };
 
 /// The length of each line of a recording, so that tests can name the bytes of a request.
@@ -38,7 +39,7 @@ pub(crate) fn recording(calls: &str) -> Recording {
         line["arguments"]["session"] = line["session_number"].clone();
         lines += &format!("{:<width$}\n", line.to_string(), width = LINE as usize - 1);
     }
-    let mut recording = Recording::of_run(lines.as_bytes());
+    let mut recording = Recording::parse(lines.as_bytes());
     recording.attach_stacks(|name| Some(stack(name).into()));
     recording
 }
@@ -52,9 +53,16 @@ pub(crate) fn stack(frames: &str) -> Stack {
     Stack(frames.split('<').map(frame).collect())
 }
 
-pub(crate) fn ended(code: i32, stdout: &str) -> Ended {
+pub(crate) fn ended(code: i32, stdout: &str) -> ProgramResult {
     let (stdout, stderr) = (stdout.to_owned(), String::new());
-    Ended { exit: Exit::Code(code), seconds: 0.1, stdout, stderr, is_cut: false, survivors: Vec::new() }
+    ProgramResult {
+        exit: Exit::Code(code),
+        seconds: 0.1,
+        stdout,
+        stderr,
+        is_truncated: false,
+        survivors: Vec::new(),
+    }
 }
 
 /// Makes a state from the labels of private keys, and from files with their sizes and contents.
@@ -76,7 +84,7 @@ pub(crate) fn run(code: i32, calls: &str) -> Observation {
         ended: ended(code, ""),
         recording: recording(calls),
         fault_line: 1,
-        has_happened: false,
+        fault_fired: false,
         state: State::default(),
         failed_tests: None,
         check: None,

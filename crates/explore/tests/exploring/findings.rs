@@ -1,7 +1,9 @@
 //! Groups of runs, their ids, and known findings.
 
 use strongroom_explore::report::Finding;
-use strongroom_explore::{Baseline, Expect, FailureKind, Judged, Known, Observation, findings, judge};
+use strongroom_explore::{
+    Baseline, EvaluatedRun, Expect, FailureKind, Known, Observation, evaluate, findings,
+};
 
 use crate::common::{ended, plan, run};
 
@@ -22,7 +24,7 @@ fn findings_of(runs: &[(&str, FailureKind, i32)], known: &str) -> Vec<Finding> {
         let (function, place) = call.split_once(" in ").unwrap_or((call, "main"));
         let (plan, run) =
             (plan(function, failure), run(code, &format!("!{function}=DEVICE_ERROR,stack:{place}")));
-        Judged::new(&plan, &run, &judge(&baseline, &plan, &run, Expect::Clean), true)
+        EvaluatedRun::new(&plan, &run, &evaluate(&baseline, &plan, &run, Expect::Clean), true)
     });
     findings(
         &judged.collect::<Vec<_>>(),
@@ -97,7 +99,7 @@ fn worst_run_is_the_example_and_does_not_change_the_id() {
     let baseline = Baseline::new(&printing("C_FindObjects", "one\ntwo\nthree"));
     let judged = [(FailureKind::Error, "one\ntwo"), (FailureKind::Outage, "one")].map(|(failure, stdout)| {
         let (plan, run) = (plan("C_FindObjects", failure), printing("!C_FindObjects=DEVICE_ERROR", stdout));
-        Judged::new(&plan, &run, &judge(&baseline, &plan, &run, Expect::Clean), true)
+        EvaluatedRun::new(&plan, &run, &evaluate(&baseline, &plan, &run, Expect::Clean), true)
     });
     let (_, of_first, _) = findings(&judged[..1], &Known::default(), "./list");
     let (runs, found, _) = findings(&judged, &Known::default(), "./list");

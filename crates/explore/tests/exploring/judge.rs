@@ -2,7 +2,7 @@
 
 use strongroom_explore::FailureKind::{Error, Logout, LostReply, Outage, Removed};
 use strongroom_explore::{
-    Baseline, Exit, Expect, FailureKind, FileState, Limit, Observation, RunResult, State, judge,
+    Baseline, Exit, Expect, FailureKind, FileState, Limit, Observation, RunResult, State, evaluate,
 };
 
 use crate::common::{ended, plan, run, second, state};
@@ -14,7 +14,7 @@ fn baseline(runs: &[Observation]) -> Baseline {
 }
 
 fn result(baseline: &Baseline, failure: FailureKind, run: &Observation) -> RunResult {
-    judge(baseline, &plan("C_Sign", failure), run, Expect::Clean).result
+    evaluate(baseline, &plan("C_Sign", failure), run, Expect::Clean).result
 }
 
 fn of_calls(usual: &str, failure: FailureKind, code: i32, calls: &str) -> RunResult {
@@ -203,7 +203,7 @@ fn failed_recovery_in_next_run_is_a_finding() {
 fn an_error_is_a_finding_only_if_success_is_expected_and_possible() {
     let (usual, failed) = (baseline(&[run(0, "C_Sign")]), run(1, "!C_Sign=DEVICE_ERROR"));
     let is_finding =
-        |failure, expect| judge(&usual, &plan("C_Sign", failure), &failed, expect).cause.is_some();
+        |failure, expect| evaluate(&usual, &plan("C_Sign", failure), &failed, expect).cause.is_some();
     assert_eq!(
         [
             is_finding(Error, Expect::Clean),
@@ -294,7 +294,7 @@ fn hang_with_growing_pauses_names_the_timeout() {
         [0, 1, 3, 7, 15].map(|second| format!("!C_Sign=DEVICE_ERROR,time:2026-01-01T00:00:{second}Z"));
     let mut waiting = run(1, &calls.join(" "));
     waiting.ended.exit = Exit::Stopped(Limit::Time);
-    let verdict = judge(&baseline(&[run(0, "C_Sign")]), &plan("C_Sign", Outage), &waiting, Expect::Clean);
+    let verdict = evaluate(&baseline(&[run(0, "C_Sign")]), &plan("C_Sign", Outage), &waiting, Expect::Clean);
     assert!(verdict.reason.contains("--timeout"), "{verdict:?}");
 }
 
@@ -336,7 +336,7 @@ fn output_of_a_test_runner_is_not_compared() {
 
 #[test]
 fn fault_in_a_process_without_a_recording_is_not_survived() {
-    let unrecorded = Observation { has_happened: true, ..run(0, "C_Sign") };
+    let unrecorded = Observation { fault_fired: true, ..run(0, "C_Sign") };
 
     assert_eq!(result(&baseline(&[run(0, "C_Sign")]), Error, &unrecorded), RunResult::NotReached);
 }

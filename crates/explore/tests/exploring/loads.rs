@@ -2,7 +2,7 @@
 
 use strongroom_explore::FailureKind::{self, Error, Parallel, Repeated};
 use strongroom_explore::{
-    Baseline, Expect, Mistake, Observation, Recovery, RunResult, ServerRun, Verdict, judge,
+    Baseline, Expect, Mistake, Observation, Recovery, RunResult, ServerRun, Verdict, evaluate,
 };
 
 use crate::common::{LINE, plan, run};
@@ -26,7 +26,7 @@ fn serving(requests: &[impl AsRef<str>]) -> Observation {
 }
 
 fn verdict(usual: &Observation, failure: FailureKind, requests: &[impl AsRef<str>]) -> Verdict {
-    judge(&Baseline::new(usual), &plan("C_Sign", failure), &serving(requests), Expect::Clean)
+    evaluate(&Baseline::new(usual), &plan("C_Sign", failure), &serving(requests), Expect::Clean)
 }
 
 fn mistake(usual: &str, failure: FailureKind, requests: &[impl AsRef<str>]) -> Option<Mistake> {
@@ -122,7 +122,7 @@ fn worker_that_gets_no_later_request_has_not_recovered() {
     let result = |running: u64, later: &str| {
         let mut run = serving(&["C_Sign", "x!C_Sign=DEVICE_ERROR", later, "C_Sign,process:8"]);
         run.recording.running_processes.insert(running);
-        judge(&Baseline::new(&serving(&["C_Sign"; 3])), &plan("C_Sign", Error), &run, Expect::Clean).result
+        evaluate(&Baseline::new(&serving(&["C_Sign"; 3])), &plan("C_Sign", Error), &run, Expect::Clean).result
     };
 
     assert_eq!(result(7, "C_Sign,process:8"), RunResult::NotReached);

@@ -112,7 +112,7 @@ fn only_tests_with_a_new_kind_of_call_are_required() {
         call("C_Login", 3),
         "{\"ti".to_owned(),
     ];
-    let recording = Recording::of_run(lines.join("\n").as_bytes());
+    let recording = Recording::parse(lines.join("\n").as_bytes());
     let tests = Planner::new(&Selection::default()).tests(&recording);
     let tests: Vec<_> = tests.iter().map(|test| (&*test.name, test.is_required)).collect();
     assert_eq!(tests, [("a", true), ("d", true), ("b", false)]);

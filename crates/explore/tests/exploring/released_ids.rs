@@ -4,8 +4,8 @@ use strongroom_explore::FailureKind::{
     Error, Logout, LostReply, NoSessionKeys, Outage, Reinitialize, Removed, Restart,
 };
 use strongroom_explore::{
-    Baseline, Crash, Exit, Expect, FailureKind, Judged, Known, Limit, Observation, ServerRun, State,
-    findings, judge,
+    Baseline, Crash, EvaluatedRun, Exit, Expect, FailureKind, Known, Limit, Observation, ServerRun, State,
+    evaluate, findings,
 };
 
 use crate::causes::{found, ignoring, of_server, serving, stuck};
@@ -125,7 +125,8 @@ fn clean_errors_under_expect_success_keep_their_ids() {
     let accepts = |id: &str, failure: FailureKind| {
         let plan = plan("C_Sign", failure);
         let failed = run(1, FAILED);
-        let judged = Judged::new(&plan, &failed, &judge(&baseline, &plan, &failed, Expect::Success), true);
+        let judged =
+            EvaluatedRun::new(&plan, &failed, &evaluate(&baseline, &plan, &failed, Expect::Success), true);
         let known = Known::parse(format!("[[known]]\nid = '{id}'\nreason = 'a ticket'").as_bytes()).unwrap();
         !findings(&[judged], &known, "./app").1[0].is_new()
     };

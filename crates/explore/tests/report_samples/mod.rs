@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use strongroom_explore::report::{
-    BaselineReport, Counts, Coverage, Detail, Finding, Printed, Report, Run, ShownCall, Used,
+    BaselineReport, CallSummary, CapturedOutput, Counts, Coverage, Detail, Finding, Report, Run, Usage,
 };
 use strongroom_explore::{FailureKind, Frame, Plan, RunResult, Stack};
 
@@ -23,8 +23,8 @@ const CODES: [&str; 4] =
     ["CKR_FUNCTION_FAILED", "CKR_SESSION_HANDLE_INVALID", "CKR_KEY_HANDLE_INVALID", "CKR_USER_NOT_LOGGED_IN"];
 const NORMAL: &str = "Opening token \"test\"\nCreated key release with ID 9f3a61c2\nSigned contract.pdf\n";
 
-pub(crate) fn printed(stdout: &str, stderr: &str) -> Printed {
-    Printed { stdout: stdout.into(), stderr: stderr.into() }
+pub(crate) fn printed(stdout: &str, stderr: &str) -> CapturedOutput {
+    CapturedOutput { stdout: stdout.into(), stderr: stderr.into() }
 }
 
 pub(crate) fn empty() -> Report {
@@ -79,7 +79,7 @@ pub(crate) fn good() -> Report {
     report.runs.extend(CODES.map(|code| run(plan(6, Code, Some(code)), true)));
     let used = |name: &str| {
         let uses = |run: &&Run| run.plan.function == name || run.plan.mechanism.as_deref() == Some(name);
-        Used { name: name.into(), calls: 2, runs: report.runs.iter().filter(uses).count() }
+        Usage { name: name.into(), calls: 2, runs: report.runs.iter().filter(uses).count() }
     };
     report.coverage = Coverage {
         functions: CALLS.iter().map(|call| call.0).chain(["C_Finalize"]).map(used).collect(),
@@ -118,7 +118,7 @@ pub(crate) fn realistic() -> Report {
         vec![strongroom_explore::report::Hint { id: "hint-leak".into(), text, known: None, fails: false }];
     report.notes = vec!["The command creates its own keys. Create them in --setup.".into()];
     report.advice = vec!["The command searches for the same key 3 times. Keep its handle.".into()];
-    report.coverage.mechanisms.push(Used { name: "CKM_SHA256".into(), calls: 1, runs: 0 });
+    report.coverage.mechanisms.push(Usage { name: "CKM_SHA256".into(), calls: 1, runs: 0 });
     counted(report)
 }
 
@@ -153,8 +153,13 @@ pub(crate) fn with_suffix(suffix: &str) -> Report {
     let output = |name| printed(&text(name), &text(name));
     report.baseline.printed.insert(text("test"), output("normal"));
     for run in &mut report.runs {
-        let call =
-            ShownCall { line: 1, function: text("f"), subject: text("s"), result: text("r"), is_fault: true };
+        let call = CallSummary {
+            line: 1,
+            function: text("f"),
+            subject: text("s"),
+            result: text("r"),
+            is_fault: true,
+        };
         run.detail = Detail {
             printed: output("run"),
             differences: vec![text("difference")],
@@ -216,7 +221,7 @@ fn plan(place: usize, failure: FailureKind, code: Option<&str>) -> Plan {
 
 fn run(plan: Plan, fails: bool) -> Run {
     let place = plan.place % CALLS.len();
-    let shown = |at: usize| ShownCall {
+    let shown = |at: usize| CallSummary {
         line: at + 5,
         function: CALLS[at].0.into(),
         subject: CALLS[at].1.unwrap_or_default().into(),

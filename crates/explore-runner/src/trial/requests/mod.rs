@@ -229,8 +229,8 @@ impl Requests {
             return self.during_fault(DURING_OUTAGE, response);
         }
         // The check needs the HSM, too.
-        self.due =
-            (self.successes > 0 && !self.failure.is_some_and(FailureSpec::lingers)).then_some(Step::Check);
+        self.due = (self.successes > 0 && !self.failure.is_some_and(FailureSpec::affects_later_calls))
+            .then_some(Step::Check);
         Phase::AfterFault
     }
 

@@ -1,115 +1,135 @@
-//! The findings: a list of all, and a card for each.
+//! Renders the findings section: an overview of all findings, and a card for each.
 
 use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::markup::{Text, chip, code, copyable, each, meaning, run_link, sentence, tone};
-use super::run::{evidence, facts};
-use crate::findings::fixes::section;
+use super::markup::{
+    Escaped, chip, code, color_class, copyable, render_each, result_meaning, run_link, to_sentence,
+};
+use super::run::{description_items, evidence};
+use crate::findings::fixes::guide_section;
 use crate::report::phrases::{UNCONFIRMED, reason_or_meaning};
-use crate::report::run_status::{Judged, Standing};
+use crate::report::run_status::{RunEntry, RunStatus};
 use crate::report::{Finding, Report, count};
 
-/// The most runs that a card names before it folds their list.
-const NAMED_RUNS: usize = 8;
+/// The maximum number of further runs that a card lists openly. A longer list is collapsed.
+const MAX_LISTED_RUNS: usize = 8;
 
-/// Returns all findings, or nothing if there are none.
-pub(super) fn findings(report: &Report, runs: &[Judged]) -> String {
-    let cards =
-        each(report.findings.iter().enumerate(), |(place, finding)| card(report, runs, place, finding));
+/// Returns the section's content, or the empty string if there are no findings.
+pub(super) fn findings(report: &Report, runs: &[RunEntry]) -> String {
+    let numbered = report.findings.iter().zip(1..);
+    let cards = render_each(numbered.clone(), |(finding, number)| card(report, runs, finding, number));
     if report.findings.len() < 2 {
         return cards;
     }
-    let overview = each(report.findings.iter().enumerate(), |(place, finding)| {
-        format!(
-            "<li><a href=\"#finding-{}\"><b>{}</b> <span>{}</span> <span class=\"reason\">{}</span> \
-             <span class=\"quiet\">{}</span></a></li>\n",
-            place + 1,
-            Text(&finding.name),
-            chip(finding.result, Standing::of(finding)),
-            Text(reason_or_meaning(&finding.headline, finding.result)),
-            count(finding.runs.len(), "run"),
-        )
-    });
+
+    let overview = render_each(numbered, |(finding, number)| overview_item(finding, number));
     format!("<ol class=\"card overview\">\n{overview}</ol>\n{cards}")
 }
 
-fn card(report: &Report, runs: &[Judged], place: usize, finding: &Finding) -> String {
-    let standing = Standing::of(finding);
-    let mut own = finding.runs.iter().filter_map(|&index| runs.get(index));
-    let example = own.next().map(|judged| judged.run);
-    let notice = match &finding.known {
+fn overview_item(finding: &Finding, number: usize) -> String {
+    format!(
+        "<li><a href=\"#finding-{number}\"><b>{}</b> <span>{}</span> <span class=\"reason\">{}</span> \
+         <span class=\"quiet\">{}</span></a></li>\n",
+        Escaped(&finding.name),
+        chip(finding.result, RunStatus::for_finding(finding)),
+        Escaped(reason_or_meaning(&finding.headline, finding.result)),
+        count(finding.runs.len(), "run"),
+    )
+}
+
+fn card(report: &Report, runs: &[RunEntry], finding: &Finding, number: usize) -> String {
+    let status = RunStatus::for_finding(finding);
+    let mut entries = finding.runs.iter().filter_map(|&index| runs.get(index));
+    let example = entries.next().map(|entry| entry.run);
+    let other_entries: Vec<_> = entries.collect();
+
+    let condition = render_each(&finding.condition, |clause| {
+        format!("<dt>Client</dt><dd>{}</dd>", Escaped(&to_sentence(clause)))
+    });
+
+    format!(
+        "<details class=\"card finding {color}\" id=\"finding-{number}\"{open}>\n\
+         <summary><h3>{name} {chip} <span>{meaning}</span></h3></summary>\n{notice}\
+         <dl class=\"facts\">{description}{condition}{fix}{other_runs}<dt>See it again</dt><dd>{replay}</dd></dl>\n{evidence}{footer}</details>\n",
+        color = color_class(status),
+        open = if status == RunStatus::Known { "" } else { " open" },
+        name = Escaped(&finding.name),
+        chip = chip(finding.result, status),
+        meaning = result_meaning(finding.result, status),
+        notice = exemption_notice(report, finding),
+        description = render_each(example, |run| description_items(run, &finding.headline)),
+        fix = fix_item(finding),
+        other_runs = other_runs_item(&other_entries),
+        replay = copyable([report.replay_command(finding)]),
+        evidence = render_each(example, |run| evidence(report, run, &finding.plan)),
+        footer = card_footer(report, finding),
+    )
+}
+
+/// Returns the notice on a known or unconfirmed finding, or the empty string for a new finding.
+fn exemption_notice(report: &Report, finding: &Finding) -> String {
+    match &finding.known {
         Some(reason) => {
             format!(
                 "<p class=\"notice\"><b>Known.</b> {} says: {}</p>",
                 code(&report.known_file),
-                Text(reason)
+                Escaped(reason)
             )
         }
         None if finding.confirmed => String::new(),
-        None => format!("<p class=\"notice\"><b>Unconfirmed.</b> {}</p>", sentence(UNCONFIRMED)),
-    };
-    format!(
-        "<details class=\"card finding {tone}\" id=\"finding-{number}\"{open}>\n\
-         <summary><h3>{name} {chip} <span>{meaning}</span></h3></summary>\n{notice}\
-         <dl class=\"facts\">{facts}{condition}{remedy}{others}<dt>See it again</dt><dd>{replay}</dd></dl>\n{evidence}{more}</details>\n",
-        tone = tone(standing),
-        number = place + 1,
-        open = if standing == Standing::Known { "" } else { " open" },
-        name = Text(&finding.name),
-        chip = chip(finding.result, standing),
-        meaning = meaning(finding.result, standing),
-        facts = each(example, |run| facts(run, &finding.headline)),
-        condition =
-            each(&finding.condition, |clause| format!("<dt>Client</dt><dd>{}</dd>", Text(&sentence(clause)))),
-        remedy = remedy(finding),
-        others = others(&own.collect::<Vec<_>>()),
-        replay = copyable([report.replay_of(finding)]),
-        evidence = each(example, |run| evidence(report, run, &finding.plan)),
-        more = files_and_acceptance(report, finding),
-    )
+        None => format!("<p class=\"notice\"><b>Unconfirmed.</b> {}</p>", to_sentence(UNCONFIRMED)),
+    }
 }
 
-fn remedy(finding: &Finding) -> String {
-    // Prose and code take turns between the fences.
-    let parts = section(&finding.remedy_link).unwrap_or_default().split("```").enumerate();
-    let examples = each(parts, |(at, part)| match at % 2 {
-        0 => each(part.trim().split("\n\n"), paragraph),
+/// Returns the suggested fix, with the matching section of the manual in a collapsed element.
+fn fix_item(finding: &Finding) -> String {
+    // Splitting at the code fences yields prose at even indexes and code at odd indexes. The first line of a
+    // code block names its language.
+    let parts = guide_section(&finding.remedy_link).unwrap_or_default().split("```").enumerate();
+    let examples = render_each(parts, |(index, part)| match index % 2 {
+        0 => render_each(part.trim().split("\n\n"), markdown_paragraph),
         _ => copyable(part.lines().skip(1)),
     });
+
     format!(
         "<dt>Remedy</dt><dd><p>{}</p><details><summary>Surviving HSM failures: {}</summary>{examples}</details></dd>",
-        Text(&finding.remedy),
+        Escaped(&finding.remedy),
         code(&finding.remedy_link),
     )
 }
 
-/// Converts a paragraph of the manual. Its links lead nowhere from the report, so only their texts stay.
-fn paragraph(markdown: &str) -> String {
+/// Converts a paragraph of the manual to HTML. Links are reduced to their text, because their relative
+/// targets don't exist next to the report.
+fn markdown_paragraph(markdown: &str) -> String {
     static LINK: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(r"\[([^]]*)\]\([^)]*\)").expect("a valid pattern"));
+
     let text = LINK.replace_all(markdown, "$1").replace('\n', " ").replace("**", "");
-    let parts = text.split('`').enumerate();
-    format!(
-        "<p>{}</p>",
-        each(parts, |(at, part)| if at % 2 == 0 { Text(part).to_string() } else { code(part) })
-    )
+    let html = render_each(text.split('`').enumerate(), |(index, part)| match index % 2 {
+        0 => Escaped(part).to_string(),
+        _ => code(part),
+    });
+    format!("<p>{html}</p>")
 }
 
-fn others(runs: &[&Judged]) -> String {
-    let links =
-        format!("<ul class=\"inline\">{}</ul>", each(runs, |run| format!("<li>{}</li>", run_link(run))));
-    match runs.len() {
+/// Returns links to the runs that expose a finding besides its example.
+fn other_runs_item(entries: &[&RunEntry]) -> String {
+    let items = render_each(entries, |entry| format!("<li>{}</li>", run_link(entry)));
+    let links = format!("<ul class=\"inline\">{items}</ul>");
+
+    match entries.len() {
         0 => String::new(),
-        1..=NAMED_RUNS => format!("<dt>Also with</dt><dd>{links}</dd>"),
+        1..=MAX_LISTED_RUNS => format!("<dt>Also with</dt><dd>{links}</dd>"),
         number => format!(
             "<dt>Also with</dt><dd><details><summary>{number} other plans</summary>{links}</details></dd>"
         ),
     }
 }
 
-fn files_and_acceptance(report: &Report, finding: &Finding) -> String {
+/// Returns the instructions for accepting a finding, and the list of its saved files.
+fn card_footer(report: &Report, finding: &Finding) -> String {
     let id = code(&finding.id);
     let mut html = match finding.known {
         Some(_) => format!("<p class=\"quiet\">The finding's id is {id}.</p>"),
@@ -120,8 +140,9 @@ fn files_and_acceptance(report: &Report, finding: &Finding) -> String {
             copyable(finding.known_entry()),
         ),
     };
+
     if !finding.files.is_empty() {
-        let files = each(&finding.files, |file| format!("<li>{}</li>", code(file)));
+        let files = render_each(&finding.files, |file| format!("<li>{}</li>", code(file)));
         html += &format!("<details><summary>Files for a bug report</summary><ul>{files}</ul></details>");
     }
     format!("<div class=\"more\">{html}</div>\n")

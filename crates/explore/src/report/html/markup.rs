@@ -1,113 +1,121 @@
-//! The small parts of the page. Every text of a report enters the page through [`Text`].
+//! Small HTML building blocks. Every string from a report must enter the page through [`Escaped`].
 
 use std::fmt::{self, Display, Write};
 
 use strongroom_text::is_hidden;
 
-use crate::report::run_status::{Judged, Standing};
+use crate::report::run_status::{RunEntry, RunStatus};
 use crate::{Plan, RunResult};
 
-/// A line of text that shows as it is, in an element or in an attribute with double quotes.
-pub(super) struct Text<'a>(pub(super) &'a str);
+/// Displays one line of text, escaped for use in an element or in a double-quoted attribute.
+pub(super) struct Escaped<'a>(pub(super) &'a str);
 
-impl Display for Text<'_> {
+impl Display for Escaped<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.chars().try_for_each(|character| match character {
-            '&' => f.write_str("&amp;"),
-            '<' => f.write_str("&lt;"),
-            '>' => f.write_str("&gt;"),
-            '"' => f.write_str("&quot;"),
-            _ if character != '\t' && is_hidden(character) => character.escape_default().fmt(f),
-            _ => f.write_char(character),
-        })
+        for character in self.0.chars() {
+            match character {
+                '&' => f.write_str("&amp;")?,
+                '<' => f.write_str("&lt;")?,
+                '>' => f.write_str("&gt;")?,
+                '"' => f.write_str("&quot;")?,
+                _ if character != '\t' && is_hidden(character) => character.escape_default().fmt(f)?,
+                _ => f.write_char(character)?,
+            }
+        }
+        Ok(())
     }
 }
 
-/// Returns the markup of all items, one after the other.
-pub(super) fn each<T>(items: impl IntoIterator<Item = T>, markup: impl FnMut(T) -> String) -> String {
-    items.into_iter().map(markup).collect()
+/// Renders each item and concatenates the results. For an `Option`, `None` renders as the empty string.
+pub(super) fn render_each<T>(items: impl IntoIterator<Item = T>, render: impl FnMut(T) -> String) -> String {
+    items.into_iter().map(render).collect()
 }
 
-/// Returns a name or a command within a sentence.
+/// Returns a name or a command as inline code.
 pub(super) fn code(text: &str) -> String {
-    format!("<code>{}</code>", Text(text))
+    format!("<code>{}</code>", Escaped(text))
 }
 
-/// Returns lines that people copy. One click selects them.
+/// Returns a secondary text in small print, with a leading space.
+pub(super) fn small(text: &str) -> String {
+    format!(" <small>{}</small>", Escaped(text))
+}
+
+/// Returns a block of lines that the reader can select with one click.
 pub(super) fn copyable<T: AsRef<str>>(lines: impl IntoIterator<Item = T>) -> String {
-    // No line feed follows the last line, because a shell would run a pasted command at once.
-    let lines: Vec<_> = lines.into_iter().map(|line| Text(line.as_ref()).to_string()).collect();
+    // The last line has no line feed, because a shell would run a pasted command immediately.
+    let lines: Vec<_> = lines.into_iter().map(|line| Escaped(line.as_ref()).to_string()).collect();
     format!("<pre class=\"copy\">{}</pre>", lines.join("\n"))
 }
 
-/// Returns a list of texts, or nothing if there are none.
-pub(super) fn list(texts: &[String]) -> String {
-    if texts.is_empty() {
+/// Returns a `<ul>` element, or the empty string if there are no items.
+pub(super) fn bullet_list(items: &[String]) -> String {
+    if items.is_empty() {
         return String::new();
     }
-    format!("<ul>{}</ul>", each(texts, |text| format!("<li>{}</li>", Text(text))))
+    format!("<ul>{}</ul>", render_each(items, |item| format!("<li>{}</li>", Escaped(item))))
 }
 
-/// Makes a sentence of one of this crate's clauses.
-pub(super) fn sentence(clause: &str) -> String {
+/// Turns a lowercase clause into a sentence, by capitalizing it and appending a period.
+pub(super) fn to_sentence(clause: &str) -> String {
     let mut characters = clause.chars();
     let first = characters.next().map(|first| first.to_ascii_uppercase());
     first.into_iter().chain(characters).chain(['.']).collect()
 }
 
-/// Returns what a result means, as a sentence.
-pub(super) fn meaning(result: RunResult, standing: Standing) -> String {
-    match result {
-        RunResult::Error if standing != Standing::CleanError => {
-            "The command fails cleanly, but it should have succeeded.".to_owned()
-        }
-        _ => sentence(result.meaning()),
+/// Returns a sentence that explains a result.
+pub(super) fn result_meaning(result: RunResult, status: RunStatus) -> String {
+    if result == RunResult::Error && status != RunStatus::CleanError {
+        return "The command fails cleanly, but it should have succeeded.".to_owned();
+    }
+    to_sentence(result.meaning())
+}
+
+/// Returns the CSS class that sets the colors for a status.
+pub(super) const fn color_class(status: RunStatus) -> &'static str {
+    match status {
+        RunStatus::New => "bad",
+        RunStatus::Unconfirmed | RunStatus::Known | RunStatus::Dismissed | RunStatus::Leak => "warn",
+        RunStatus::CleanError => "clean",
+        RunStatus::Survived => "good",
+        RunStatus::NotReached => "idle",
     }
 }
 
-/// Returns the CSS class with the colours of a standing.
-pub(super) const fn tone(standing: Standing) -> &'static str {
-    match standing {
-        Standing::New => "bad",
-        Standing::Unconfirmed | Standing::Known | Standing::Dismissed | Standing::Leak => "warn",
-        Standing::CleanError => "clean",
-        Standing::Survived => "good",
-        Standing::NotReached => "idle",
-    }
-}
-
-/// Returns the word for a result. A failure is called `error`, too, so the harmless result says that it's clean.
-pub(super) const fn word(result: RunResult, standing: Standing) -> &'static str {
-    match standing {
-        Standing::CleanError => "clean error",
-        Standing::NotReached => "not reached",
+/// Returns the label for a result. The harmless result `error` is labeled `clean error`, to distinguish it
+/// from the injected failure that is also named `error`.
+pub(super) const fn result_label(result: RunResult, status: RunStatus) -> &'static str {
+    match status {
+        RunStatus::CleanError => "clean error",
+        RunStatus::NotReached => "not reached",
         _ => result.name(),
     }
 }
 
-/// Returns why a bad result doesn't fail the exploration, in a word or two.
-pub(super) const fn excuse(standing: Standing) -> Option<&'static str> {
-    match standing {
-        Standing::Known => Some("known"),
-        Standing::Unconfirmed => Some("unconfirmed"),
-        Standing::Dismissed => Some("not counted"),
+/// Returns a short label that explains why a bad result doesn't fail the exploration.
+pub(super) const fn exemption_label(status: RunStatus) -> Option<&'static str> {
+    match status {
+        RunStatus::Known => Some("known"),
+        RunStatus::Unconfirmed => Some("unconfirmed"),
+        RunStatus::Dismissed => Some("not counted"),
         _ => None,
     }
 }
 
-/// Returns a result in its colours.
-pub(super) fn chip(result: RunResult, standing: Standing) -> String {
-    let excuse = each(excuse(standing), |excuse| format!(", {excuse}"));
-    format!("<span class=\"chip {}\">{}{excuse}</span>", tone(standing), word(result, standing))
+/// Returns a result as a small colored badge.
+pub(super) fn chip(result: RunResult, status: RunStatus) -> String {
+    let exemption = render_each(exemption_label(status), |label| format!(", {label}"));
+    format!("<span class=\"chip {}\">{}{exemption}</span>", color_class(status), result_label(result, status))
 }
 
-/// Returns a link that opens the details of a run.
-pub(super) fn run_link(judged: &Judged) -> String {
-    format!("<a href=\"#run-{}\">{}</a>", judged.index + 1, Text(&judged.run.plan.name))
+/// Returns a link that opens the panel with the details of a run.
+pub(super) fn run_link(entry: &RunEntry) -> String {
+    format!("<a href=\"#run-{}\">{}</a>", entry.index + 1, Escaped(&entry.run.plan.name))
 }
 
-/// Returns the mechanism and the key of a plan's call, as far as it has them.
-pub(super) fn subject(plan: &Plan) -> Vec<String> {
+/// Returns the markup for the mechanism and for the key of a plan's call, where it has them.
+pub(super) fn mechanism_and_key(plan: &Plan) -> Vec<String> {
+    let mechanism = plan.mechanism.as_deref().map(code);
     let key = plan.key.as_deref().map(|key| format!("key {}", code(key)));
-    plan.mechanism.as_deref().map(code).into_iter().chain(key).collect()
+    mechanism.into_iter().chain(key).collect()
 }

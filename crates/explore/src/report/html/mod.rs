@@ -1,4 +1,4 @@
-//! The report as one HTML page. The page has no script and loads nothing.
+//! Renders the report as one self-contained HTML page, which has no scripts and loads no resources.
 
 mod coverage;
 mod findings;
@@ -8,17 +8,18 @@ mod run;
 mod table;
 mod verdict;
 
-use self::markup::{Text, code, each, list};
-use super::run_status::judge;
+use self::markup::{Escaped, bullet_list, code, render_each};
+use super::run_status::run_entries;
 use super::{Hint, Report};
 
-/// The page's fixed elements. Their policy forbids everything but its own styles, in case a text ever became markup.
+/// The fixed elements of `<head>`. Their content security policy allows nothing but the page's own styles, as
+/// a second line of defense in case a string isn't escaped.
 const HEAD: &str = include_str!("head.html");
 const STYLE: &str = include_str!("page.css");
 
-/// Returns the page: the verdict, the findings, the table of all runs, and the coverage.
+/// Returns the HTML page, with the verdict, the findings, the table of all runs, and the coverage.
 pub fn html(report: &Report) -> String {
-    let runs = judge(report);
+    let runs = run_entries(report);
     let sections = [
         ("findings", "Findings", findings::findings(report, &runs)),
         ("runs", "All runs", table::table(report, &runs)),
@@ -26,11 +27,13 @@ pub fn html(report: &Report) -> String {
         ("coverage", "Coverage", coverage::coverage(&report.coverage)),
         ("remarks", "Hints and notes", remarks(report)),
     ];
+
     let sections = sections.iter().filter(|(_, _, content)| !content.is_empty());
-    let links = each(sections.clone(), |(id, title, _)| format!("<a href=\"#{id}\">{title}</a>"));
-    let sections = each(sections, |(id, title, content)| {
+    let links = render_each(sections.clone(), |(id, title, _)| format!("<a href=\"#{id}\">{title}</a>"));
+    let sections = render_each(sections, |(id, title, content)| {
         format!("<section id=\"{id}\">\n<h2>{title}</h2>\n{content}</section>\n")
     });
+
     format!(
         r#"<!doctype html>
 <html lang="en">
@@ -47,21 +50,24 @@ pub fn html(report: &Report) -> String {
 </body>
 </html>
 "#,
-        command = Text(&report.command),
+        command = Escaped(&report.command),
         verdict = verdict::verdict(report, &runs),
         details = run::panels(report, &runs),
         out = code(&report.out),
     )
 }
 
+/// Returns one card each for the hints, the notes and the advice, if the report has any.
 fn remarks(report: &Report) -> String {
-    let hints: Vec<_> = report.hint_details.iter().map(Hint::line).collect();
+    let hints: Vec<_> = report.hint_details.iter().map(Hint::message).collect();
     let kinds = [
         ("Hints", "These are suspicious, but aren't findings.", &hints),
         ("Notes", "These are about the exploration itself.", &report.notes),
         ("Advice", "This is about the calls that the command makes without a fault.", &report.advice),
     ];
-    each(kinds.iter().filter(|(_, _, texts)| !texts.is_empty()), |(title, about, texts)| {
-        format!("<div class=\"card\"><h3>{title}</h3><p class=\"quiet\">{about}</p>{}</div>\n", list(texts))
+
+    render_each(kinds.iter().filter(|(_, _, messages)| !messages.is_empty()), |(title, about, messages)| {
+        let list = bullet_list(messages);
+        format!("<div class=\"card\"><h3>{title}</h3><p class=\"quiet\">{about}</p>{list}</div>\n")
     })
 }

@@ -1,96 +1,114 @@
-//! What a program printed, beside what it prints without a fault.
+//! Renders a run's output side by side with the baseline's, and marks the lines that differ.
 
-use std::collections::HashMap;
+use super::markup::{Escaped, render_each};
+use crate::collections::{take_line, tally};
+use crate::report::CapturedOutput;
 
-use super::markup::{Text, each};
-use crate::report::Printed;
+/// The number of lines that stay visible around a marked line, and at both ends of the output.
+const CONTEXT_LINES: usize = 2;
+/// The maximum number of lines that stay visible at each end of a long output. The reader can expand the
+/// rest.
+const MAX_VISIBLE_LINES: usize = 10;
+/// The minimum number of consecutive lines that are worth collapsing.
+const MIN_COLLAPSED_LINES: usize = 5;
 
-/// The lines that stay visible before and after a marked line, and at both ends.
-const CONTEXT: usize = 2;
-/// The most lines that stay visible at each end of a long output. The reader can unfold the rest.
-const VISIBLE: usize = 10;
-/// The fewest lines that are worth a fold.
-const SHORTEST_FOLD: usize = 5;
+struct Line<'a> {
+    text: &'a str,
+    /// Whether the line is missing from the other output.
+    is_marked: bool,
+}
 
-/// Returns the output of a run beside the normal one, with marks on the lines that only one of them has.
-pub(super) fn comparison(faulty: &Printed, normal: Option<&Printed>) -> String {
-    let Some(normal) = normal else {
-        return format!("<h4>Output with the fault</h4>{}", printed(faulty));
+/// Returns the output of a run with a fault, next to the baseline's output if the two differ.
+pub(super) fn comparison(faulty: &CapturedOutput, baseline: Option<&CapturedOutput>) -> String {
+    let Some(baseline) = baseline else {
+        return format!("<h4>Output with the fault</h4>{}", plain_output(faulty));
     };
-    if faulty == normal {
-        return format!("<h4>Output: the same as without a fault</h4>{}", printed(faulty));
+    if faulty == baseline {
+        return format!("<h4>Output: the same as without a fault</h4>{}", plain_output(faulty));
     }
+
     format!(
         "<div class=\"pair\"><div><h4>Output without a fault <small>− marks what the run lacks</small></h4>{}</div>\
          <div><h4>Output with the fault <small>+ marks what is new</small></h4>{}</div></div>\n",
-        streams(normal, faulty, "del"),
-        streams(faulty, normal, "ins"),
+        marked_output(baseline, faulty, "del"),
+        marked_output(faulty, baseline, "ins"),
     )
 }
 
-/// Returns an output without marks.
-pub(super) fn printed(printed: &Printed) -> String {
-    streams(printed, printed, "ins")
+/// Returns both streams of an output, without marks.
+pub(super) fn plain_output(output: &CapturedOutput) -> String {
+    marked_output(output, output, "ins")
 }
 
-/// Returns both streams of `own`. Lines that `other` lacks are in the element `mark`.
-fn streams(own: &Printed, other: &Printed, mark: &str) -> String {
-    let streams =
-        [("standard output", &own.stdout, &other.stdout), ("standard error", &own.stderr, &other.stderr)];
-    let html = each(streams.iter().filter(|(_, own, _)| !own.is_empty()), |(name, own, other)| {
-        format!("<p>{name}</p>{}", folded(&compared(own, other), mark))
+/// Returns both streams of `output`. Each line that is missing from `other` is wrapped in the element `mark`.
+fn marked_output(output: &CapturedOutput, other: &CapturedOutput, mark: &str) -> String {
+    let streams = [
+        ("standard output", &output.stdout, &other.stdout),
+        ("standard error", &output.stderr, &other.stderr),
+    ];
+
+    let html = render_each(streams.iter().filter(|(_, text, _)| !text.is_empty()), |(name, text, other)| {
+        format!("<p>{name}</p>{}", render_stream(&mark_lines(text, other), mark))
     });
     format!("<div class=\"box output\">{}</div>", if html.is_empty() { "<p>no output</p>" } else { &html })
 }
 
-/// Returns each line, and whether `other` lacks it. It ignores the order of lines, which keeps the time linear.
-fn compared<'a>(own: &'a str, other: &str) -> Vec<(&'a str, bool)> {
-    let mut unmatched = HashMap::<&str, usize>::new();
-    for line in other.lines() {
-        *unmatched.entry(line).or_default() += 1;
-    }
-    let mut lacks = |line: &str| match unmatched.get_mut(line) {
-        None | Some(0) => true,
-        Some(times) => {
-            *times -= 1;
-            false
-        }
-    };
-    own.lines().map(|line| (line, lacks(line))).collect()
+/// Marks the lines of `text` that are missing from `other`. The order of lines is ignored, which avoids the
+/// quadratic time of a real diff.
+fn mark_lines<'a>(text: &'a str, other: &str) -> Vec<Line<'a>> {
+    let mut unmatched = tally(other.lines());
+    text.lines().map(|text| Line { text, is_marked: !take_line(&mut unmatched, text) }).collect()
 }
 
-fn folded(lines: &[(&str, bool)], mark: &str) -> String {
-    let matters = |&index: &usize| {
-        let mut near = lines.iter().take(index + CONTEXT + 1).skip(index.saturating_sub(CONTEXT));
-        index < CONTEXT || index + CONTEXT >= lines.len() || near.any(|&(_, differs)| differs)
-    };
-    let mut shown: Vec<_> =
-        (0..lines.len()).filter(|index| lines.len() <= VISIBLE || matters(index)).collect();
-    if shown.len() > 2 * VISIBLE {
-        shown.drain(VISIBLE..shown.len() - VISIBLE);
-    }
-    let markup = |lines: &[(&str, bool)]| {
-        each(lines, |&(line, differs)| {
-            let element = if differs { mark } else { "samp" };
-            format!("<{element}>{}</{element}>", Text(line))
-        })
-    };
-    // The last line is always shown, so no lines follow the last fold.
+/// Renders the lines of one stream, and collapses the stretches between the visible lines.
+fn render_stream(lines: &[Line], mark: &str) -> String {
+    let mut html = String::new();
     let mut next = 0;
-    each(shown, |index| {
-        let (before, line) = (&lines[next..index], markup(&lines[index..=index]));
+
+    // The last line is always visible, so no hidden lines remain after the loop.
+    for index in visible_indexes(lines) {
+        html += &render_collapsed(&lines[next..index], mark);
+        html += &render_lines(&lines[index..=index], mark);
         next = index + 1;
-        if before.len() < SHORTEST_FOLD {
-            return markup(before) + &line;
-        }
-        let marked = match before.iter().filter(|(_, differs)| *differs).count() {
-            0 => String::new(),
-            marked => format!(", {marked} of them marked"),
-        };
-        format!(
-            "<details><summary>{} more lines{marked}</summary>{}</details>{line}",
-            before.len(),
-            markup(before)
-        )
+    }
+    html
+}
+
+/// Returns the indexes of the lines that are visible without expanding anything.
+fn visible_indexes(lines: &[Line]) -> Vec<usize> {
+    let is_short = lines.len() <= MAX_VISIBLE_LINES;
+    let mut visible: Vec<_> =
+        (0..lines.len()).filter(|&index| is_short || is_context(lines, index)).collect();
+
+    if visible.len() > 2 * MAX_VISIBLE_LINES {
+        visible.drain(MAX_VISIBLE_LINES..visible.len() - MAX_VISIBLE_LINES);
+    }
+    visible
+}
+
+/// Reports whether a line is near a marked line, or near either end of the stream.
+fn is_context(lines: &[Line], index: usize) -> bool {
+    let is_near_end = index < CONTEXT_LINES || index + CONTEXT_LINES >= lines.len();
+    is_near_end || lines[index - CONTEXT_LINES..=index + CONTEXT_LINES].iter().any(|line| line.is_marked)
+}
+
+/// Renders lines inside a collapsed element, unless there are too few for that to be worthwhile.
+fn render_collapsed(lines: &[Line], mark: &str) -> String {
+    let html = render_lines(lines, mark);
+    if lines.len() < MIN_COLLAPSED_LINES {
+        return html;
+    }
+
+    let marked = match lines.iter().filter(|line| line.is_marked).count() {
+        0 => String::new(),
+        marked => format!(", {marked} of them marked"),
+    };
+    format!("<details><summary>{} more lines{marked}</summary>{html}</details>", lines.len())
+}
+
+fn render_lines(lines: &[Line], mark: &str) -> String {
+    render_each(lines, |line| {
+        let element = if line.is_marked { mark } else { "samp" };
+        format!("<{element}>{}</{element}>", Escaped(line.text))
     })
 }

@@ -1,146 +1,185 @@
-//! What the page says about one run, in the card of a finding or in the panel that a cell opens.
+//! Renders the details of one run, for the card of a finding or for the panel that a table cell opens.
 
-use super::markup::{Text, chip, code, copyable, each, list, meaning, sentence, subject, tone};
-use super::output::{comparison, printed};
+use super::markup::{
+    Escaped, bullet_list, chip, code, color_class, copyable, mechanism_and_key, render_each, result_meaning,
+    small, to_sentence,
+};
+use super::output::{comparison, plain_output};
 use crate::recording::is_failure;
 use crate::report::phrases::fault_clause;
-use crate::report::run_status::{Judged, Standing};
-use crate::report::{Report, Run, ShownCall, count, duration};
-use crate::{RunResult, Stack};
+use crate::report::run_status::{RunEntry, RunStatus};
+use crate::report::{CallSummary, Report, Run, count, duration};
+use crate::{Plan, RunResult, Stack};
 
-/// The bytes that all panels together spend on output and calls. Further panels only have the result and the plan.
-const EVIDENCE_BYTES: usize = 3 << 20;
+/// The number of bytes that all panels together may spend on output and calls. Once the limit is reached,
+/// further panels show only the result and the plan.
+const MAX_EVIDENCE_BYTES: usize = 3 << 20;
 
-/// Returns a panel for each run. CSS shows the one that the address names.
-pub(super) fn panels(report: &Report, runs: &[Judged]) -> String {
-    // The worst runs get their evidence first.
-    let mut runs: Vec<_> = runs.iter().collect();
-    runs.sort_by_key(|judged| judged.standing);
-    let mut spent = 0;
-    let panels = each(runs, |judged| {
-        let run = judged.run;
-        if spent >= EVIDENCE_BYTES {
-            let note =
-                "<p class=\"quiet\">The page has too many runs to show the output and calls of each.</p>";
-            return panel(report, judged, &(plan(&run.plan.text) + note));
-        }
-        let evidence = evidence(report, run, &run.plan.text);
-        spent += evidence.len();
-        panel(report, judged, &evidence)
-    });
-    // A click beside a panel leads to this hidden element, which closes the panel without scrolling.
-    panels + "<span id=\"closed\" hidden></span>\n"
+/// Returns a hidden panel for each run. The style sheet shows the panel whose ID is in the URL's fragment.
+pub(super) fn panels(report: &Report, runs: &[RunEntry]) -> String {
+    // The worst runs come first, so that they get their evidence before the limit is reached.
+    let mut entries: Vec<_> = runs.iter().collect();
+    entries.sort_by_key(|entry| entry.status);
+
+    let mut html = String::new();
+    let mut evidence_bytes = 0;
+    for entry in entries {
+        let plan_text = &entry.run.plan.text;
+        let body = if evidence_bytes < MAX_EVIDENCE_BYTES {
+            let evidence = evidence(report, entry.run, plan_text);
+            evidence_bytes += evidence.len();
+            evidence
+        } else {
+            plan_block(plan_text)
+                + "<p class=\"quiet\">The page has too many runs to show the output and calls of each.</p>"
+        };
+        html += &panel(report, entry, &body);
+    }
+
+    // A click outside a panel links to this hidden element, which closes the panel without scrolling.
+    html + "<span id=\"closed\" hidden></span>\n"
 }
 
-/// Returns what was done and what happened, as items of a `dl`.
-pub(super) fn facts(run: &Run, reason: &str) -> String {
+/// Returns the items of a `<dl>` element that describe the injected fault and its outcome.
+pub(super) fn description_items(run: &Run, reason: &str) -> String {
     let plan = &run.plan;
-    let mut context = subject(plan);
-    context.extend(plan.test.as_deref().map(|test| format!("test {}", code(test))));
-    context.extend((plan.cluster > 0).then(|| format!("cluster {}", plan.cluster)));
-    let context = if context.is_empty() { String::new() } else { format!(" ({})", context.join(", ")) };
-    let end = match run.exit_code {
-        _ if run.cut_short => "Another run had waited in vain in this state, so this one ended".to_owned(),
-        Some(code) => format!("The command ended with exit code {code}"),
-        None if run.result == RunResult::Hang => "Strongroom ended the command".to_owned(),
-        None => "A signal ended the command".to_owned(),
-    };
-    let tests = each(run.failed_tests, |tests| format!(", with {}", count(tests, "failed test")));
-    let reason = if reason.is_empty() { String::new() } else { format!("<p><b>{}</b></p>", Text(reason)) };
+    let tests = render_each(run.failed_tests, |tests| format!(", with {}", count(tests, "failed test")));
+    let reason = if reason.is_empty() { String::new() } else { format!("<p><b>{}</b></p>", Escaped(reason)) };
+
     format!(
         "<dt>The fault</dt><dd><p><b>{failure}</b> at <b>{call}</b>{context}</p><p>{fault}</p></dd>\
          <dt>What happened</dt><dd>{reason}{differences}<p class=\"quiet\">{end} after {time} and {calls}{tests}.</p></dd>\
          {caller}{crash}",
-        caller = stack("Called in", &run.detail.stack),
-        crash = stack("Crashed in", &run.detail.crash_stack),
-        call = code(&plan.call),
         failure = plan.failure,
-        fault = Text(&sentence(&fault_clause(plan))),
-        differences = list(&run.detail.differences),
+        call = code(&plan.call),
+        context = call_context(plan),
+        fault = Escaped(&to_sentence(&fault_clause(plan))),
+        differences = bullet_list(&run.detail.differences),
+        end = describe_exit(run),
         time = duration(run.seconds),
         calls = count(run.calls, "call"),
+        caller = stack_item("Called in", &run.detail.stack),
+        crash = stack_item("Crashed in", &run.detail.crash_stack),
     )
 }
 
-/// Returns the output, the calls around the fault, and the plan.
+/// Returns the mechanism, key, test and cluster of a plan's call in parentheses, where it has any of them.
+fn call_context(plan: &Plan) -> String {
+    let mut parts = mechanism_and_key(plan);
+    if let Some(test) = &plan.test {
+        parts.push(format!("test {}", code(test)));
+    }
+    if plan.cluster > 0 {
+        parts.push(format!("cluster {}", plan.cluster));
+    }
+
+    if parts.is_empty() { String::new() } else { format!(" ({})", parts.join(", ")) }
+}
+
+fn describe_exit(run: &Run) -> String {
+    if run.cut_short {
+        return "Another run had waited in vain in this state, so this one ended".to_owned();
+    }
+    match run.exit_code {
+        Some(code) => format!("The command ended with exit code {code}"),
+        None if run.result == RunResult::Hang => "Strongroom ended the command".to_owned(),
+        None => "A signal ended the command".to_owned(),
+    }
+}
+
+/// Returns a run's output, its calls around the fault, and its fault plan.
 pub(super) fn evidence(report: &Report, run: &Run, plan_text: &str) -> String {
     let detail = &run.detail;
-    let normal = report.baseline.printed.get(run.plan.test.as_deref().unwrap_or_default());
-    let mut html = comparison(&detail.printed, normal);
+    let baseline = report.baseline.printed.get(run.plan.test.as_deref().unwrap_or_default());
+
+    let mut html = comparison(&detail.printed, baseline);
     if let Some(check) = &detail.check {
-        html += &format!("<h4>The check failed</h4>{}", printed(check));
+        html += &format!("<h4>The check failed</h4>{}", plain_output(check));
     }
     if let Some(second) = &detail.second_run {
-        html += &format!("<h4>The next run failed, although it had no fault</h4>{}", printed(second));
+        html += &format!("<h4>The next run failed, although it had no fault</h4>{}", plain_output(second));
     }
-    html + &format!("<div class=\"pair\">{}<div>{}</div></div>\n", calls(&detail.calls), plan(plan_text))
-}
 
-fn panel(report: &Report, judged: &Judged, evidence: &str) -> String {
-    let Judged { index, run, finding, standing } = *judged;
-    let finding = each(finding, |(place, finding)| {
-        let (name, replay) = (Text(&finding.name), code(&report.replay_of(finding)));
-        format!(
-            "<dt>Finding</dt><dd><a href=\"#finding-{}\">{name}</a>. See its example again: {replay}</dd>",
-            place + 1
-        )
-    });
-    let dismissed = if standing == Standing::Dismissed { " This run belongs to no finding." } else { "" };
-    format!(
-        "<div class=\"panel\" id=\"run-{number}\" role=\"dialog\" aria-label=\"{name}\" tabindex=\"-1\">\
-         <a class=\"outside\" href=\"#closed\" tabindex=\"-1\" aria-hidden=\"true\"></a><div class=\"card {tone}\">\
-         <div class=\"top\"><h3>{name}</h3><a class=\"close\" href=\"#cell-{number}\">Close</a></div>\
-         <p>{chip} {meaning}{dismissed}</p><dl class=\"facts\">{facts}{finding}</dl>{evidence}</div></div>\n",
-        number = index + 1,
-        name = Text(&run.plan.name),
-        tone = tone(standing),
-        chip = chip(run.result, standing),
-        meaning = meaning(run.result, standing),
-        facts = facts(run, &run.reason),
+    html + &format!(
+        "<div class=\"pair\">{}<div>{}</div></div>\n",
+        call_table(&detail.calls),
+        plan_block(plan_text)
     )
 }
 
-fn stack(title: &str, stack: &Stack) -> String {
-    each(stack.caller(), |caller| {
-        let (caller, frames) = (code(&caller.to_string()), copyable(stack.0.iter().map(ToString::to_string)));
-        format!("<dt>{title}</dt><dd><details><summary>{caller}</summary>{frames}</details></dd>")
-    })
+fn panel(report: &Report, entry: &RunEntry, body: &str) -> String {
+    let RunEntry { index, run, finding, status } = *entry;
+    let finding = render_each(finding, |(finding_index, finding)| {
+        format!(
+            "<dt>Finding</dt><dd><a href=\"#finding-{}\">{}</a>. See its example again: {}</dd>",
+            finding_index + 1,
+            Escaped(&finding.name),
+            code(&report.replay_command(finding)),
+        )
+    });
+    let dismissed = if status == RunStatus::Dismissed { " This run belongs to no finding." } else { "" };
+
+    format!(
+        "<div class=\"panel\" id=\"run-{number}\" role=\"dialog\" aria-label=\"{name}\" tabindex=\"-1\">\
+         <a class=\"outside\" href=\"#closed\" tabindex=\"-1\" aria-hidden=\"true\"></a><div class=\"card {color}\">\
+         <div class=\"top\"><h3>{name}</h3><a class=\"close\" href=\"#cell-{number}\">Close</a></div>\
+         <p>{chip} {meaning}{dismissed}</p><dl class=\"facts\">{description}{finding}</dl>{body}</div></div>\n",
+        number = index + 1,
+        name = Escaped(&run.plan.name),
+        color = color_class(status),
+        chip = chip(run.result, status),
+        meaning = result_meaning(run.result, status),
+        description = description_items(run, &run.reason),
+    )
 }
 
-fn plan(text: &str) -> String {
+/// Returns a `<dl>` item that shows the application's frame and expands to the whole stack.
+fn stack_item(title: &str, stack: &Stack) -> String {
+    let Some(caller) = stack.caller() else { return String::new() };
+
+    let caller = code(&caller.to_string());
+    let frames = copyable(stack.0.iter().map(ToString::to_string));
+    format!("<dt>{title}</dt><dd><details><summary>{caller}</summary>{frames}</details></dd>")
+}
+
+fn plan_block(text: &str) -> String {
     format!("<h4>Fault plan</h4>{}", copyable(text.lines()))
 }
 
-fn calls(calls: &[ShownCall]) -> String {
+fn call_table(calls: &[CallSummary]) -> String {
     if calls.is_empty() {
         return String::new();
     }
-    let mut previous = 0;
-    let rows = each(calls, |call| {
-        let gap = match call.line.saturating_sub(previous).saturating_sub(1) {
-            0 => String::new(),
-            gap => {
-                format!("<tr><td></td><td colspan=\"2\" class=\"quiet\">… {}</td></tr>", count(gap, "call"))
-            }
-        };
-        previous = call.line;
-        let (class, mark) = match call.is_fault {
-            true => (" class=\"fault\"", " <span class=\"chip bad\">fault</span>"),
-            false => ("", ""),
-        };
-        let subject = match call.subject.as_str() {
-            "" => String::new(),
-            subject => format!(" <small>{}</small>", Text(subject)),
-        };
-        format!(
-            "{gap}<tr{class}><td>{}</td><td>{}{mark}{subject}</td><td{}>{}</td></tr>",
-            call.line,
-            Text(&call.function),
-            if is_failure(&call.result) { " class=\"failed\"" } else { "" },
-            Text(&call.result),
-        )
-    });
+
+    let mut rows = String::new();
+    let mut previous_line = 0;
+    for call in calls {
+        let omitted = call.line.saturating_sub(previous_line + 1);
+        if omitted > 0 {
+            rows += &format!(
+                "<tr><td></td><td colspan=\"2\" class=\"quiet\">… {}</td></tr>",
+                count(omitted, "call")
+            );
+        }
+        rows += &call_row(call);
+        previous_line = call.line;
+    }
+
     format!(
         "<div><h4>Calls around the fault</h4><div class=\"box\"><table class=\"calls\">{rows}</table></div></div>"
+    )
+}
+
+fn call_row(call: &CallSummary) -> String {
+    let row_class = if call.is_fault { " class=\"fault\"" } else { "" };
+    let fault_chip = if call.is_fault { " <span class=\"chip bad\">fault</span>" } else { "" };
+    let subject = if call.subject.is_empty() { String::new() } else { small(&call.subject) };
+    let result_class = if is_failure(&call.result) { " class=\"failed\"" } else { "" };
+
+    format!(
+        "<tr{row_class}><td>{}</td><td>{}{fault_chip}{subject}</td><td{result_class}>{}</td></tr>",
+        call.line,
+        Escaped(&call.function),
+        Escaped(&call.result),
     )
 }

@@ -1,109 +1,164 @@
-//! The top of the page: the verdict, and the numbers behind it.
+//! Renders the top of the page: the overall verdict, and the totals behind it.
 
-use super::markup::{self, Text, code, each, tone};
-use crate::report::run_status::{Judged, Standing, tally};
+use super::markup::{Escaped, code, color_class, render_each, to_sentence};
+use crate::report::run_status::{RunEntry, RunStatus, count_by_status};
 use crate::report::{Report, count, duration};
 
-/// Returns the verdict, what was done, and a bar with the results.
-pub(super) fn verdict(report: &Report, runs: &[Judged]) -> String {
-    let (colour, sentence) = judgement(report, runs);
-    let unfinished =
-        each(report.unfinished(), |rest| format!("<p class=\"notice\"><b>Incomplete.</b> {rest}</p>"));
+/// Returns the card with the verdict, a description of the exploration, and a bar chart of the results.
+pub(super) fn verdict(report: &Report, runs: &[RunEntry]) -> String {
+    let (color, headline) = color_and_headline(report, runs);
+    let server = render_each(&report.server, |server| format!("{} with the request ", code(server)));
+    let incomplete = render_each(report.incomplete_message(), |message| {
+        format!("<p class=\"notice\"><b>Incomplete.</b> {message}</p>")
+    });
+
+    let clauses = report.recovery_clause().into_iter().chain(report.untried_clause());
+    let details = render_each(clauses, |clause| format!(" {}", Escaped(&to_sentence(&clause))));
+
     let baseline = &report.baseline;
-    let varies = if baseline.same_calls { "" } else { ", but not the same ones each time" };
-    let remarks = [(report.hint_details.len(), "hint"), (report.notes.len(), "note")];
-    let remarks: Vec<_> =
-        remarks.iter().filter(|(number, _)| *number > 0).map(|&(number, noun)| count(number, noun)).collect();
-    let notes = match remarks.join(" and ") {
-        none if none.is_empty() => none,
-        remarks => format!(" This report also has <a href=\"#remarks\">{remarks}</a>."),
-    };
     format!(
-        "<section class=\"card verdict {colour}\" aria-label=\"Verdict\">\n<p class=\"command\">{command}</p>\n\
-         <p class=\"sentence\">{sentence}</p>\n\
+        "<section class=\"card verdict {color}\" aria-label=\"Verdict\">\n<p class=\"command\">{command}</p>\n\
+         <p class=\"sentence\">{headline}</p>\n\
          <p class=\"quiet\">Without a fault, the command takes {time} and makes {calls}{varies}. \
-         Strongroom ran it {times} more in {total}, each time with a plan that makes one of these calls fail.{more}{notes}</p>\n\
-         {unfinished}{bar}</section>\n",
-        command = each(&report.server, |server| format!("{} with the request ", code(server)))
-            + &code(&report.command),
-        more = each(report.recovery().into_iter().chain(report.untried_calls()), |clause| format!(
-            " {}",
-            Text(&markup::sentence(&clause))
-        )),
-        sentence = Text(&sentence),
+         Strongroom ran it {times} more in {total}, each time with a plan that makes one of these calls fail.{details}{remarks}</p>\n\
+         {incomplete}{bar}</section>\n",
+        command = server + &code(&report.command),
+        headline = Escaped(&headline),
         time = duration(baseline.seconds),
         calls = count(baseline.calls, "call"),
+        varies = if baseline.same_calls { "" } else { ", but not the same ones each time" },
         times = count(runs.len(), "time"),
         total = duration(report.seconds),
-        bar = bar(report, runs),
+        remarks = remarks_link(report),
+        bar = bar_chart(report, runs),
     )
 }
 
-/// Returns the colour and the sentence. Only a complete exploration in which faults happened is green.
-fn judgement(report: &Report, runs: &[Judged]) -> (&'static str, String) {
-    let findings =
-        |standing| report.findings.iter().filter(|&finding| Standing::of(finding) == standing).count();
-    let (new, unconfirmed, known) =
-        (findings(Standing::New), findings(Standing::Unconfirmed), findings(Standing::Known));
-    let with = |standing| runs.iter().filter(|judged| judged.standing == standing).count();
-    let reached = runs.len() - with(Standing::NotReached);
-    let faulty = count(reached, "run");
-    let service = report.service();
-    if new > 0 {
-        let (new, all) =
-            (count(new, if known > 0 { "new finding" } else { "finding" }), count(runs.len(), "run"));
-        return (
-            "bad",
-            format!(
-                "{new}: the command mishandles an {service} failure in {} of {all}.",
-                with(Standing::New)
-            ),
-        );
-    }
-    if let hints @ 1.. = report.hint_details.iter().filter(|hint| hint.fails).count() {
-        return ("bad", format!("{}, which --fail-on-hints doesn't allow.", count(hints, "new hint")));
-    }
-    if reached == 0 {
-        return ("warn", "No fault has fired, so this report says nothing about the command.".to_owned());
-    }
-    if unconfirmed > 0 {
-        let possible = count(unconfirmed, "possible finding");
-        return ("warn", format!("{possible}: the exploration ended before it could confirm that."));
-    }
-    let none = if known > 0 { "No new findings" } else { "No findings" };
-    if !report.complete {
-        return ("warn", format!("{none} in {faulty} so far, but the exploration is incomplete."));
-    }
-    if let Some(unreached) = report.unreached() {
-        return ("warn", format!("{none} in {faulty}. {unreached}"));
-    }
-    if reached < runs.len() {
-        return ("warn", format!("{none} in {faulty}. Not tried: {}.", count(runs.len() - reached, "plan")));
-    }
-
-    let sentence = match known {
-        0 if with(Standing::Dismissed) > 0 => format!("{none} in {faulty} with an {service} failure."),
-        0 if with(Standing::CleanError) == 0 => {
-            format!("{none}: the command survives every {service} failure in {faulty}.")
+/// Returns a sentence that links to the hints and notes, or the empty string if there are none.
+fn remarks_link(report: &Report) -> String {
+    let mut parts = Vec::new();
+    for (number, noun) in [(report.hint_details.len(), "hint"), (report.notes.len(), "note")] {
+        if number > 0 {
+            parts.push(count(number, noun));
         }
-        0 => format!("{none}: the command succeeds or fails cleanly in {faulty} with an {service} failure."),
-        _ => format!("{none} in {faulty} with an {service} failure, besides {}.", count(known, "known one")),
-    };
-    ("good", sentence)
-}
-
-fn bar(report: &Report, runs: &[Judged]) -> String {
-    let counted = |(standing, runs): (Standing, _)| (tone(standing), runs, standing.counted(runs));
-    let mut parts: Vec<_> = tally(runs).into_iter().map(counted).collect();
-    if !report.left.is_empty() {
-        parts.push(("left", report.left.len(), format!("{} not run", report.left.len())));
     }
+
     if parts.is_empty() {
         return String::new();
     }
-    format!(
-        "<div class=\"bar\" aria-hidden=\"true\">{}</div>\n<ul class=\"parts\">{}</ul>\n",
-        each(&parts, |(tone, runs, _)| format!("<span class=\"{tone}\" style=\"flex-grow:{runs}\"></span>")),
-        each(&parts, |(tone, _, words)| format!("<li class=\"{tone}\">{words}</li>")),
-    )
+    format!(" This report also has <a href=\"#remarks\">{}</a>.", parts.join(" and "))
+}
+
+/// Returns the verdict's CSS class and its headline. The verdict is only good if the exploration is complete
+/// and all of its faults fired.
+fn color_and_headline(report: &Report, runs: &[RunEntry]) -> (&'static str, String) {
+    if let Some(headline) = failure_headline(report, runs) {
+        return ("bad", headline);
+    }
+    if let Some(headline) = warning_headline(report, runs) {
+        return ("warn", headline);
+    }
+    ("good", success_headline(report, runs))
+}
+
+/// Returns the headline if new findings or hints make the exploration fail.
+fn failure_headline(report: &Report, runs: &[RunEntry]) -> Option<String> {
+    let new = count_findings(report, RunStatus::New);
+    if new > 0 {
+        let noun = if count_findings(report, RunStatus::Known) > 0 { "new finding" } else { "finding" };
+        return Some(format!(
+            "{}: the command mishandles an {} failure in {} of {}.",
+            count(new, noun),
+            report.service_name(),
+            count_runs(runs, RunStatus::New),
+            count(runs.len(), "run"),
+        ));
+    }
+
+    let hints = report.hint_details.iter().filter(|hint| hint.fails).count();
+    if hints > 0 {
+        return Some(format!("{}, which --fail-on-hints doesn't allow.", count(hints, "new hint")));
+    }
+    None
+}
+
+/// Returns the headline if the exploration has gaps, so that the absence of findings proves little.
+fn warning_headline(report: &Report, runs: &[RunEntry]) -> Option<String> {
+    let not_reached = count_runs(runs, RunStatus::NotReached);
+    if not_reached == runs.len() {
+        return Some("No fault has fired, so this report says nothing about the command.".to_owned());
+    }
+
+    let unconfirmed = count_findings(report, RunStatus::Unconfirmed);
+    if unconfirmed > 0 {
+        let possible = count(unconfirmed, "possible finding");
+        return Some(format!("{possible}: the exploration ended before it could confirm that."));
+    }
+
+    let no_findings = no_findings_phrase(report);
+    let reached = count(runs.len() - not_reached, "run");
+    if !report.complete {
+        return Some(format!("{no_findings} in {reached} so far, but the exploration is incomplete."));
+    }
+    if let Some(unreached) = report.unreached_message() {
+        return Some(format!("{no_findings} in {reached}. {unreached}"));
+    }
+    if not_reached > 0 {
+        return Some(format!("{no_findings} in {reached}. Not tried: {}.", count(not_reached, "plan")));
+    }
+    None
+}
+
+fn success_headline(report: &Report, runs: &[RunEntry]) -> String {
+    let no_findings = no_findings_phrase(report);
+    let all_runs = count(runs.len(), "run");
+    let service = report.service_name();
+    let known = count_findings(report, RunStatus::Known);
+
+    if known > 0 {
+        format!(
+            "{no_findings} in {all_runs} with an {service} failure, besides {}.",
+            count(known, "known one")
+        )
+    } else if count_runs(runs, RunStatus::Dismissed) > 0 {
+        format!("{no_findings} in {all_runs} with an {service} failure.")
+    } else if count_runs(runs, RunStatus::CleanError) > 0 {
+        format!(
+            "{no_findings}: the command succeeds or fails cleanly in {all_runs} with an {service} failure."
+        )
+    } else {
+        format!("{no_findings}: the command survives every {service} failure in {all_runs}.")
+    }
+}
+
+fn no_findings_phrase(report: &Report) -> &'static str {
+    if count_findings(report, RunStatus::Known) > 0 { "No new findings" } else { "No findings" }
+}
+
+fn count_findings(report: &Report, status: RunStatus) -> usize {
+    report.findings.iter().filter(|finding| RunStatus::for_finding(finding) == status).count()
+}
+
+fn count_runs(runs: &[RunEntry], status: RunStatus) -> usize {
+    runs.iter().filter(|entry| entry.status == status).count()
+}
+
+/// Returns a stacked bar with one segment for each status, followed by the labels of the segments.
+fn bar_chart(report: &Report, runs: &[RunEntry]) -> String {
+    let mut segments = Vec::new();
+    for (status, runs) in count_by_status(runs) {
+        segments.push((color_class(status), runs, status.describe(runs)));
+    }
+    if !report.left.is_empty() {
+        segments.push(("left", report.left.len(), format!("{} not run", report.left.len())));
+    }
+    if segments.is_empty() {
+        return String::new();
+    }
+
+    let bar = render_each(&segments, |(color, runs, _)| {
+        format!("<span class=\"{color}\" style=\"flex-grow:{runs}\"></span>")
+    });
+    let labels = render_each(&segments, |(color, _, label)| format!("<li class=\"{color}\">{label}</li>"));
+    format!("<div class=\"bar\" aria-hidden=\"true\">{bar}</div>\n<ul class=\"parts\">{labels}</ul>\n")
 }

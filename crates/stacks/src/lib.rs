@@ -1,13 +1,17 @@
-//! Saves the stacks of an application's calls and crashes, for `strongroom explore`.
+//! Saves the stacks of an application's calls and crashes, so that `strongroom explore` can name source
+//! lines.
 //!
-//! Nothing here runs unless [`VARIABLE`] names a folder on Linux. Each stack is a file there, with a line for
-//! each frame, the innermost first. Tabs separate the fields:
+//! This crate is part of the libraries that applications load. It does nothing unless [`VARIABLE`] names a
+//! directory, and it only works on Linux.
 //!
-//! - `native`, the address within the binary in hexadecimal, and the binary's path;
-//! - `python` or `java`, the line, the function, and the source file.
+//! Each stack is a file in that directory, with one line for each frame, the innermost first. A line has one
+//! of two forms, with tabs between the fields:
 //!
-//! The file of a crash has a line with the signal's number before the frames. `explore` looks the symbols up,
-//! so applications load no code for that.
+//! - `native`, the address within the binary in hexadecimal, and the binary's path
+//! - `python` or `java`, the line number, the function, and the source file
+//!
+//! The file of a crash starts with an extra line that has the signal's number. `explore` resolves native
+//! addresses to symbols afterward, so that the application doesn't have to load any code for that.
 
 #[cfg(target_os = "linux")]
 mod linux;
@@ -15,18 +19,19 @@ mod linux;
 #[cfg(target_os = "linux")]
 pub use linux::{save, set_up, take_breakpoint, trap};
 
-/// The environment variable that names the folder.
+/// The environment variable that names the directory for the stack files.
 pub const VARIABLE: &str = "STRONGROOM_STACKS";
-/// How the name of a crash's file begins. The ID of the process follows.
+/// The prefix of the file with the stack of a crash. The process ID follows the prefix.
 pub const CRASH_PREFIX: &str = "crash-";
-/// How the name of the empty file begins that a process leaves if its exit code isn't 0. Its ID follows.
+/// The prefix of the empty file that a process creates if its exit code isn't 0. The process ID follows.
 pub const FAILED_PREFIX: &str = "failed-";
-/// How the name of the empty file begins that asks for a breakpoint. The line of a fault follows.
+/// The prefix of the empty file with which `explore` requests a breakpoint. The fault's line in the plan
+/// follows.
 pub const BREAKPOINT_PREFIX: &str = "breakpoint-";
 
 /// Does nothing, because `explore` runs only on Linux.
 #[cfg(not(target_os = "linux"))]
-pub fn set_up(_folder: std::path::PathBuf) {}
+pub fn set_up(_directory: std::path::PathBuf) {}
 
 /// Returns `None`, because `explore` runs only on Linux.
 #[cfg(not(target_os = "linux"))]
@@ -36,7 +41,7 @@ pub const fn save() -> Option<String> {
 
 /// Returns false, because `explore` runs only on Linux.
 #[cfg(not(target_os = "linux"))]
-pub const fn take_breakpoint(_fault: u64) -> bool {
+pub const fn take_breakpoint(_fault_line: u64) -> bool {
     false
 }
 

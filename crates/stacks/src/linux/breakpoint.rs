@@ -5,32 +5,42 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use libc::{SIG_IGN, SIGTRAP};
 
-use super::FOLDER;
-use super::crash::action_for;
+use super::DIRECTORY;
+use super::crash::current_action;
 use crate::BREAKPOINT_PREFIX;
 
-/// Reports whether the fault in this line of the plan has a breakpoint. It does so only once in a process,
-/// because an outage hits all later calls.
-pub fn take_breakpoint(fault: u64) -> bool {
+/// Reports whether `explore` has requested a breakpoint for the fault on this line of the plan. Returns true
+/// at most once in a process, because an outage also hits all later calls.
+pub fn take_breakpoint(fault_line: u64) -> bool {
     static IS_TAKEN: AtomicBool = AtomicBool::new(false);
-    FOLDER.get().is_some_and(|folder| folder.join(format!("{BREAKPOINT_PREFIX}{fault}")).exists())
-        && !IS_TAKEN.swap(true, Ordering::Relaxed)
+
+    let Some(directory) = DIRECTORY.get() else { return false };
+    let is_requested = directory.join(format!("{BREAKPOINT_PREFIX}{fault_line}")).exists();
+    is_requested && !IS_TAKEN.swap(true, Ordering::Relaxed)
 }
 
-/// Raises `SIGTRAP` while it's ignored. A tracer still sees it (ptrace(2)), and other processes continue.
+/// Stops an attached debugger, and does nothing to a process without one.
+///
+/// This works by raising `SIGTRAP` while the signal is ignored. A tracer still sees an ignored signal
+/// (ptrace(2)).
 pub fn trap() {
-    let action = action_for(SIGTRAP);
-    // SAFETY: the pointers are valid, and the application's own action is restored.
+    let original_action = current_action(SIGTRAP);
+    // These copies only provide initialized signal sets. Both are overwritten below.
+    let mut only_trap = original_action.sa_mask;
+    let mut original_mask = original_action.sa_mask;
+
+    // SAFETY: Every pointer is either null, where the function allows that, or refers to an initialized local
+    // variable. The application's signal action and signal mask are restored before the block ends.
     unsafe {
-        let mut only_trap = action.sa_mask;
-        let mut mask = action.sa_mask;
         libc::sigemptyset(&raw mut only_trap);
         libc::sigaddset(&raw mut only_trap, SIGTRAP);
         libc::signal(SIGTRAP, SIG_IGN);
-        // The worker threads of servers often block all signals.
-        libc::pthread_sigmask(libc::SIG_UNBLOCK, &raw const only_trap, &raw mut mask);
+        // The signal must be unblocked, because the worker threads of servers often block all signals.
+        libc::pthread_sigmask(libc::SIG_UNBLOCK, &raw const only_trap, &raw mut original_mask);
+
         libc::raise(SIGTRAP);
-        libc::pthread_sigmask(libc::SIG_SETMASK, &raw const mask, ptr::null_mut());
-        libc::sigaction(SIGTRAP, &raw const action, ptr::null_mut());
+
+        libc::pthread_sigmask(libc::SIG_SETMASK, &raw const original_mask, ptr::null_mut());
+        libc::sigaction(SIGTRAP, &raw const original_action, ptr::null_mut());
     }
 }

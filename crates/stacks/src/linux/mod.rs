@@ -1,4 +1,7 @@
-//! Saves stacks on Linux.
+//! The implementation for Linux.
+//!
+//! `native.rs`, `python.rs` and `java.rs` each read one kind of stack. `crash.rs` and `exit.rs` record how a
+//! process ends, and `breakpoint.rs` stops a debugger.
 
 mod breakpoint;
 mod crash;
@@ -17,47 +20,56 @@ use std::sync::OnceLock;
 
 pub use breakpoint::{take_breakpoint, trap};
 
-/// The most frames of a stack.
+/// The maximum number of frames that are saved from a stack.
 const MAX_FRAMES: usize = 48;
 
-static FOLDER: OnceLock<PathBuf> = OnceLock::new();
+/// The directory for the stack files. It's unset unless the process runs under `explore`.
+static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
 
-/// Saves stacks in a folder from now on, and installs handlers for fatal signals. The library that calls
-/// this must stay loaded.
-pub fn set_up(folder: PathBuf) {
-    if FOLDER.set(folder).is_ok() {
+/// Starts saving stacks to a directory, and installs handlers for fatal signals and for the process's exit.
+/// The handlers can't be removed, so the caller must keep its library from being unloaded.
+pub fn set_up(directory: PathBuf) {
+    if DIRECTORY.set(directory).is_ok() {
         native::set_up();
         crash::install_handlers();
         exit::install_handler();
     }
 }
 
-/// Saves the stack of this thread, and returns the name of its file. Returns `None` before [`set_up`].
+/// Saves the current thread's stack, and returns the name of its file. Returns `None` before [`set_up`].
 pub fn save() -> Option<String> {
-    let folder = FOLDER.get()?;
+    let directory = DIRECTORY.get()?;
+
+    // Java and Python frames are preferred, because the native frames would only show the runtime.
     let lines = java::frames().unwrap_or_else(|| {
-        let mut lines = Vec::new();
-        native::write_frames(&mut lines);
-        let script = python::frames(String::from_utf8_lossy(&lines).lines());
-        script.unwrap_or(lines)
+        let mut native_lines = Vec::new();
+        native::write_frames(&mut native_lines);
+        let python_lines = python::frames(String::from_utf8_lossy(&native_lines).lines());
+        python_lines.unwrap_or(native_lines)
     });
+
+    // The name is a hash of the content. Most calls repeat an earlier stack, whose file already exists.
     let name = format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(&lines));
-    // Most calls come from a place that has its file already.
-    if let Ok(mut file) = File::create_new(folder.join(&name)) {
-        file.set_permissions(Permissions::from_mode(0o644)).and_then(|()| file.write_all(&lines)).ok()?;
+    if let Ok(mut file) = File::create_new(directory.join(&name)) {
+        file.set_permissions(Permissions::from_mode(0o644)).ok()?;
+        file.write_all(&lines).ok()?;
     }
     Some(name)
 }
 
-/// Looks a function up in a library, or with `RTLD_DEFAULT` in the whole process.
+/// Looks up a function in a library, or with `RTLD_DEFAULT` in the whole process.
 ///
 /// # Safety
 ///
-/// `library` is a handle for `dlsym`, and `F` is the type of a pointer to that function.
-unsafe fn function<F: Copy>(library: *mut c_void, name: &CStr) -> Option<F> {
-    // SAFETY: the handle and the type are right by the contract, and the name ends with NUL.
-    unsafe {
-        let address = libc::dlsym(library, name.as_ptr());
-        (!address.is_null()).then(|| std::mem::transmute_copy(&address))
+/// `library` must be a valid handle for `dlsym`, and `F` must be a function pointer type that matches the
+/// function's signature.
+unsafe fn find_function<F: Copy>(library: *mut c_void, name: &CStr) -> Option<F> {
+    // SAFETY: The caller guarantees that `library` is a valid handle, and a `CStr` is NUL-terminated.
+    let address = unsafe { libc::dlsym(library, name.as_ptr()) };
+    if address.is_null() {
+        return None;
     }
+
+    // SAFETY: The address isn't null, and the caller guarantees that `F` is the function's pointer type.
+    Some(unsafe { std::mem::transmute_copy(&address) })
 }

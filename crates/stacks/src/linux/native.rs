@@ -1,5 +1,6 @@
-//! Walks a native stack with the unwinder of the C runtime, which Rust's panics use, too. Nothing here
-//! allocates, because a crash can happen in the allocator.
+//! Walks a native stack with the C runtime's unwinder, which Rust's panics use, too.
+//!
+//! Walking a stack never allocates, because it also happens after a crash, which may be inside the allocator.
 
 use std::ffi::{CStr, c_int, c_void};
 use std::io::Write;
@@ -10,14 +11,15 @@ use std::sync::OnceLock;
 
 use super::MAX_FRAMES;
 
-/// DWARF's number of the register with the frame pointer.
-const FRAME_POINTER: c_int = if cfg!(target_arch = "aarch64") { 29 } else { 6 };
-/// `_URC_NO_REASON` and `_URC_END_OF_STACK` of the Itanium C++ ABI.
+/// The DWARF number of the frame pointer register: `x29` on AArch64, and `rbp` on x86-64.
+const FRAME_POINTER_REGISTER: c_int = if cfg!(target_arch = "aarch64") { 29 } else { 6 };
+/// `_URC_NO_REASON` of the Itanium C++ ABI, which makes the unwinder continue.
 const CONTINUE: c_int = 0;
+/// `_URC_END_OF_STACK` of the Itanium C++ ABI, which makes the unwinder stop.
 const STOP: c_int = 5;
 
-/// The path of the main program, which the dynamic linker doesn't name.
-static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
+/// The path of the main executable, for which the dynamic linker reports an empty name.
+static EXECUTABLE: OnceLock<PathBuf> = OnceLock::new();
 
 unsafe extern "C" {
     fn _Unwind_Backtrace(visit: extern "C" fn(*mut c_void, *mut c_void) -> c_int, data: *mut c_void)
@@ -26,104 +28,153 @@ unsafe extern "C" {
     fn _Unwind_GetGR(context: *mut c_void, register: c_int) -> usize;
 }
 
-/// The code of a binary that is loaded.
+/// A loaded segment of an executable or a shared library.
 struct Segment {
     addresses: Range<usize>,
-    /// The difference between its addresses in memory and those in its file.
+    /// The offset from an address in the file to the same address in memory.
     bias: usize,
-    /// The binary's path. It stays loaded as long as it has a frame on this stack.
+    /// The binary's path, which the dynamic linker owns. The binary stays loaded while it has a frame on this
+    /// thread's stack, so the path outlives the walk.
     path: &'static [u8],
 }
 
+/// The state of a stack walk.
 struct Walk<'a> {
     out: &'a mut dyn Write,
-    frames: usize,
-    /// The segment and the frame pointer of the outermost frame so far.
+    frame_count: usize,
+    /// The segment's addresses and the frame pointer for the outermost frame so far.
     outermost: Option<(Range<usize>, usize)>,
 }
 
+/// The input and the output of [`visit_binary`].
+struct SegmentSearch {
+    address: usize,
+    found: Option<Segment>,
+}
+
+/// Looks up the executable's path in advance, because the lookup allocates.
 pub(crate) fn set_up() {
-    PROGRAM.get_or_init(|| std::env::current_exe().unwrap_or_default());
+    EXECUTABLE.get_or_init(|| std::env::current_exe().unwrap_or_default());
 }
 
-/// Writes the frames of this thread, without those of Strongroom's library.
+/// Writes a line for each frame of the current thread, except the frames of Strongroom's own library.
 pub(crate) fn write_frames(out: &mut dyn Write) {
-    let mut walk = Walk { out, frames: 0, outermost: None };
-    // SAFETY: `visit` expects a `Walk`, which outlives the call.
-    unsafe { _Unwind_Backtrace(visit, (&raw mut walk).cast()) };
-    // Go has no unwind tables, and calls C on another stack. Its frame pointers lead to the goroutine's.
-    let Some((code, mut pointer)) = walk.outermost.take().filter(|(_, pointer)| *pointer != 0) else {
-        return;
-    };
-    for _ in walk.frames..MAX_FRAMES {
-        let Some([next, address]) = read_frame(pointer).filter(|[_, address]| code.contains(address)) else {
-            break;
-        };
-        walk.add(address - 1);
-        pointer = next;
-    }
+    let mut walk = Walk { out, frame_count: 0, outermost: None };
+    // SAFETY: `visit_frame` expects a pointer to a `Walk`, and `walk` outlives the call.
+    unsafe { _Unwind_Backtrace(visit_frame, (&raw mut walk).cast()) };
+
+    walk.follow_frame_pointers();
 }
 
-extern "C" fn visit(context: *mut c_void, walk: *mut c_void) -> c_int {
-    let mut is_exact = 0;
-    // SAFETY: the unwinder passes the `Walk` of `write_frames`.
+/// The unwinder's callback, which is called for each frame from the innermost to the outermost.
+extern "C" fn visit_frame(context: *mut c_void, walk: *mut c_void) -> c_int {
+    // SAFETY: `write_frames` passed a pointer to its `Walk`, and doesn't use the `Walk` during the unwinding.
     let walk = unsafe { &mut *walk.cast::<Walk<'_>>() };
-    // SAFETY: the unwinder passes its context.
+
+    let mut is_exact = 0;
+    // SAFETY: The unwinder passes a context that is valid during this callback, and `is_exact` is a local.
     let address = unsafe { _Unwind_GetIPInfo(context, &raw mut is_exact) };
-    // A return address can belong to the line after the call.
-    let code = walk.add(address.wrapping_sub(usize::from(is_exact == 0)));
-    // SAFETY: the context is valid, and the unwinder tracks this register since functions must preserve it.
-    walk.outermost = code.map(|code| (code, unsafe { _Unwind_GetGR(context, FRAME_POINTER) }));
-    if walk.frames < MAX_FRAMES { CONTINUE } else { STOP }
+    // A return address points after the call, which can be on the next source line. The byte before it
+    // belongs to the call itself.
+    let address = if is_exact == 0 { address.wrapping_sub(1) } else { address };
+
+    walk.outermost = walk.add_frame(address).map(|segment| {
+        // SAFETY: The context is valid during this callback. The unwinder tracks the frame pointer, because
+        // that register is callee-saved.
+        let frame_pointer = unsafe { _Unwind_GetGR(context, FRAME_POINTER_REGISTER) };
+        (segment, frame_pointer)
+    });
+
+    if walk.frame_count < MAX_FRAMES { CONTINUE } else { STOP }
 }
 
 impl Walk<'_> {
-    /// Writes a frame, and returns the addresses of its segment.
-    fn add(&mut self, address: usize) -> Option<Range<usize>> {
-        let Segment { addresses, bias, path } = segment(address)?;
-        if !addresses.contains(&(visit as *const ()).addr()) {
-            let path = if path.is_empty() { PROGRAM.get()?.as_os_str().as_bytes() } else { path };
-            self.frames += 1;
-            write!(self.out, "native\t{:x}\t", address.wrapping_sub(bias)).ok()?;
-            self.out.write_all(path).and_then(|()| self.out.write_all(b"\n")).ok()?;
+    /// Writes the frame at an address, unless it's in Strongroom's library. Returns the addresses of its
+    /// segment.
+    fn add_frame(&mut self, address: usize) -> Option<Range<usize>> {
+        let Segment { addresses, bias, path } = find_segment(address)?;
+        let is_own_library = addresses.contains(&(visit_frame as *const ()).addr());
+        if is_own_library {
+            return Some(addresses);
         }
+
+        let path = if path.is_empty() { EXECUTABLE.get()?.as_os_str().as_bytes() } else { path };
+        self.frame_count += 1;
+        write!(self.out, "native\t{:x}\t", address.wrapping_sub(bias)).ok()?;
+        self.out.write_all(path).ok()?;
+        self.out.write_all(b"\n").ok()?;
         Some(addresses)
     }
-}
 
-fn segment(address: usize) -> Option<Segment> {
-    type Search = (usize, Option<Segment>);
+    /// Continues the walk from where the unwinder stopped, for as long as the frames stay in the same
+    /// segment.
+    ///
+    /// Go needs this: it has no unwind tables and calls C on a separate stack, but its frame pointers lead
+    /// back to the goroutine's stack.
+    fn follow_frame_pointers(&mut self) {
+        let Some((segment, mut frame_pointer)) = self.outermost.take() else { return };
+        if frame_pointer == 0 {
+            return;
+        }
 
-    extern "C" fn look(binary: *mut libc::dl_phdr_info, _: usize, search: *mut c_void) -> c_int {
-        // SAFETY: the dynamic linker describes a binary with its headers and name, and passes the `Search`.
-        let (bias, headers, path, (address, found)) = unsafe {
-            let binary = &*binary;
-            let headers = std::slice::from_raw_parts(binary.dlpi_phdr, binary.dlpi_phnum.into());
-            let path = CStr::from_ptr(binary.dlpi_name).to_bytes();
-            (binary.dlpi_addr as usize, headers, path, &mut *search.cast::<Search>())
-        };
-        let mut loaded = headers.iter().filter(|header| header.p_type == libc::PT_LOAD).map(|header| {
-            let start = bias.wrapping_add(header.p_vaddr as usize);
-            start..start.wrapping_add(header.p_memsz as usize)
-        });
-        *found =
-            loaded.find(|range| range.contains(address)).map(|addresses| Segment { addresses, bias, path });
-        found.is_some().into()
+        for _ in self.frame_count..MAX_FRAMES {
+            let Some([caller_frame_pointer, return_address]) = read_frame_record(frame_pointer) else {
+                return;
+            };
+            if !segment.contains(&return_address) {
+                return;
+            }
+            self.add_frame(return_address - 1);
+            frame_pointer = caller_frame_pointer;
+        }
     }
-
-    let mut search: Search = (address, None);
-    // SAFETY: `look` expects a `Search`, which outlives the call.
-    unsafe { libc::dl_iterate_phdr(Some(look), (&raw mut search).cast()) };
-    search.1
 }
 
-/// Returns the previous frame pointer and the return address, if a pointer leads to readable memory.
-fn read_frame(pointer: usize) -> Option<[usize; 2]> {
-    let mut frame = [0_usize; 2];
-    let iov_len = size_of_val(&frame);
-    let to = libc::iovec { iov_base: frame.as_mut_ptr().cast(), iov_len };
-    let from = libc::iovec { iov_base: pointer as *mut c_void, iov_len };
-    // SAFETY: the kernel checks the source, and the target has room for its length.
-    let read = unsafe { libc::process_vm_readv(libc::getpid(), &raw const to, 1, &raw const from, 1, 0) };
-    (read == iov_len.cast_signed()).then_some(frame)
+/// Returns the loaded segment that contains an address.
+fn find_segment(address: usize) -> Option<Segment> {
+    let mut search = SegmentSearch { address, found: None };
+    // SAFETY: `visit_binary` expects a pointer to a `SegmentSearch`, and `search` outlives the call.
+    unsafe { libc::dl_iterate_phdr(Some(visit_binary), (&raw mut search).cast()) };
+    search.found
+}
+
+/// The callback for `dl_iterate_phdr`. Returns 1, which ends the iteration, if the binary contains the
+/// address.
+extern "C" fn visit_binary(binary: *mut libc::dl_phdr_info, _: usize, search: *mut c_void) -> c_int {
+    // SAFETY: `find_segment` passed a pointer to its `SegmentSearch`, and doesn't use it during the
+    // iteration.
+    let search = unsafe { &mut *search.cast::<SegmentSearch>() };
+    // SAFETY: The dynamic linker passes a description that is valid during this callback.
+    let binary = unsafe { &*binary };
+    // SAFETY: The dynamic linker guarantees that `dlpi_phdr` points to `dlpi_phnum` program headers.
+    let headers = unsafe { std::slice::from_raw_parts(binary.dlpi_phdr, binary.dlpi_phnum.into()) };
+    // SAFETY: The dynamic linker guarantees that `dlpi_name` is a NUL-terminated string while the binary is
+    // loaded.
+    let path = unsafe { CStr::from_ptr(binary.dlpi_name) }.to_bytes();
+
+    let bias = binary.dlpi_addr as usize;
+    for header in headers.iter().filter(|header| header.p_type == libc::PT_LOAD) {
+        let start = bias.wrapping_add(header.p_vaddr as usize);
+        let addresses = start..start.wrapping_add(header.p_memsz as usize);
+        if addresses.contains(&search.address) {
+            search.found = Some(Segment { addresses, bias, path });
+            return 1;
+        }
+    }
+    0
+}
+
+/// Reads the caller's frame pointer and the return address at a frame pointer. The register may hold any
+/// value, so the memory is read through the kernel, which returns an error for an invalid address instead of
+/// crashing.
+fn read_frame_record(frame_pointer: usize) -> Option<[usize; 2]> {
+    let mut record = [0_usize; 2];
+    let iov_len = size_of_val(&record);
+    let destination = libc::iovec { iov_base: record.as_mut_ptr().cast(), iov_len };
+    let source = libc::iovec { iov_base: frame_pointer as *mut c_void, iov_len };
+
+    // SAFETY: The kernel validates `source`, and `destination` refers to `record`, which has `iov_len` bytes.
+    let read =
+        unsafe { libc::process_vm_readv(libc::getpid(), &raw const destination, 1, &raw const source, 1, 0) };
+    (read == iov_len.cast_signed()).then_some(record)
 }

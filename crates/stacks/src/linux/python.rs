@@ -1,17 +1,22 @@
-//! Reads the frames of a Python thread, with functions of CPython's stable ABI.
+//! Reads the frames of a Python thread through CPython's stable ABI.
+//!
+//! The functions are looked up at run time, because most applications don't contain an interpreter.
 
+use std::borrow::Cow;
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::io::Write;
 use std::ptr;
 use std::sync::OnceLock;
 
-use super::{MAX_FRAMES, function};
+use super::{MAX_FRAMES, find_function};
 
+/// A `PyObject *`.
 type Object = *mut c_void;
 
-/// Parts of the file names of extension modules, and of the library with which they call C.
+/// Fragments of the file names of Python extension modules, and of the library through which they call C.
 const BINDINGS: [&str; 3] = [".cpython-", ".abi3.", "libffi"];
 
+/// Defines the struct `Api`, which has a pointer to each of the listed CPython functions.
 macro_rules! api {
     ($($field:ident = $name:literal: fn($($argument:ty),*) $(-> $result:ty)?;)*) => {
         struct Api {
@@ -19,9 +24,11 @@ macro_rules! api {
         }
 
         impl Api {
+            /// Returns `None` if any of the functions is missing from the process.
             fn find() -> Option<Self> {
-                // SAFETY: the types are those of CPython's headers.
-                unsafe { Some(Self { $($field: function(libc::RTLD_DEFAULT, $name)?,)* }) }
+                // SAFETY: `RTLD_DEFAULT` is always a valid handle, and the macro's invocation gives each
+                // function the signature from CPython's headers.
+                unsafe { Some(Self { $($field: find_function(libc::RTLD_DEFAULT, $name)?,)* }) }
             }
         }
     };
@@ -30,89 +37,150 @@ macro_rules! api {
 api! {
     is_initialized = c"Py_IsInitialized": fn() -> c_int;
     thread_state = c"PyGILState_GetThisThreadState": fn() -> *mut c_void;
-    lock = c"PyGILState_Ensure": fn() -> c_int;
-    unlock = c"PyGILState_Release": fn(c_int);
+    acquire_gil = c"PyGILState_Ensure": fn() -> c_int;
+    release_gil = c"PyGILState_Release": fn(c_int);
     fetch_error = c"PyErr_Fetch": fn(*mut Object, *mut Object, *mut Object);
     restore_error = c"PyErr_Restore": fn(Object, Object, Object);
     disable_gc = c"PyGC_Disable": fn() -> c_int;
     enable_gc = c"PyGC_Enable": fn() -> c_int;
-    frame = c"PyEval_GetFrame": fn() -> Object;
-    attribute = c"PyObject_GetAttrString": fn(Object, *const c_char) -> Object;
-    line = c"PyFrame_GetLineNumber": fn(Object) -> c_int;
-    utf8 = c"PyUnicode_AsUTF8AndSize": fn(Object, *mut isize) -> *const c_char;
-    release = c"Py_DecRef": fn(Object);
+    current_frame = c"PyEval_GetFrame": fn() -> Object;
+    get_attribute = c"PyObject_GetAttrString": fn(Object, *const c_char) -> Object;
+    line_number = c"PyFrame_GetLineNumber": fn(Object) -> c_int;
+    as_utf8 = c"PyUnicode_AsUTF8AndSize": fn(Object, *mut isize) -> *const c_char;
+    decref = c"Py_DecRef": fn(Object);
 }
 
 static API: OnceLock<Option<Api>> = OnceLock::new();
 
-/// Reports whether an earlier call has found an interpreter in the process.
+/// Reports whether an earlier call of [`frames`] found an interpreter. This function does no lookup itself,
+/// so it's safe in a signal handler.
 pub(crate) fn is_loaded() -> bool {
     matches!(API.get(), Some(Some(_)))
 }
 
-/// Returns the lines for the thread's Python frames. `native` has those of its native frames.
-pub(crate) fn frames<'a>(native: impl Iterator<Item = &'a str>) -> Option<Vec<u8>> {
+/// Returns the lines for the current thread's Python frames, or `None` if Python code didn't make this call.
+/// `native_frames` has the lines for the thread's native frames.
+pub(crate) fn frames<'a>(native_frames: impl Iterator<Item = &'a str>) -> Option<Vec<u8>> {
     let api = API.get_or_init(Api::find).as_ref()?;
-    // A C library in between may hold a lock for which the owner of the GIL waits.
-    let mut files = native.filter_map(|line| line.rsplit('/').next());
-    files
-        .find(|file| !BINDINGS.iter().any(|part| file.contains(part)))
-        .filter(|file| file.contains("python"))?;
-    let mut lines = Vec::new();
-    // SAFETY: the first two functions need no GIL, and show that this thread may take it. It holds the GIL
-    // for the others, and releases each new reference once.
-    unsafe {
-        if (api.is_initialized)() == 0 || (api.thread_state)().is_null() {
-            return None;
-        }
-        let gil = (api.lock)();
-        let mut kind = ptr::null_mut();
-        let mut error = ptr::null_mut();
-        let mut traceback = ptr::null_mut();
-        (api.fetch_error)(&raw mut kind, &raw mut error, &raw mut traceback);
-        // A collection would run the application's finalizers in the middle of its call.
-        let collects = (api.disable_gc)() != 0;
-        let mut references = Vec::new();
-        api.walk(&mut lines, &mut references);
-        for object in references {
-            (api.release)(object);
-        }
-        if collects {
-            (api.enable_gc)();
-        }
-        (api.restore_error)(kind, error, traceback);
-        (api.unlock)(gil);
+
+    // Only bindings may lie between the interpreter and this call. Any other C library might hold a lock that
+    // the owner of the GIL is waiting for, so taking the GIL could deadlock.
+    let mut binaries = native_frames.filter_map(|line| line.rsplit('/').next());
+    let caller = binaries.find(|binary| !BINDINGS.iter().any(|fragment| binary.contains(fragment)))?;
+    if !caller.contains("python") {
+        return None;
     }
-    Some(lines).filter(|lines| !lines.is_empty())
+
+    // SAFETY: CPython allows both functions to be called without the GIL.
+    let is_python_thread = unsafe { (api.is_initialized)() != 0 && !(api.thread_state)().is_null() };
+    if !is_python_thread {
+        return None;
+    }
+
+    // SAFETY: The interpreter is initialized and knows this thread, so the thread may take the GIL. It holds
+    // the GIL for the whole call of `read_frames`.
+    let lines = unsafe {
+        let gil = (api.acquire_gil)();
+        let lines = api.read_frames();
+        (api.release_gil)(gil);
+        lines
+    };
+    if lines.is_empty() { None } else { Some(lines) }
 }
 
 impl Api {
-    /// Writes the frames, up to the first error. The outermost frame leads to `None`, which causes one.
+    /// Returns the lines for the current thread's frames, and leaves the interpreter's state as it was.
     ///
     /// # Safety
     ///
-    /// The thread holds the GIL.
-    unsafe fn walk(&self, lines: &mut Vec<u8>, references: &mut Vec<Object>) -> Option<()> {
-        // SAFETY: each object is checked for NULL, and lives until the caller releases `references`. Only
-        // frames have the attribute `f_code` here.
+    /// The current thread must hold the GIL.
+    unsafe fn read_frames(&self) -> Vec<u8> {
+        let mut lines = Vec::new();
+        let mut references = Vec::new();
+        let mut error_type = ptr::null_mut();
+        let mut error_value = ptr::null_mut();
+        let mut traceback = ptr::null_mut();
+
+        // SAFETY: The caller holds the GIL. Each entry of `references` is a new reference, and is released
+        // exactly once. `restore_error` takes back ownership of the three objects from `fetch_error`.
         unsafe {
-            let present = |object: Object| (!object.is_null()).then_some(object);
-            let mut get = |object, name: &CStr| {
-                present((self.attribute)(object, name.as_ptr())).inspect(|found| references.push(*found))
-            };
-            let text = |object| {
-                let start = (self.utf8)(object, ptr::null_mut());
-                (!start.is_null()).then(|| CStr::from_ptr(start).to_string_lossy())
-            };
-            let mut frame = present((self.frame)())?;
+            // The walk raises an exception, which must not replace a pending exception of the application.
+            (self.fetch_error)(&raw mut error_type, &raw mut error_value, &raw mut traceback);
+            // A garbage collection would run the application's finalizers in the middle of its own call.
+            let was_gc_enabled = (self.disable_gc)() != 0;
+
+            self.write_frames(&mut lines, &mut references);
+            for object in references {
+                (self.decref)(object);
+            }
+
+            if was_gc_enabled {
+                (self.enable_gc)();
+            }
+            (self.restore_error)(error_type, error_value, traceback);
+        }
+        lines
+    }
+
+    /// Writes one line for each frame, until an attribute lookup fails. That is also the normal end of the
+    /// walk, because the outermost frame's `f_back` is Python's `None`, which has no `f_code`.
+    ///
+    /// # Safety
+    ///
+    /// The current thread must hold the GIL.
+    unsafe fn write_frames(&self, lines: &mut Vec<u8>, references: &mut Vec<Object>) -> Option<()> {
+        // SAFETY: The caller holds the GIL. Every object is checked for null, and `references` keeps it
+        // alive. `line_number` only receives real frames, because the lookup of `f_code` has succeeded by
+        // then.
+        unsafe {
+            let mut frame = (self.current_frame)();
+            if frame.is_null() {
+                return None;
+            }
+
             for _ in 0..MAX_FRAMES {
-                let code = get(frame, c"f_code")?;
-                let name = text(get(code, c"co_name")?)?;
-                let file = text(get(code, c"co_filename")?)?;
-                writeln!(lines, "python\t{}\t{name}\t{file}", (self.line)(frame)).ok()?;
-                frame = get(frame, c"f_back")?;
+                let code = self.attribute(frame, c"f_code", references)?;
+                let function = self.string(self.attribute(code, c"co_name", references)?)?;
+                let file = self.string(self.attribute(code, c"co_filename", references)?)?;
+                writeln!(lines, "python\t{}\t{function}\t{file}", (self.line_number)(frame)).ok()?;
+
+                frame = self.attribute(frame, c"f_back", references)?;
             }
         }
         Some(())
+    }
+
+    /// Returns an attribute of an object, and adds the new reference to `references` for the caller to
+    /// release.
+    ///
+    /// # Safety
+    ///
+    /// The current thread must hold the GIL, and `object` must be a live object.
+    unsafe fn attribute(&self, object: Object, name: &CStr, references: &mut Vec<Object>) -> Option<Object> {
+        // SAFETY: The caller holds the GIL and passes a live object, and a `CStr` is NUL-terminated.
+        let value = unsafe { (self.get_attribute)(object, name.as_ptr()) };
+        if value.is_null() {
+            return None;
+        }
+
+        references.push(value);
+        Some(value)
+    }
+
+    /// Returns the content of a Python string, or `None` if the object is no string.
+    ///
+    /// # Safety
+    ///
+    /// The current thread must hold the GIL, and `object` must stay alive for the lifetime `'a`.
+    unsafe fn string<'a>(&self, object: Object) -> Option<Cow<'a, str>> {
+        // SAFETY: The caller holds the GIL and passes a live object. CPython accepts null for the size.
+        let utf8 = unsafe { (self.as_utf8)(object, ptr::null_mut()) };
+        if utf8.is_null() {
+            return None;
+        }
+
+        // SAFETY: CPython returns a NUL-terminated buffer that lives as long as the object, which the caller
+        // keeps alive.
+        Some(unsafe { CStr::from_ptr(utf8) }.to_string_lossy())
     }
 }

@@ -1,4 +1,4 @@
-//! Ends an exploration early: at a signal, at the end of its budget, or because a job has failed.
+//! Cancels an exploration early: on a signal, when its time budget runs out, or because a job has failed.
 
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
@@ -8,49 +8,63 @@ use parking_lot::Mutex;
 
 use crate::error::RunnerError;
 
-/// Why an exploration ends early.
+/// Why an exploration was canceled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reason {
+pub(crate) enum CancelReason {
     Signal(i32),
     Budget,
     Error,
 }
 
-/// Tells all jobs at once.
+/// The cancellation state that all jobs share.
 #[derive(Debug, Default)]
-pub(crate) struct Stop {
-    reason: OnceLock<Reason>,
-    /// The connections to the supervisors. Each ends its run when its connection ends.
+pub(crate) struct Cancellation {
+    reason: OnceLock<CancelReason>,
+    /// The connections to the supervisors. A supervisor kills its current run when its connection closes.
     supervisors: Mutex<Vec<UnixStream>>,
 }
 
-impl Stop {
-    /// Ends all runs. The first reason stays.
-    pub(crate) fn now(&self, reason: Reason) {
+impl Cancellation {
+    /// Aborts all current runs. If this is called more than once, the first reason is kept.
+    pub(crate) fn cancel(&self, reason: CancelReason) {
         let _ = self.reason.set(reason);
-        // A supervisor may have ended already.
-        self.supervisors.lock().drain(..).for_each(|connection| drop(connection.shutdown(Shutdown::Write)));
+
+        for connection in self.supervisors.lock().drain(..) {
+            // The shutdown can fail if the supervisor has already exited.
+            let _ = connection.shutdown(Shutdown::Write);
+        }
     }
 
-    pub(crate) fn add(&self, supervisor: UnixStream) {
+    /// Registers a supervisor's connection, which [`Self::cancel`] will close.
+    pub(crate) fn register(&self, supervisor: UnixStream) {
         self.supervisors.lock().push(supervisor);
     }
 
-    pub(crate) fn reason(&self) -> Option<Reason> {
+    pub(crate) fn reason(&self) -> Option<CancelReason> {
         self.reason.get().copied()
     }
 
-    /// Fails if the exploration must end.
+    pub(crate) fn is_canceled(&self) -> bool {
+        self.reason().is_some()
+    }
+
+    /// Reports whether a signal or the budget canceled the exploration, as opposed to an error in a job.
+    pub(crate) fn is_interrupted(&self) -> bool {
+        matches!(self.reason(), Some(CancelReason::Signal(_) | CancelReason::Budget))
+    }
+
+    /// Returns an error if the exploration has been canceled. The user only sees the error's message if the
+    /// exploration has no results to report.
     pub(crate) fn check(&self) -> Result<(), RunnerError> {
         let message = match self.reason() {
             None => return Ok(()),
-            Some(Reason::Budget) => {
+            Some(CancelReason::Budget) => {
                 "the budget ended before the first fault was tried: give a larger --budget, or a shorter command"
             }
-            Some(Reason::Signal(_) | Reason::Error) => {
+            Some(CancelReason::Signal(_) | CancelReason::Error) => {
                 "the exploration was interrupted before the first fault was tried"
             }
         };
-        Err(RunnerError::refused(message))
+        Err(RunnerError::rejected(message))
     }
 }

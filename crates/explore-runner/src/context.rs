@@ -1,4 +1,5 @@
-//! What all parts of an exploration share, and the thread that ends it in time.
+//! The entry point of an exploration, the state that all of its parts share, and the thread that watches for
+//! signals and for the end of the time budget.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -12,69 +13,79 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use strongroom_os::terminal::quoted_path;
 
-use crate::cancellation::{Reason, Stop};
-use crate::output_directory::Out;
+use crate::cancellation::{CancelReason, Cancellation};
+use crate::output_directory::OutputDirectory;
 use crate::progress::Progress;
 use crate::workspace::links;
 use crate::{Host, Options, Outcome, RunnerError, exploration, job, stacks};
 
-/// How often signals, the budget and the progress are looked at.
-const TICK: Duration = Duration::from_millis(50);
+/// How often the watcher thread checks for signals, checks the budget, and redraws the status line.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What all parts of an exploration need.
+/// The options and the state that all threads of an exploration share.
 pub(crate) struct Context {
     pub(crate) options: Options,
     pub(crate) host: Box<dyn Host>,
-    /// The command, as a run starts it.
-    pub(crate) words: Vec<OsString>,
-    pub(crate) out: Out,
-    pub(crate) begun: Instant,
-    pub(crate) stop: Stop,
+    /// The program and the arguments that a run executes.
+    pub(crate) argv: Vec<OsString>,
+    pub(crate) output: OutputDirectory,
+    pub(crate) started_at: Instant,
+    pub(crate) cancellation: Cancellation,
     pub(crate) progress: Progress,
     pub(crate) notes: Mutex<Vec<String>>,
     pub(crate) symbols: stacks::SymbolCache,
-    /// Whether a baseline has shown that waiting for the server's end is in vain.
+    /// Whether the server ignored `SIGTERM` in a baseline. Later runs then kill it without waiting.
     pub(crate) server_ignores_sigterm: AtomicBool,
-    /// Whether a debugger or a shell has the terminal.
+    /// Whether a debugger or a shell is using the terminal.
     pub(crate) is_debugging: AtomicBool,
 }
 
-/// Runs an exploration. Also returns the signal that has interrupted it, if one has.
+/// Runs an exploration. Returns its outcome, and the number of the signal that interrupted it, if any.
 pub fn run(options: Options, host: Box<dyn Host>) -> (Result<Outcome, RunnerError>, Option<i32>) {
-    // Not SIGHUP, which `nohup` ignores. If it ends this process, the supervisors clean up.
-    let signals = Signals::new([SIGINT, SIGTERM])
-        .map_err(|error| RunnerError::refused(format!("signals can't be watched: {error}")));
-    let (signals, context) = match signals.and_then(|signals| Ok((signals, Context::new(options, host)?))) {
-        Ok(started) => started,
+    // `SIGHUP` isn't handled, so that `nohup` works. If that signal kills this process, the supervisors clean
+    // up.
+    let signals = match Signals::new([SIGINT, SIGTERM]) {
+        Ok(signals) => signals,
+        Err(error) => {
+            return (Err(RunnerError::rejected(format!("signals can't be watched: {error}"))), None);
+        }
+    };
+    let context = match Context::new(options, host) {
+        Ok(context) => context,
         Err(error) => return (Err(error), None),
     };
-    let (running, ended) = mpsc::channel::<()>();
-    let outcome = thread::scope(|scope| {
-        let context = &context;
-        scope.spawn(move || context.watch(signals, &ended));
-        let _running = running;
-        exploration::run(context)
-    });
+
+    let mut outcome = context.explore(signals);
     context.progress.finish();
-    // After a stop, other errors only follow from it.
-    let outcome = outcome.map_err(|failure| match context.stop.reason() {
-        Some(Reason::Signal(_) | Reason::Budget) => context.stop.check().err().unwrap_or(failure),
-        _ => failure,
-    });
-    (outcome, if let Some(Reason::Signal(signal)) = context.stop.reason() { Some(signal) } else { None })
+
+    // After an interruption, any other error is only a consequence, so the interruption is reported instead.
+    if outcome.is_err() && context.cancellation.is_interrupted() {
+        outcome = context.cancellation.check().and(outcome);
+    }
+
+    match context.cancellation.reason() {
+        Some(CancelReason::Signal(signal)) => (outcome, Some(signal)),
+        _ => (outcome, None),
+    }
 }
 
 impl Context {
     fn new(options: Options, host: Box<dyn Host>) -> Result<Self, RunnerError> {
-        let begun = Instant::now();
-        let out = if options.is_replay() { Out::at(&options.out) } else { Out::claimed(&options)? };
-        let mut words = options.command.clone();
-        // The copy of the working directory has other neighbours.
-        if links::leaves(Path::new(&words[0])) {
-            words[0] = options.directory.join(&words[0]).into();
+        let started_at = Instant::now();
+        let output = if options.is_replay() {
+            OutputDirectory::read_only(&options.out)
+        } else {
+            OutputDirectory::claim(&options)?
+        };
+
+        // A path such as `../bin/app` wouldn't resolve from the copy of the working directory.
+        let mut argv = options.command.clone();
+        if links::escapes(Path::new(&argv[0])) {
+            argv[0] = options.directory.join(&argv[0]).into();
         }
+
         Ok(Self {
-            stop: Stop::default(),
+            cancellation: Cancellation::default(),
             progress: Progress::new(options.layout),
             notes: Mutex::default(),
             symbols: Mutex::default(),
@@ -82,49 +93,65 @@ impl Context {
             is_debugging: AtomicBool::new(false),
             options,
             host,
-            words,
-            out,
-            begun,
+            argv,
+            output,
+            started_at,
         })
     }
 
     pub(crate) fn time_left(&self) -> Duration {
-        self.options.budget.saturating_sub(self.begun.elapsed())
+        self.options.budget.saturating_sub(self.started_at.elapsed())
     }
 
-    /// Tells the user something once, and keeps it for the report.
-    pub(crate) fn note(&self, text: &str) {
+    /// Prints a note and saves it for the report. A note that was added before is ignored.
+    pub(crate) fn add_note(&self, text: &str) {
         let mut notes = self.notes.lock();
         if !notes.iter().any(|note| note == text) {
             notes.push(text.to_owned());
-            self.progress.say("note", text);
+            self.progress.print("note", text);
         }
     }
 
-    /// Returns the command, as a shell needs it.
-    pub(crate) fn command(&self) -> String {
-        self.options.command.iter().map(quoted_path).collect::<Vec<_>>().join(" ")
+    /// Returns the user's command, quoted for a shell.
+    pub(crate) fn quoted_command(&self) -> String {
+        job::quote_argv(&self.options.command)
     }
 
-    /// Returns the words that run the command, or only one of its tests.
-    pub(crate) fn words_for(&self, test: Option<&str>) -> Vec<OsString> {
-        let Some((test, line)) = test.zip(self.options.test.as_ref()) else { return self.words.clone() };
-        // The name gets quotes here, so the user's must go.
-        job::shell(&line.replace("'{}'", "{}").replace("\"{}\"", "{}").replace("{}", &quoted_path(test)))
+    /// Returns the program and the arguments that run a single test, or else the whole command.
+    pub(crate) fn argv_for(&self, test: Option<&str>) -> Vec<OsString> {
+        let Some((test, template)) = test.zip(self.options.test.as_ref()) else { return self.argv.clone() };
+
+        // The test's name is quoted here, so any quotes that the user put around the placeholder are removed.
+        let template = template.replace("'{}'", "{}").replace("\"{}\"", "{}");
+        job::shell_argv(&template.replace("{}", &quoted_path(test)))
     }
 
-    /// Stops the exploration at a signal or when its budget ends, and draws the progress, until the channel closes.
-    fn watch(&self, mut signals: Signals, ended: &Receiver<()>) {
-        // Cleaning up and writing the reports belong to the budget.
+    /// Runs the exploration on this thread, while a second thread watches it.
+    fn explore(&self, signals: Signals) -> Result<Outcome, RunnerError> {
+        let (sender, finished) = mpsc::channel::<()>();
+        thread::scope(|scope| {
+            scope.spawn(move || self.watch(signals, &finished));
+            // Dropping the sender stops the watcher thread, even if the exploration panics.
+            let _sender = sender;
+            exploration::run(self)
+        })
+    }
+
+    /// Cancels the exploration on a signal or at the end of the budget, and keeps the status line up to date.
+    /// Returns when the sender of `finished` is dropped.
+    fn watch(&self, mut signals: Signals, finished: &Receiver<()>) {
+        // The budget must also cover the cleanup and the reports, so the runs are canceled a little earlier.
         let reserve = (self.options.budget / 20).min(Duration::from_secs(1));
-        while ended.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout) {
-            // Ctrl-C belongs to the debugger, and its user has no time limit.
+
+        while finished.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            // In a debugger, Ctrl-C is meant for the debugger, and the user has no time limit.
             let is_debugging = self.is_debugging.load(Ordering::Relaxed);
             if let Some(signal) = signals.pending().find(|signal| !is_debugging || *signal != SIGINT) {
-                self.stop.now(Reason::Signal(signal));
+                self.cancellation.cancel(CancelReason::Signal(signal));
             } else if self.time_left() <= reserve && !is_debugging {
-                self.stop.now(Reason::Budget);
+                self.cancellation.cancel(CancelReason::Budget);
             }
+
             self.progress.draw();
         }
     }

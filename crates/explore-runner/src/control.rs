@@ -1,4 +1,4 @@
-//! Requests to the daemon of a run.
+//! Helpers for control requests to the daemon of a run.
 
 use strongroom_daemon_control::{
     ClusterStatus, ControlError, ControlRequest, FaultPlanCommand, FaultPlanStatus, Status, call,
@@ -7,24 +7,28 @@ use strongroom_daemon_home::Home;
 
 use crate::error::RunnerError;
 
-/// Sends a command about the fault plan of a cluster.
+/// Loads, clears or queries the fault plan of a cluster, and returns the plan's status.
 pub(crate) fn fault_plan(
     home: &Home,
     cluster: &str,
     command: FaultPlanCommand,
 ) -> Result<FaultPlanStatus, RunnerError> {
-    call(home, ControlRequest::FaultPlan { cluster: cluster.to_owned(), command }).map_err(
-        |error| match error {
-            ControlError::Refused(message) => RunnerError::FaultPlan(message),
-            error => error.into(),
-        },
-    )
+    let request = ControlRequest::FaultPlan { cluster: cluster.to_owned(), command };
+    call(home, request).map_err(|error| match error {
+        ControlError::Refused(message) => RunnerError::FaultPlan(message),
+        error => error.into(),
+    })
 }
 
-/// Returns a cluster of a daemon, or why that doesn't serve it.
-pub(crate) fn cluster_in(status: Status, name: &str) -> Result<ClusterStatus, RunnerError> {
-    let unserved = status.unserved.into_iter().find(|cluster| cluster.name == name);
-    let error =
-        unserved.map_or(ControlError::UnexpectedResponse, |cluster| ControlError::Refused(cluster.problem));
-    Ok(status.clusters.into_iter().find(|cluster| cluster.name == name).ok_or(error)?)
+/// Finds a cluster in a daemon's status. If the cluster is unavailable, the error has the daemon's
+/// explanation.
+pub(crate) fn find_cluster(status: Status, name: &str) -> Result<ClusterStatus, RunnerError> {
+    if let Some(cluster) = status.clusters.into_iter().find(|cluster| cluster.name == name) {
+        return Ok(cluster);
+    }
+
+    match status.unserved.into_iter().find(|cluster| cluster.name == name) {
+        Some(unavailable) => Err(ControlError::Refused(unavailable.problem).into()),
+        None => Err(ControlError::UnexpectedResponse.into()),
+    }
 }

@@ -1,4 +1,4 @@
-//! Why an exploration has no result.
+//! The errors that end an exploration without a result.
 
 use std::io;
 use std::path::Path;
@@ -6,35 +6,38 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use strongroom_daemon_control::ControlError;
 
-/// Why an exploration has no result. Each message says what failed, and what to change.
+/// Why an exploration has no result. Each message states what failed, and what the user should change.
+///
+/// The type is serializable because supervisor processes send their errors to the main process.
 #[derive(Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum RunnerError {
-    /// The command can't be explored, or there is nothing to repeat.
+    /// The command can't be explored, or there is no finding to replay.
     #[error("{0}")]
     Refused(String),
     /// A file can't be read or written.
     #[error("{0}")]
     File(String),
-    /// The daemon has refused a fault plan.
+    /// The daemon rejected a fault plan.
     #[error("{0}")]
     FaultPlan(String),
-    /// A request to the daemon has failed. Supervisors, which serialize their errors, send none.
+    /// A request to the daemon failed. Supervisors never return this variant, so it isn't serialized.
     #[serde(skip)]
     #[error(transparent)]
     Control(#[from] ControlError),
-    /// The host has failed. Its message is complete.
+    /// A method of [`Host`](crate::Host) failed. The message is ready to print.
     #[error("{0}")]
     Host(String),
 }
 
 impl RunnerError {
-    pub(crate) fn refused(message: impl Into<String>) -> Self {
+    pub(crate) fn rejected(message: impl Into<String>) -> Self {
         Self::Refused(message.into())
     }
 }
 
-/// Returns a function that says that a file can't be `done`, such as "written".
-pub(crate) fn file_failure(done: &'static str, path: &Path) -> impl FnOnce(io::Error) -> RunnerError + use<> {
+/// Returns a function for `map_err` that produces the message "PATH can't be ACTION: ERROR". `action` is a
+/// past participle, such as `written`.
+pub(crate) fn file_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> RunnerError + use<> {
     let path = path.to_owned();
-    move |error| RunnerError::File(format!("{} can't be {done}: {error}", path.display()))
+    move |error| RunnerError::File(format!("{} can't be {action}: {error}", path.display()))
 }

@@ -1,4 +1,4 @@
-//! What the runner needs from the program that uses it.
+//! The interface through which the runner asks the `strongroom` command to create and inspect clusters.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -10,27 +10,35 @@ use strongroom_softhsm_files::TokenDirectory;
 
 use crate::error::RunnerError;
 
-/// The variables with which programs find a cluster.
+/// The environment variables with which programs find a cluster.
 pub type Environment = BTreeMap<&'static str, OsString>;
 
-/// Creates and describes clusters. Its methods fail with [`RunnerError::Host`].
+/// Creates and inspects clusters on behalf of the runner. The methods fail with [`RunnerError::Host`].
 pub trait Host: Sync {
-    /// Returns the arguments with which this program runs [`crate::supervisor::serve`].
+    /// Returns the arguments that make the current executable run [`crate::supervisor::serve`].
     fn supervisor_arguments(&self) -> &[&str];
 
     /// Prepares a new home directory for its first daemon.
     fn prepare_home(&self, home: &Home) -> Result<(), RunnerError>;
 
-    /// Creates the cluster in a daemon that has just started. `folder` is for files that the variables name.
-    fn create_cluster(&self, home: &Home, folder: &Path, status: Status) -> Result<Environment, RunnerError>;
+    /// Creates the cluster in a daemon that has just started, and returns the variables for `--setup`. Files
+    /// that the variables refer to are written to `directory`.
+    fn create_cluster(
+        &self,
+        home: &Home,
+        directory: &Path,
+        status: Status,
+    ) -> Result<Environment, RunnerError>;
 
-    /// Makes a copy of that cluster ready for a run.
-    fn open_cluster(&self, home: &Home, folder: &Path, status: Status) -> Result<Environment, RunnerError>;
+    /// Prepares a copy of the created cluster for a run, and returns the variables for the run's programs.
+    fn open_cluster(&self, home: &Home, directory: &Path, status: Status)
+    -> Result<Environment, RunnerError>;
 
     /// Stops a daemon so that its home directory can be copied.
     fn stop_daemon(&self, home: &Home) -> Result<(), RunnerError>;
 
-    /// Returns a text that changes with the options of the cluster.
+    /// Returns a string that changes whenever the cluster's options do. An unfinished exploration is only
+    /// resumed if this string is unchanged.
     fn fingerprint(&self) -> String;
 
     /// Returns the daemons of the SoftHSM tokens that programs with these variables have used.
@@ -39,18 +47,19 @@ pub trait Host: Sync {
     /// Returns the objects of a SoftHSM token.
     fn token_objects(&self, directory: &TokenDirectory) -> Vec<ObjectSummary>;
 
-    /// Returns warnings about the cluster's options that the command's SoftHSM tokens or own clusters lack.
+    /// Returns warnings about cluster options that have no effect, because the command uses SoftHSM tokens or
+    /// starts its own clusters without those options.
     fn ignored_options(&self, cluster: &ClusterStatus, environment: &Environment) -> Vec<String>;
 
-    /// Returns sentences about the calls in a recording that AWS CloudHSM would refuse.
+    /// Returns messages about the calls in a recording that AWS CloudHSM would reject.
     fn advice(&self, recording: &[u8]) -> Vec<String>;
 }
 
-/// The daemon of a SoftHSM token.
+/// The daemon that serves one token in SoftHSM mode.
 #[derive(Debug)]
 pub struct TokenDaemon {
     /// The token's directory.
     pub directory: PathBuf,
-    /// The daemon's home directory, while it runs.
+    /// The daemon's home directory. `None` if the daemon isn't running.
     pub home: Option<Home>,
 }

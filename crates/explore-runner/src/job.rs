@@ -1,4 +1,5 @@
-//! A job does one run at a time. It has a supervisor, and a folder with a home directory and a working directory.
+//! A job is a worker that performs one run at a time. It has a supervisor process that starts the programs,
+//! and a temporary directory with its own home directory and working directory.
 
 use std::env;
 use std::ffi::OsString;
@@ -14,53 +15,43 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use strongroom_daemon_home::Home;
 use strongroom_explore::ProgramResult;
+use strongroom_os::terminal::quoted_path;
 
 use crate::error::RunnerError;
 use crate::supervisor::{Program, Request};
-use crate::workspace::tree;
 use crate::workspace::workdir::Workdir;
+use crate::workspace::{HOME_DIRECTORY, TEMP_DIRECTORY, tree};
 use crate::{Context, Environment, TRACE_VARIABLE, own_clusters};
 
-/// A job.
+/// A worker, and the connection to its supervisor. Dropping a job stops the supervisor and deletes its files.
 #[derive(Debug)]
 pub(crate) struct Job {
-    /// Its number, from 0.
+    /// The job's number, from 0.
     pub(crate) number: usize,
-    pub(crate) folder: PathBuf,
+    /// The temporary directory that contains all of the job's files.
+    pub(crate) directory: PathBuf,
     pub(crate) home: Home,
     pub(crate) workdir: Workdir,
-    /// The free port of the present run.
+    /// The free port that the current run gets in `STRONGROOM_PORT`.
     pub(crate) port: u16,
-    /// The variables of the present run.
+    /// The environment variables of the current run.
     pub(crate) environment: Environment,
     supervisor: Child,
     connection: BufReader<UnixStream>,
 }
 
 impl Job {
-    /// Starts the supervisor.
+    /// Starts a supervisor, and waits until it has created the job's directory.
     pub(crate) fn start(context: &Context, number: usize) -> Result<Self, RunnerError> {
-        let start = || -> io::Result<_> {
-            let (ours, theirs) = UnixStream::pair()?;
-            let mut command = Command::new(env::current_exe()?);
-            command
-                .args(context.host.supervisor_arguments())
-                .env_remove(TRACE_VARIABLE)
-                .env_remove(own_clusters::VARIABLE);
-            command.stdin(OwnedFd::from(theirs.try_clone()?)).stdout(OwnedFd::from(theirs));
-            // A reader of our standard error must not wait for a supervisor that cleans up.
-            let supervisor = command.arg0("strongroom").stderr(Stdio::null()).spawn()?;
-            context.stop.add(ours.try_clone()?);
-            Ok((supervisor, BufReader::new(ours)))
-        };
-        let (supervisor, mut connection) = start().map_err(lost)?;
-        let folder = PathBuf::from(receive::<OsString>(&mut connection)?);
-        let (home, workdir) = (Home::new(folder.join("home")), Workdir::new(&folder));
+        let (supervisor, connection) = spawn_supervisor(context).map_err(supervisor_error)?;
+        let mut connection = BufReader::new(connection);
+        let directory = PathBuf::from(receive::<OsString>(&mut connection)?);
+
         Ok(Self {
             number,
-            folder,
-            home,
-            workdir,
+            home: Home::new(directory.join(HOME_DIRECTORY)),
+            workdir: Workdir::new(&directory),
+            directory,
             port: 0,
             environment: Environment::new(),
             supervisor,
@@ -68,95 +59,127 @@ impl Job {
         })
     }
 
-    /// Sends a request to the supervisor, and waits for the answer.
-    pub(crate) fn ask<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, RunnerError> {
+    /// Sends a request to the supervisor, and waits for the response.
+    pub(crate) fn request<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, RunnerError> {
         let line = serde_json::to_string(request).expect("requests have texts and numbers") + "\n";
-        self.connection.get_mut().write_all(line.as_bytes()).map_err(lost)?;
+        self.connection.get_mut().write_all(line.as_bytes()).map_err(supervisor_error)?;
         receive(&mut self.connection)
     }
 
-    /// Returns the folder in which the programs run.
-    pub(crate) fn directory<'a>(&'a self, context: &'a Context) -> &'a Path {
+    /// Returns the directory in which programs run: the job's copy, or with `--in-place` the original.
+    pub(crate) fn working_directory<'a>(&'a self, context: &'a Context) -> &'a Path {
         if context.options.in_place { &context.options.directory } else { &self.workdir.path }
     }
 
-    /// Returns the programs' folder for temporary files.
-    pub(crate) fn temporary(&self) -> PathBuf {
-        self.folder.join("tmp")
+    /// Returns the directory that programs get as `TMPDIR`.
+    pub(crate) fn temp_directory(&self) -> PathBuf {
+        self.directory.join(TEMP_DIRECTORY)
     }
 
-    /// Sets the variables for the programs of a run: those of its cluster, and our own.
+    /// Sets the environment for the programs of a run: the cluster's variables, plus a free port and the
+    /// job's directories.
     pub(crate) fn set_environment(
         &mut self,
         context: &Context,
         mut variables: Environment,
     ) -> Result<(), RunnerError> {
-        let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|listener| listener.local_addr());
-        self.port = port
-            .map_err(|error| {
-                RunnerError::refused(format!("the loopback interface has no free port: {error}"))
-            })?
-            .port();
-        // All attempts of a call meet its fault, so more of them would only add the SDK's pauses.
+        self.port = free_port().map_err(|error| {
+            RunnerError::rejected(format!("the loopback interface has no free port: {error}"))
+        })?;
+
+        // A fault hits every attempt of an AWS call, so further attempts would only add the SDK's backoff
+        // time.
         if context.options.aws && env::var_os("AWS_MAX_ATTEMPTS").is_none() {
             variables.insert("AWS_MAX_ATTEMPTS", "2".into());
         }
-        let own = [
-            ("STRONGROOM_PORT", self.port.to_string().into()),
-            ("TMPDIR", self.temporary().into()),
-            ("PWD", self.directory(context).into()),
-        ];
-        self.environment = variables.into_iter().chain(own).collect();
+        variables.insert("STRONGROOM_PORT", self.port.to_string().into());
+        variables.insert("TMPDIR", self.temp_directory().into());
+        variables.insert("PWD", self.working_directory(context).into());
+
+        self.environment = variables;
         Ok(())
     }
 
-    /// Describes a program of the present run, without a recording.
+    /// Describes a program for the current run, whose calls aren't recorded. `initial_size` is the size of
+    /// the working directory before the run, in bytes.
     pub(crate) fn program(
         &self,
         context: &Context,
-        words: &[OsString],
+        argv: &[OsString],
         time_limit: Duration,
-        files: u64,
+        initial_size: u64,
     ) -> Program {
         Program {
-            words: words.to_vec(),
-            directory: self.directory(context).into(),
+            argv: argv.to_vec(),
+            directory: self.working_directory(context).into(),
             environment: self.environment.iter().map(|(name, value)| (name.into(), value.clone())).collect(),
             time_limit,
             recording: None,
-            files,
+            initial_size,
         }
     }
 
-    /// Runs a program.
+    /// Has the supervisor run a program, and waits for the result.
     pub(crate) fn run(&mut self, program: Program) -> Result<ProgramResult, RunnerError> {
-        self.ask(&Request::Run(program))
+        self.request(&Request::Run(program))
     }
 }
 
 impl Drop for Job {
     fn drop(&mut self) {
-        // The supervisor cleans up. If it was killed, or this process has written to the folder since, something is left.
+        // Closing the connection makes the supervisor delete the directory and exit.
         let _ = self.connection.get_ref().shutdown(Shutdown::Both);
         let _ = self.supervisor.wait();
-        let _ = tree::remove(&self.folder);
+
+        // Files remain if the supervisor was killed, or if this process wrote to the directory in the
+        // meantime.
+        let _ = tree::remove(&self.directory);
     }
 }
 
-/// Returns the words that run a line in a shell.
-pub(crate) fn shell(line: &str) -> Vec<OsString> {
+/// Returns the arguments that run a command line in a shell.
+pub(crate) fn shell_argv(line: &str) -> Vec<OsString> {
     ["/bin/sh", "-ec", line].map(OsString::from).to_vec()
 }
 
-fn receive<T: DeserializeOwned>(connection: &mut BufReader<UnixStream>) -> Result<T, RunnerError> {
-    let mut line = String::new();
-    connection.read_line(&mut line).map_err(lost)?;
-    serde_json::from_str(&line).map_err(|_| lost(io::ErrorKind::UnexpectedEof.into()))?
+/// Joins arguments into a command line for a shell.
+pub(crate) fn quote_argv(argv: &[OsString]) -> String {
+    argv.iter().map(quoted_path).collect::<Vec<_>>().join(" ")
 }
 
-fn lost(error: io::Error) -> RunnerError {
-    let message = format!(
+/// Starts the current executable as a supervisor, with a socket as its standard input and output.
+fn spawn_supervisor(context: &Context) -> io::Result<(Child, UnixStream)> {
+    let (connection, supervisor_end) = UnixStream::pair()?;
+
+    let supervisor = Command::new(env::current_exe()?)
+        .arg0("strongroom")
+        .args(context.host.supervisor_arguments())
+        .env_remove(TRACE_VARIABLE)
+        .env_remove(own_clusters::VARIABLE)
+        .stdin(OwnedFd::from(supervisor_end.try_clone()?))
+        .stdout(OwnedFd::from(supervisor_end))
+        // If the supervisor inherited standard error, a reader of that pipe would have to wait for its
+        // cleanup.
+        .stderr(Stdio::null())
+        .spawn()?;
+
+    context.cancellation.register(connection.try_clone()?);
+    Ok((supervisor, connection))
+}
+
+/// Reads one response from a supervisor. The response is a `Result`, so it can carry the supervisor's error.
+fn receive<T: DeserializeOwned>(connection: &mut BufReader<UnixStream>) -> Result<T, RunnerError> {
+    let mut line = String::new();
+    connection.read_line(&mut line).map_err(supervisor_error)?;
+    serde_json::from_str(&line).map_err(|_| supervisor_error(io::ErrorKind::UnexpectedEof.into()))?
+}
+
+fn free_port() -> io::Result<u16> {
+    Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port())
+}
+
+fn supervisor_error(error: io::Error) -> RunnerError {
+    RunnerError::rejected(format!(
         "the process that supervises the runs has failed: {error}; check that the machine has free memory, and try fewer --jobs"
-    );
-    RunnerError::refused(message)
+    ))
 }

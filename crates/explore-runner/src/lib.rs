@@ -1,7 +1,13 @@
-//! Runs a command again and again, each time with one call failing.
+//! Runs a command many times, each time with one failing call. This crate does the I/O of
+//! `strongroom explore`.
 //!
-//! `exploration.rs` has the steps. `crates/explore` makes the plans, judges the runs and formats the reports.
-//! The caller passes [`Options`], and a [`Host`] that creates clusters.
+//! The caller passes [`Options`] and a [`Host`] that creates clusters to [`run`]. `crates/explore` creates
+//! the plans, evaluates the runs and formats the reports.
+//!
+//! - `exploration/` has the overall steps, from the baselines to the report. Start reading there.
+//! - `trial/` performs a single run.
+//! - `job.rs` is a worker that performs one run at a time, and `supervisor/` is the worker's helper process.
+//! - `workspace/` gives each run its own copy of the files.
 
 #![cfg(target_os = "linux")]
 #![forbid(unsafe_code)]
@@ -29,12 +35,12 @@ use context::Context;
 pub use context::run;
 pub use debugger::Debugger;
 pub use error::RunnerError;
-use error::file_failure;
+use error::file_error;
 pub use exploration::previous::Earlier;
 pub use host::{Environment, Host, TokenDaemon};
 pub use options::Options;
 pub use outcome::{Listing, Outcome, Replay};
 pub use output_directory::stack_lines;
 
-/// The environment variable that names a program's recording.
+/// The environment variable that names the file to which Strongroom's libraries record their calls.
 const TRACE_VARIABLE: &str = "STRONGROOM_TRACE";

@@ -1,4 +1,4 @@
-//! What to explore, and how.
+//! The options of an exploration, which the `strongroom` command fills in from its command line.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -37,28 +37,29 @@ pub struct Options {
     pub cluster: String,
     pub aws: bool,
     pub jce: bool,
-    /// The fault plan that all runs have beside their own fault. It's empty, or ends with a line feed.
+    /// The content of `--faults`, which every run loads before its own fault. It's either empty or ends with
+    /// a line feed.
     pub faults: String,
-    /// The accepted findings.
+    /// The findings that the user has accepted.
     pub known: Known,
-    /// Their file, which needn't exist.
+    /// The path of the file of known findings, for messages. The file may not exist.
     pub known_file: PathBuf,
-    /// The file of the cluster's twin.
+    /// The twin file, if the cluster imitates another device.
     pub twin: Option<PathBuf>,
     /// The user's working directory.
     pub directory: PathBuf,
-    /// The command line with these options, which is saved for replays.
+    /// The command line that these options came from. It's saved so that a replay can use the same options.
     pub command_line: Vec<OsString>,
-    /// What to repeat, instead of making plans.
+    /// With `--replay` or `--failed`, the previous exploration, whose plans run instead of new plans.
     pub earlier: Option<Earlier>,
-    /// What the repeated finding is opened in.
+    /// The debugger or shell in which a finding is replayed.
     pub debugger: Option<Debugger>,
-    /// Formats a line of the progress.
+    /// The function that formats progress messages.
     pub layout: Layout,
 }
 
 impl Options {
-    /// Reports whether one finding is repeated, which writes no results.
+    /// Reports whether a single finding is replayed. A replay doesn't write to the output directory.
     pub(crate) fn is_replay(&self) -> bool {
         self.earlier.as_ref().is_some_and(|earlier| earlier.finding.is_some())
     }

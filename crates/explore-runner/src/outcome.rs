@@ -1,44 +1,44 @@
-//! What an exploration returns.
+//! The values that a successful exploration returns to its caller.
 
 use serde::Serialize;
 use strongroom_explore::report::{BaselineReport, Finding, Report};
 use strongroom_explore::{Observation, Plan, Verdict};
 
-/// What an exploration returns.
+/// The result of [`run`](crate::run). The options determine the variant.
 #[derive(Debug)]
 pub enum Outcome {
     /// The plans have run, as far as the budget allowed.
     Explored(Box<Report>),
-    /// Only the baseline has run.
+    /// The plans were only listed (`--list`).
     Listed(Listing),
-    /// The fault of one finding has happened again.
+    /// The fault of one finding was injected again (`--replay`).
     Replayed(Box<Replay>),
-    /// It has done so in a debugger or a shell.
+    /// The fault of one finding fired in a debugger or a shell (`--under` or `--shell`).
     Debugged,
 }
 
-/// The plans that an exploration would run. Its members are those that `--list` prints.
+/// The plans that an exploration would run. `--list` prints this value as JSON, with these field names.
 #[derive(Debug, Serialize)]
 pub struct Listing {
-    /// The command without faults.
+    /// How the command behaves without faults.
     pub baseline: BaselineReport,
-    /// The required plans.
+    /// The required plans, in the order in which they would run.
     pub plans: Vec<Plan>,
-    /// How long they take if there is no finding.
+    /// The estimated time for all plans, assuming that there are no findings.
     pub expected_seconds: f64,
-    /// See [`Report::notes`].
+    /// Messages about what the exploration couldn't compare or try, as in [`Report::notes`].
     pub notes: Vec<String>,
 }
 
-/// A run with the plan of an earlier finding.
+/// A run that repeated the plan of an earlier finding.
 #[derive(Debug)]
 pub struct Replay {
-    /// The finding.
+    /// The finding from the previous exploration.
     pub finding: Finding,
-    /// Its plan.
+    /// The plan of the finding's example run.
     pub plan: Plan,
-    /// The run.
+    /// What happened in the new run.
     pub run: Observation,
-    /// What the run shows.
+    /// The evaluation of the new run.
     pub verdict: Verdict,
 }

@@ -1,4 +1,4 @@
-//! The folder with the results, and the reports.
+//! Reads and writes the output directory (`--out`), which has the reports and the state for resuming.
 
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
@@ -14,240 +14,285 @@ use strongroom_text::visible;
 
 use crate::error::RunnerError;
 use crate::exploration::agenda::Agenda;
-use crate::trial::Observed;
+use crate::trial::TrialResult;
 use crate::workspace::tree;
-use crate::{Options, file_failure};
+use crate::{Options, file_error};
 
-/// The file that says how the exploration was started. It marks the folder as ours.
-const STARTED: &str = "exploration.json";
+/// The file with the [`Invocation`]. Its presence marks a directory as the output of an exploration.
+const INVOCATION: &str = "exploration.json";
 const RUNS: &str = "runs.jsonl";
 const REPORT: &str = "report.json";
 const HTML: &str = "report.html";
 const JUNIT: &str = "junit.xml";
 const BASELINE: &str = "baseline";
 const FINDINGS: &str = "findings";
-/// What an exploration writes and may replace.
-const ENTRIES: [&str; 7] = [STARTED, RUNS, REPORT, HTML, JUNIT, BASELINE, FINDINGS];
-/// The largest report that is read, in MiB.
+/// All entries that an exploration creates in the directory, and may overwrite.
+const ENTRIES: [&str; 7] = [INVOCATION, RUNS, REPORT, HTML, JUNIT, BASELINE, FINDINGS];
+/// The maximum size of a report that is read, in MiB.
 const MAX_REPORT_MIB: u64 = 256;
 
-/// The folder of `--out`.
+/// The directory of `--out`.
 #[derive(Debug)]
-pub(crate) struct Out {
+pub(crate) struct OutputDirectory {
     /// The path as the user wrote it.
     pub(crate) path: PathBuf,
-    /// The files of `--html` and `--junit`.
+    /// The path of `--html`, which gets an extra copy of the HTML report.
     html: Option<PathBuf>,
+    /// The path of `--junit`, which gets an extra copy of the JUnit report.
     junit: Option<PathBuf>,
-    /// The locked folder. It's `None` for a replay, which writes nothing.
+    /// The open directory, which holds an exclusive lock. `None` if the directory is only read.
     lock: Option<File>,
 }
 
-/// How an exploration was started.
+/// How an exploration was started, as saved in `exploration.json`.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Started {
-    /// The command line, for `--replay` and `--failed`.
-    pub(crate) words: Vec<OsString>,
+pub(crate) struct Invocation {
+    /// The command line, from which `--replay` and `--failed` take their options.
+    #[serde(rename = "words")]
+    pub(crate) command_line: Vec<OsString>,
     pub(crate) directory: OsString,
-    /// A hash of the command, the options and the baseline, while plans are left.
-    pub(crate) unfinished: Option<String>,
-    /// With `--test`, the plans so far. The next start then needs no baselines for the finished tests.
+    /// A hash of the command, the options and the baseline. The next exploration resumes this one if it has
+    /// the same hash. `None` if there is nothing to resume.
+    #[serde(rename = "unfinished")]
+    pub(crate) resume_fingerprint: Option<String>,
+    /// With `--test`, the plans so far. A resumed exploration then needs no baselines for the finished tests.
     pub(crate) agenda: Option<Agenda>,
-    /// Whether it has only repeated the plans of earlier findings.
+    /// Whether the exploration only repeated the plans of earlier findings.
     #[serde(default)]
     pub(crate) is_rerun: bool,
 }
 
-/// Reports whether a folder has the results of an exploration.
-pub(crate) fn is_result(folder: &Path) -> bool {
-    folder.join(STARTED).is_file()
-        && fs::read_dir(folder)
-            .into_iter()
-            .flatten()
-            .flatten()
-            .all(|entry| ENTRIES.iter().any(|name| entry.file_name() == *name))
+/// Reports whether a directory contains the output of an exploration, and nothing else.
+pub(crate) fn is_output_directory(directory: &Path) -> bool {
+    directory.join(INVOCATION).is_file()
+        && tree::entries(directory).all(|entry| ENTRIES.iter().any(|name| entry.file_name() == *name))
 }
 
-impl Out {
-    /// Names the folder without changing it.
-    pub(crate) fn at(path: &Path) -> Self {
+impl OutputDirectory {
+    /// Refers to a directory without creating or locking it.
+    pub(crate) fn read_only(path: &Path) -> Self {
         Self { path: path.to_owned(), html: None, junit: None, lock: None }
     }
 
-    /// Creates and locks the folder, so that two explorations don't mix their results.
-    pub(crate) fn claimed(options: &Options) -> Result<Self, RunnerError> {
-        let mut out =
-            Self { html: options.html.clone(), junit: options.junit.clone(), ..Self::at(&options.out) };
-        out.claim().map(|()| out)
-    }
-
-    fn claim(&mut self) -> Result<(), RunnerError> {
-        let refuse = |why: String| RunnerError::refused(format!("{why}: name another directory with --out"));
-        for folder in self.copies().filter_map(|file| file.parent()).chain([self.path.as_path()]) {
-            fs::create_dir_all(folder).map_err(file_failure("made", folder))?;
+    /// Creates and locks the directory, so that two explorations don't mix their results. Fails rather than
+    /// overwrite files that no exploration wrote.
+    pub(crate) fn claim(options: &Options) -> Result<Self, RunnerError> {
+        let path = &options.out;
+        let mut output =
+            Self { html: options.html.clone(), junit: options.junit.clone(), ..Self::read_only(path) };
+        for directory in output.report_copies().filter_map(|file| file.parent()).chain([path.as_path()]) {
+            fs::create_dir_all(directory).map_err(file_error("made", directory))?;
         }
-        let lock = File::open(&self.path).map_err(file_failure("opened", &self.path))?;
+
+        let lock = File::open(path).map_err(file_error("opened", path))?;
         if matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)) {
-            return Err(refuse(format!("another exploration writes to {}", self.path.display())));
+            return Err(unusable(&format!("another exploration writes to {}", path.display())));
         }
-        self.lock = Some(lock);
-        if self.path.join(STARTED).exists() {
-            return Ok(());
-        }
-        match ENTRIES.iter().map(|name| self.path.join(name)).find(|path| path.exists()) {
-            Some(foreign) => {
-                Err(refuse(format!("{} isn't from an exploration, and would be replaced", foreign.display())))
+        output.lock = Some(lock);
+
+        if !path.join(INVOCATION).exists() {
+            if let Some(foreign) = ENTRIES.iter().map(|name| path.join(name)).find(|entry| entry.exists()) {
+                let problem =
+                    format!("{} isn't from an exploration, and would be replaced", foreign.display());
+                return Err(unusable(&problem));
             }
-            None => self.save_started(&Started::default()),
+            output.save_invocation(&Invocation::default())?;
         }
+        Ok(output)
     }
 
-    /// Returns the absolute paths of all that the exploration writes.
-    pub(crate) fn reports(&self) -> Vec<PathBuf> {
-        let paths = ENTRIES.iter().map(|name| self.path.join(name)).chain(self.copies().cloned());
+    /// Returns the absolute paths of all files and directories that the exploration writes.
+    pub(crate) fn written_paths(&self) -> Vec<PathBuf> {
+        let paths = ENTRIES.iter().map(|name| self.path.join(name)).chain(self.report_copies().cloned());
         paths.filter_map(|path| path.canonicalize().or_else(|_| absolute(path)).ok()).collect()
     }
 
-    fn copies(&self) -> impl Iterator<Item = &PathBuf> {
+    fn report_copies(&self) -> impl Iterator<Item = &PathBuf> {
         self.html.iter().chain(&self.junit)
     }
 
-    /// Returns how the last exploration was started, if there was one.
-    pub(crate) fn started(&self) -> Option<Started> {
-        let started: Started = serde_json::from_slice(&fs::read(self.path.join(STARTED)).ok()?).ok()?;
-        (!started.words.is_empty()).then_some(started)
+    /// Returns how the previous exploration was started, if there was one.
+    pub(crate) fn read_invocation(&self) -> Option<Invocation> {
+        let content = fs::read(self.path.join(INVOCATION)).ok()?;
+        let invocation: Invocation = serde_json::from_slice(&content).ok()?;
+
+        // `claim` writes an empty invocation, which only marks the directory.
+        if invocation.command_line.is_empty() { None } else { Some(invocation) }
     }
 
-    pub(crate) fn save_started(&self, started: &Started) -> Result<(), RunnerError> {
-        // The command line can have passwords of the temporary clusters.
-        replace(&self.path.join(STARTED), PRIVATE, json(started).as_bytes())
+    pub(crate) fn save_invocation(&self, invocation: &Invocation) -> Result<(), RunnerError> {
+        // The file is private, because the command line can contain the passwords of the temporary clusters.
+        replace_file(&self.path.join(INVOCATION), PRIVATE, json_line(invocation).as_bytes())
     }
 
-    /// Returns the last report.
-    pub(crate) fn report(&self) -> Result<Report, RunnerError> {
+    /// Returns the report of the previous exploration.
+    pub(crate) fn read_report(&self) -> Result<Report, RunnerError> {
         let path = self.path.join(REPORT);
         let report = match files::read_at_most(&path, MAX_REPORT_MIB) {
+            Ok(content) => serde_json::from_slice(&content).ok(),
             Err(error) if error.kind() == ErrorKind::NotFound => None,
-            read => serde_json::from_slice(&read.map_err(file_failure("read", &path))?).ok(),
+            Err(error) => return Err(file_error("read", &path)(error)),
         };
+
         report.ok_or_else(|| {
-            let message = format!(
+            RunnerError::rejected(format!(
                 "{} has no report: explore a command first, or name its directory with --out",
                 self.path.display()
-            );
-            RunnerError::refused(message)
+            ))
         })
     }
 
-    /// Returns the runs of the last exploration. A line that a killed process left unfinished doesn't count.
-    pub(crate) fn runs(&self) -> Vec<EvaluatedRun> {
+    /// Returns the runs of the previous exploration. Skips an incomplete line, which a killed process can
+    /// leave.
+    pub(crate) fn read_runs(&self) -> Vec<EvaluatedRun> {
         let bytes = fs::read(self.path.join(RUNS)).unwrap_or_default();
         bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect()
     }
 
-    /// Deletes the reports of the last exploration, which would look like those of this one.
+    /// Deletes the reports of the previous exploration, so that they aren't mistaken for the current results.
     pub(crate) fn remove_reports(&self) -> Result<(), RunnerError> {
-        // A copy can be a link or a device, or be mounted into a container.
-        for copy in self.copies().filter(|copy| fs::symlink_metadata(copy).is_ok_and(|found| found.is_file()))
-        {
-            fs::remove_file(copy).or_else(|_| fs::write(copy, "")).map_err(file_failure("deleted", copy))?;
+        // `--html` and `--junit` can name a link or a device, which must stay. A file that is mounted into a
+        // container can't be deleted, so it's emptied instead.
+        for copy in self.report_copies() {
+            if fs::symlink_metadata(copy).is_ok_and(|metadata| metadata.is_file()) {
+                fs::remove_file(copy)
+                    .or_else(|_| fs::write(copy, ""))
+                    .map_err(file_error("deleted", copy))?;
+            }
         }
-        let mut paths = [REPORT, HTML, JUNIT, FINDINGS].map(|name| self.path.join(name)).into_iter();
-        paths.try_for_each(|path| tree::remove(&path).map_err(file_failure("deleted", &path)))
+
+        for name in [REPORT, HTML, JUNIT, FINDINGS] {
+            let path = self.path.join(name);
+            tree::remove(&path).map_err(file_error("deleted", &path))?;
+        }
+        Ok(())
     }
 
-    /// Replaces the list of runs.
+    /// Replaces the content of `runs.jsonl`.
     pub(crate) fn save_runs<'a>(
         &self,
         runs: impl Iterator<Item = &'a EvaluatedRun>,
     ) -> Result<(), RunnerError> {
-        replace(&self.path.join(RUNS), PUBLIC, runs.map(json).collect::<String>().as_bytes())
+        replace_file(&self.path.join(RUNS), PUBLIC, runs.map(json_line).collect::<String>().as_bytes())
     }
 
-    /// Adds a finished run.
-    pub(crate) fn append(&self, judged: &EvaluatedRun) -> Result<(), RunnerError> {
+    /// Appends a finished run to `runs.jsonl`.
+    pub(crate) fn append_run(&self, run: &EvaluatedRun) -> Result<(), RunnerError> {
         let path = self.path.join(RUNS);
         let file = OpenOptions::new().append(true).create(true).open(&path);
-        file.and_then(|mut file| file.write_all(json(judged).as_bytes()))
-            .map_err(file_failure("written", &path))
+        file.and_then(|mut file| file.write_all(json_line(run).as_bytes()))
+            .map_err(file_error("written", &path))
     }
 
-    /// Saves the output and the calls of a baseline, and returns their folder.
-    pub(crate) fn save_baseline(&self, observed: &Observed) -> Result<Option<PathBuf>, RunnerError> {
-        let folder = self.path.join(BASELINE);
-        self.lock.as_ref().map(|_| save(&folder, &files_of(observed)).map(|_| folder)).transpose()
+    /// Saves the output and the calls of a baseline, and returns their directory. Does nothing and returns
+    /// `None` if the output directory is read-only.
+    pub(crate) fn save_baseline(&self, baseline: &TrialResult) -> Result<Option<PathBuf>, RunnerError> {
+        if self.lock.is_none() {
+            return Ok(None);
+        }
+
+        let directory = self.path.join(BASELINE);
+        replace_directory(&directory, &trial_files(baseline))?;
+        Ok(Some(directory))
     }
 
-    /// Saves the files of a finding, and returns their paths.
+    /// Saves the files for a bug report about a finding, and returns their paths.
     pub(crate) fn save_finding(
         &self,
         finding: &Finding,
         differences: &[String],
-        observed: Option<&Observed>,
+        example: Option<&TrialResult>,
     ) -> Result<Vec<String>, RunnerError> {
-        // People print these files, and the program has chosen some of their words.
-        let lines = |text: &str| text.lines().map(|line| visible(line) + "\n").collect::<String>();
-        let differences = lines(&differences.join("\n"));
+        let differences = escape_lines(&differences.join("\n"));
+        let stacks = escape_lines(&stack_lines(&finding.stack, &finding.crash_stack));
+
         let mut files =
             vec![("plan.toml", finding.plan.as_bytes()), ("differences.txt", differences.as_bytes())];
-        let stacks = lines(&stack_lines(&finding.stack, &finding.crash_stack));
-        files.extend((!stacks.is_empty()).then_some(("stack.txt", stacks.as_bytes())));
-        files.extend(observed.into_iter().flat_map(files_of));
-        save(&self.path.join(FINDINGS).join(&finding.name), &files)
+        if !stacks.is_empty() {
+            files.push(("stack.txt", stacks.as_bytes()));
+        }
+        if let Some(example) = example {
+            files.extend(trial_files(example));
+        }
+
+        replace_directory(&self.path.join(FINDINGS).join(&finding.name), &files)
     }
 
-    /// Writes the report in all forms.
+    /// Writes the report as JSON, HTML and JUnit XML.
     pub(crate) fn save_report(&self, report: &Report) -> Result<(), RunnerError> {
-        let forms = [
-            (REPORT, None, json(report)),
+        let formats = [
+            (REPORT, None, json_line(report)),
             (HTML, self.html.as_ref(), report::html(report)),
             (JUNIT, self.junit.as_ref(), report::junit(report)),
         ];
-        for (name, copy, text) in forms {
+
+        for (name, copy, text) in formats {
             for path in copy.into_iter().chain([&self.path.join(name)]) {
-                fs::write(path, &text).map_err(file_failure("written", path))?;
+                fs::write(path, &text).map_err(file_error("written", path))?;
             }
         }
         Ok(())
     }
 }
 
-/// Returns the stacks of a call and of a crash, as far as they are known.
+/// Formats the stacks of a failed call and of a crash, with one line for each frame. Either can be empty.
 pub fn stack_lines(call: &Stack, crash: &Stack) -> String {
-    let stacks = [("called in", call), ("crashed in", crash)].into_iter();
-    let lines = stacks
-        .flat_map(|(title, stack)| std::iter::once(title).chain(std::iter::repeat("from")).zip(&stack.0));
-    lines.map(|(title, frame)| format!("{title:>10} {frame}\n")).collect()
+    let mut lines = String::new();
+    for (title, stack) in [("called in", call), ("crashed in", crash)] {
+        for (index, frame) in stack.0.iter().enumerate() {
+            let label = if index == 0 { title } else { "from" };
+            lines += &format!("{label:>10} {frame}\n");
+        }
+    }
+    lines
 }
 
-fn files_of(observed: &Observed) -> Vec<(&'static str, &[u8])> {
-    let ended = &observed.run.ended;
+/// Returns the names and the contents of the files that document a run.
+fn trial_files(trial: &TrialResult) -> Vec<(&'static str, &[u8])> {
+    let ended = &trial.run.ended;
     let mut files = vec![
         ("stdout", ended.stdout.as_bytes()),
         ("stderr", ended.stderr.as_bytes()),
-        ("calls.jsonl", &observed.calls),
+        ("calls.jsonl", &trial.raw_recording),
     ];
-    if let Some(check) = observed.run.check.as_ref().filter(|check| !check.is_success()) {
+
+    if let Some(check) = &trial.run.check
+        && !check.is_success()
+    {
         files.extend([("check.stdout", check.stdout.as_bytes()), ("check.stderr", check.stderr.as_bytes())]);
     }
     files
 }
 
-/// Replaces a folder by one with these files, and returns their paths.
-fn save(folder: &Path, files: &[(&str, &[u8])]) -> Result<Vec<String>, RunnerError> {
-    tree::remove(folder).and_then(|()| fs::create_dir_all(folder)).map_err(file_failure("made", folder))?;
-    let write = |(name, content): &(&str, &[u8])| {
-        let path = folder.join(name);
-        fs::write(&path, content).map_err(file_failure("written", &path))?;
-        Ok(path.display().to_string())
-    };
-    files.iter().map(write).collect()
+/// Escapes the control characters in each line. Users print these files on a terminal, and the explored
+/// program controls parts of their content.
+fn escape_lines(text: &str) -> String {
+    text.lines().map(|line| visible(line) + "\n").collect()
 }
 
-fn replace(path: &Path, mode: u32, content: &[u8]) -> Result<(), RunnerError> {
-    files::replace(path, &path.with_extension("new"), content, mode).map_err(file_failure("written", path))
+/// Replaces a directory with one that contains exactly these files, and returns the files' paths.
+fn replace_directory(directory: &Path, files: &[(&str, &[u8])]) -> Result<Vec<String>, RunnerError> {
+    tree::remove(directory)
+        .and_then(|()| fs::create_dir_all(directory))
+        .map_err(file_error("made", directory))?;
+
+    let mut paths = Vec::new();
+    for (name, content) in files {
+        let path = directory.join(name);
+        fs::write(&path, content).map_err(file_error("written", &path))?;
+        paths.push(path.display().to_string());
+    }
+    Ok(paths)
 }
 
-fn json(value: &impl Serialize) -> String {
+fn replace_file(path: &Path, mode: u32, content: &[u8]) -> Result<(), RunnerError> {
+    files::replace(path, &path.with_extension("new"), content, mode).map_err(file_error("written", path))
+}
+
+fn json_line(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("results have texts and numbers") + "\n"
+}
+
+fn unusable(problem: &str) -> RunnerError {
+    RunnerError::rejected(format!("{problem}: name another directory with --out"))
 }

@@ -1,6 +1,7 @@
-//! Brings the plan of a run to the clusters that the command starts itself, as tests with the kits do.
+//! Delivers a run's fault plan to clusters that the explored command starts itself, as the test kits do.
 //!
-//! `STRONGROOM_EXPLORE` names a folder. Each new cluster takes the next number by creating a file in it, and loads the plan for that
+//! The runner writes the plan to a directory, and names that directory in `STRONGROOM_EXPLORE`. The process
+//! that creates a cluster claims the next free number by creating a file there, and loads the plan for that
 //! number.
 
 use std::env;
@@ -15,64 +16,80 @@ pub(crate) use strongroom_wire::token_gate::EXPLORE_VARIABLE as VARIABLE;
 
 use crate::error::RunnerError;
 use crate::workspace::tree;
-use crate::{control, file_failure};
+use crate::{control, file_error};
 
-/// The file with the plan of `--faults`.
-const BASE_FILE: &str = "base.toml";
+/// The file with the user's faults from `--faults`.
+const USER_FAULTS_FILE: &str = "base.toml";
 
-/// Prepares the folder for a run in which this cluster gets this plan. `base` is the plan of `--faults`.
-pub(crate) fn prepare(folder: &Path, base: &str, plan: Option<(u32, &str)>) -> Result<(), RunnerError> {
-    let write = || -> io::Result<()> {
-        tree::remove(folder)?;
-        fs::create_dir(folder)?;
-        fs::write(folder.join(BASE_FILE), base)?;
-        plan.map_or(Ok(()), |(cluster, text)| fs::write(plan_file(folder, cluster), text))
-    };
-    write().map_err(file_failure("written", folder))
+/// Resets the directory for a new run. `plan` has the number of the cluster that gets the run's fault, and
+/// the fault's TOML.
+pub(crate) fn prepare(
+    directory: &Path,
+    user_faults: &str,
+    plan: Option<(u32, &str)>,
+) -> Result<(), RunnerError> {
+    write_plans(directory, user_faults, plan).map_err(file_error("written", directory))
 }
 
-/// Returns the folder, if this process belongs to a run.
-pub fn folder() -> Option<PathBuf> {
-    env::var_os(VARIABLE).map(PathBuf::from).filter(|folder| folder.is_dir())
-}
+fn write_plans(directory: &Path, user_faults: &str, plan: Option<(u32, &str)>) -> io::Result<()> {
+    tree::recreate_directory(directory)?;
+    fs::write(directory.join(USER_FAULTS_FILE), user_faults)?;
 
-/// Takes the next number for a cluster.
-///
-/// # Errors
-///
-/// The folder can't be written.
-pub fn next_number(folder: &Path) -> Result<u32, RunnerError> {
-    let mut number = 1;
-    while let Err(error) = File::create_new(folder.join(number.to_string())) {
-        if error.kind() != ErrorKind::AlreadyExists {
-            return Err(file_failure("written", folder)(error));
-        }
-        number += 1;
+    if let Some((cluster, text)) = plan {
+        fs::write(plan_file(directory, cluster), text)?;
     }
-    Ok(number)
+    Ok(())
 }
 
-/// Loads the plan of the cluster with a number. A SoftHSM token stands for the run's own cluster, so it also
-/// `has_base` faults.
+/// Returns the directory with the plans, if this process was started by a run of `explore`.
+pub fn folder() -> Option<PathBuf> {
+    env::var_os(VARIABLE).map(PathBuf::from).filter(|directory| directory.is_dir())
+}
+
+/// Claims the next free cluster number, from 1. Concurrent processes get different numbers.
 ///
 /// # Errors
 ///
-/// The folder can't be written, or the daemon refuses the plan.
+/// Fails if the directory can't be written.
+pub fn next_number(directory: &Path) -> Result<u32, RunnerError> {
+    let mut number = 1;
+    loop {
+        match File::create_new(directory.join(number.to_string())) {
+            Ok(_) => return Ok(number),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
+            Err(error) => return Err(file_error("written", directory)(error)),
+        }
+    }
+}
+
+/// Loads the fault plan for the cluster with this number.
+///
+/// `with_user_faults` also loads the faults of `--faults`. A SoftHSM token needs them, because it takes the
+/// place of the run's own cluster.
+///
+/// # Errors
+///
+/// Fails if the daemon can't be reached, or rejects the plan.
 pub fn load(
-    folder: &Path,
+    directory: &Path,
     number: u32,
     home: &Home,
     cluster: &str,
-    has_base: bool,
+    with_user_faults: bool,
 ) -> Result<(), RunnerError> {
-    // The other clusters get a plan without faults, whose name marks their calls in the recording.
-    let mut text = fs::read(folder.join(BASE_FILE)).unwrap_or_default();
-    // Our fault has the same line in all clusters.
-    text.retain(|byte| has_base || *byte == b'\n');
-    text.extend(fs::read(plan_file(folder, number)).unwrap_or_default());
-    control::fault_plan(home, cluster, FaultPlanCommand::Load { source: plan_source(number), text }).map(drop)
+    let mut text = fs::read(directory.join(USER_FAULTS_FILE)).unwrap_or_default();
+    if !with_user_faults {
+        // The line breaks stay, because the run's fault is recognized by its line number in all clusters.
+        text.retain(|byte| *byte == b'\n');
+    }
+    text.extend(fs::read(plan_file(directory, number)).unwrap_or_default());
+
+    // Even a plan without faults is loaded, because its source identifies the cluster's calls in the
+    // recording.
+    control::fault_plan(home, cluster, FaultPlanCommand::Load { source: plan_source(number), text })?;
+    Ok(())
 }
 
-fn plan_file(folder: &Path, cluster: u32) -> PathBuf {
-    folder.join(format!("{cluster}.toml"))
+fn plan_file(directory: &Path, cluster: u32) -> PathBuf {
+    directory.join(format!("{cluster}.toml"))
 }

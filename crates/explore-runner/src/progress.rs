@@ -1,4 +1,5 @@
-//! Tells on standard error what happens. A terminal also gets a line that says what runs now.
+//! Prints progress messages to standard error. On a terminal, a status line also shows what each job is
+//! doing.
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
@@ -9,10 +10,12 @@ use rustix::termios::tcgetwinsize;
 use strongroom_explore::report::{Layout, count, duration};
 use strongroom_text::visible;
 
-/// Goes to the beginning of the line, and erases it (ECMA-48, "EL").
-const ERASE: &str = "\r\x1b[K";
+/// Moves the cursor to the start of the line, and erases the line (ECMA-48, "EL").
+const ERASE_LINE: &str = "\r\x1b[K";
+/// The number of columns that is assumed if the terminal doesn't report its size.
+const DEFAULT_WIDTH: usize = 80;
 
-/// The progress of an exploration.
+/// The progress display, which all jobs share.
 #[derive(Debug)]
 pub(crate) struct Progress {
     is_terminal: bool,
@@ -22,12 +25,12 @@ pub(crate) struct Progress {
 
 #[derive(Debug, Default)]
 struct State {
-    /// What each job does, and since when.
-    running: BTreeMap<usize, (String, Instant)>,
-    /// The number of plans that are left, and that of findings; `None` before there are plans.
+    /// The current activity of each busy job, and when the activity started.
+    activities: BTreeMap<usize, (String, Instant)>,
+    /// The numbers of remaining plans and of findings. `None` until the first plan runs.
     counts: Option<(usize, usize)>,
-    /// The line that the terminal shows.
-    shown: String,
+    /// The status line that the terminal currently shows.
+    status_line: String,
 }
 
 impl Progress {
@@ -37,61 +40,77 @@ impl Progress {
         Self { is_terminal, layout, state: Mutex::default() }
     }
 
-    /// Prints a line that stays.
-    pub(crate) fn say(&self, heading: &str, text: &str) {
+    /// Prints a permanent message. The status line is erased, and reappears below the message at the next
+    /// draw.
+    pub(crate) fn print(&self, heading: &str, text: &str) {
         let mut state = self.state.lock();
-        state.show(String::new());
-        write(&(self.layout)(heading, &visible(text)));
+        state.set_status_line(String::new());
+        write_stderr(&(self.layout)(heading, &visible(text)));
     }
 
-    /// Notes what a job does from now on.
-    pub(crate) fn begin(&self, job: usize, what: &str) {
-        self.state.lock().running.insert(job, (visible(what), Instant::now()));
+    /// Sets what the status line shows for a job.
+    pub(crate) fn set_activity(&self, job: usize, activity: &str) {
+        self.state.lock().activities.insert(job, (visible(activity), Instant::now()));
     }
 
-    pub(crate) fn end(&self, job: usize) {
-        self.state.lock().running.remove(&job);
+    pub(crate) fn clear_activity(&self, job: usize) {
+        self.state.lock().activities.remove(&job);
     }
 
-    pub(crate) fn count(&self, left: usize, findings: usize) {
-        self.state.lock().counts = Some((left, findings));
+    pub(crate) fn set_counts(&self, remaining_plans: usize, findings: usize) {
+        self.state.lock().counts = Some((remaining_plans, findings));
     }
 
-    /// Redraws the line on a terminal.
+    /// Redraws the status line, if standard error is a terminal.
     pub(crate) fn draw(&self) {
         if !self.is_terminal {
             return;
         }
+
         let mut state = self.state.lock();
-        let counts =
-            state.counts.map(|(left, findings)| format!("{left} left, {}", count(findings, "finding")));
-        let running = state.running.values().map(|(what, since)| match since.elapsed().as_secs() {
-            0 => what.clone(),
-            seconds => format!("{what} ({})", duration(seconds as f64)),
-        });
-        let line = counts.into_iter().chain(running).collect::<Vec<_>>().join(" | ");
-        let width =
-            tcgetwinsize(io::stderr()).ok().map(|size| usize::from(size.ws_col)).filter(|width| *width > 0);
-        // A line that wraps can't be erased.
-        state.show(line.chars().take(width.unwrap_or(80) - 1).collect());
+        // The line is truncated, because `ERASE_LINE` can't erase a line that has wrapped.
+        let line = state.describe().chars().take(terminal_width() - 1).collect();
+        state.set_status_line(line);
     }
 
-    /// Erases the line on a terminal, and the ^C that it may show.
+    /// Erases the status line, including any `^C` that the terminal echoed after it.
     pub(crate) fn finish(&self) {
-        self.state.lock().show(String::new());
+        self.state.lock().set_status_line(String::new());
     }
 }
 
 impl State {
-    fn show(&mut self, line: String) {
-        if line != self.shown {
-            write(&format!("{ERASE}{line}"));
-            self.shown = line;
+    fn describe(&self) -> String {
+        let mut parts = Vec::new();
+        if let Some((remaining_plans, findings)) = self.counts {
+            parts.push(format!("{remaining_plans} left, {}", count(findings, "finding")));
+        }
+
+        for (activity, since) in self.activities.values() {
+            parts.push(match since.elapsed().as_secs() {
+                0 => activity.clone(),
+                seconds => format!("{activity} ({})", duration(seconds as f64)),
+            });
+        }
+        parts.join(" | ")
+    }
+
+    fn set_status_line(&mut self, line: String) {
+        if line != self.status_line {
+            write_stderr(&format!("{ERASE_LINE}{line}"));
+            self.status_line = line;
         }
     }
 }
 
-fn write(text: &str) {
-    // The report doesn't depend on it.
+fn terminal_width() -> usize {
+    match tcgetwinsize(io::stderr()) {
+        Ok(size) if size.ws_col > 0 => size.ws_col.into(),
+        _ => DEFAULT_WIDTH,
+    }
+}
+
+fn write_stderr(text: &str) {
+    // Progress is only informational, so a closed standard error must not end the exploration.
     let _ = io::stderr().write_all(text.as_bytes());
 }

@@ -1,4 +1,5 @@
-//! The tokens of a command that uses Strongroom in SoftHSM's place.
+//! Support for commands that use Strongroom in SoftHSM mode, where each token has a directory and a daemon of
+//! its own.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -12,53 +13,59 @@ use crate::job::Job;
 use crate::workspace::tree::Listing;
 use crate::{Context, control};
 
-/// What the user must know if a token is outside the copies of the working directory.
+/// The note for a command whose tokens lie outside the job's directory, so that all runs share them.
 pub(crate) const SHARED_NOTE: &str = "The command keeps SoftHSM tokens outside its working directory and TMPDIR, so only one \
     run goes at a time, and each finds what earlier ones have left. For independent runs, create softhsm2.conf and the \
     tokens with --setup.";
 
-/// What the user must know if the calls of SoftHSM's tool get no plans.
+/// The note for a command whose calls from `softhsm2-util` get no plans.
 pub(crate) const SETUP_NOTE: &str =
     "The calls of softhsm2-util count as setup, and weren't tried. --calls and --thorough include them.";
 
-/// Returns the directories of the tokens that have a file in a listing.
-pub(crate) fn among(listing: &Listing) -> Vec<PathBuf> {
-    let directories = listing.keys().filter_map(|path| {
-        let token = TokenDirectory::new(path.parent()?);
-        (path.ends_with(TOKEN_FILE) || [token.store(), token.overlay()].contains(path))
-            .then(|| token.path().to_owned())
-    });
-    directories.collect::<BTreeSet<_>>().into_iter().collect()
+/// Returns the directories of the tokens that have one of their files in a listing.
+pub(crate) fn token_directories(listing: &Listing) -> Vec<PathBuf> {
+    let mut directories = BTreeSet::new();
+    for path in listing.keys() {
+        let Some(parent) = path.parent() else { continue };
+        let token = TokenDirectory::new(parent);
+        if path.ends_with(TOKEN_FILE) || [token.store(), token.overlay()].contains(path) {
+            directories.insert(token.path().to_owned());
+        }
+    }
+    directories.into_iter().collect()
 }
 
-/// Returns the objects of the tokens with which each run begins. One that the command has deleted has none.
-pub(crate) fn objects(context: &Context, job: &Job) -> Vec<ObjectSummary> {
+/// Returns the current objects of the tokens that exist at the start of every run. A token that the command
+/// has deleted contributes no objects.
+pub(crate) fn token_objects(context: &Context, job: &Job) -> Vec<ObjectSummary> {
     let directories =
-        job.workdir.tokens().into_iter().map(|path| TokenDirectory::new(job.workdir.path.join(path)));
+        job.workdir.initial_tokens().into_iter().map(|path| TokenDirectory::new(job.workdir.path.join(path)));
     directories.flat_map(|directory| context.host.token_objects(&directory)).collect()
 }
 
-/// Returns whether the last run has left a token that other jobs would share.
-pub(crate) fn are_shared(context: &Context, job: &Job) -> bool {
+/// Reports whether the job's last run left a token outside the job's directory, which other jobs would share.
+pub(crate) fn has_shared_token(context: &Context, job: &Job) -> bool {
     let daemons = context.host.token_daemons(&job.environment).into_iter();
     daemons
         .filter_map(|daemon| daemon.directory.canonicalize().ok())
-        .any(|path| !path.starts_with(&job.folder))
+        .any(|path| !path.starts_with(&job.directory))
 }
 
-/// Returns the plans of the run's token daemons that still run, as they do beside a server.
-pub(crate) fn plans(context: &Context, job: &Job) -> impl Iterator<Item = (Home, FaultPlanStatus)> {
+/// Returns the home directory and the fault plan of each token daemon that is still running, as it is while a
+/// server uses the token.
+pub(crate) fn fault_plans(context: &Context, job: &Job) -> impl Iterator<Item = (Home, FaultPlanStatus)> {
     let homes = context.host.token_daemons(&job.environment).into_iter().filter_map(|daemon| daemon.home);
     homes.filter_map(|home| {
-        control::fault_plan(&home, CLUSTER, FaultPlanCommand::Status).ok().map(|plan| (home, plan))
+        let plan = control::fault_plan(&home, CLUSTER, FaultPlanCommand::Status).ok()?;
+        Some((home, plan))
     })
 }
 
-/// Gives those daemons other faults.
-pub(crate) fn replace_plans(context: &Context, job: &Job, text: &str) {
-    for (home, plan) in plans(context, job) {
+/// Loads a new fault plan into each token daemon that is still running. Each plan keeps its source.
+pub(crate) fn replace_fault_plans(context: &Context, job: &Job, text: &str) {
+    for (home, plan) in fault_plans(context, job) {
         let load = FaultPlanCommand::Load { source: plan.source.unwrap_or_default(), text: text.into() };
-        // The token may just have been deleted.
+        // An error is ignored, because the command may have deleted the token in the meantime.
         let _ = control::fault_plan(&home, CLUSTER, load);
     }
 }

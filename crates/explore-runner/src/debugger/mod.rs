@@ -1,4 +1,4 @@
-//! The command line that puts a program under a debugger.
+//! Builds the command line that runs a program under a debugger, for `--under` and `--shell`.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -7,57 +7,65 @@ use strongroom_os::terminal::quoted_path;
 
 use crate::job;
 
-/// The commands with which gdb runs to the fault.
+/// The gdb commands that run the program until the fault fires.
 pub(crate) const GDB_SCRIPT: &str = include_str!("follow.gdb");
 
-/// What a finding is opened in.
+/// The tool in which the user replays a finding.
 #[derive(Debug)]
 pub enum Debugger {
-    /// The beginning of a shell line, which the program follows.
+    /// A shell command that is put in front of the program, such as `gdb` or `strace -f` (`--under`).
     Under(String),
-    /// This shell.
+    /// An interactive shell, from which the user starts the program (`--shell`).
     Shell(OsString),
 }
 
 impl Debugger {
-    /// Returns the program that must be installed.
+    /// Returns the name of the debugger's executable. Variable assignments in front of it are skipped.
     pub(crate) fn program(&self) -> OsString {
         match self {
-            Self::Under(line) => {
-                line.split_whitespace().find(|word| !word.contains('=')).unwrap_or_default().into()
+            Self::Under(prefix) => {
+                prefix.split_whitespace().find(|word| !word.contains('=')).unwrap_or_default().into()
             }
             Self::Shell(shell) => shell.clone(),
         }
     }
 
-    /// Returns the words that start the debugger with a shell line, or the shell without it. `script` is the
-    /// file with [`GDB_SCRIPT`].
-    pub(crate) fn words(&self, line: &str, is_binary: bool, script: &Path) -> Vec<OsString> {
+    /// Returns the arguments that run the shell command `line` under the debugger, or that just start the
+    /// shell.
+    ///
+    /// `is_binary` is true if the program in `line` is a native executable. `script` is the path of a file
+    /// that contains [`GDB_SCRIPT`].
+    pub(crate) fn argv(&self, line: &str, is_binary: bool, script: &Path) -> Vec<OsString> {
         let prefix = match self {
             Self::Shell(shell) => return vec![shell.clone()],
             Self::Under(prefix) => prefix.trim(),
         };
+
         let is_gdb = self.program().to_string_lossy().ends_with("gdb");
-        let options = match is_gdb && !prefix.contains("--args") {
-            true => format!(" -q -x {} --args", quoted_path(script)),
-            false => String::new(),
+        let options = if is_gdb && !prefix.contains("--args") {
+            format!(" -q -x {} --args", quoted_path(script))
+        } else {
+            String::new()
         };
-        // gdb can't load a script, but follows its interpreter.
-        let target = match simple_command(line).filter(|_| is_binary || !is_gdb) {
-            Some(command) => command.to_owned(),
-            None => format!("/bin/sh -ec {}", quoted_path(line)),
+
+        // gdb can't load a script, so it gets a shell that runs the script, and follows the shell's children.
+        let target = match simple_command(line) {
+            Some(command) if is_binary || !is_gdb => command.to_owned(),
+            _ => format!("/bin/sh -ec {}", quoted_path(line)),
         };
-        job::shell(&format!("exec env {prefix}{options} {target}"))
+        job::shell_argv(&format!("exec env {prefix}{options} {target}"))
     }
 }
 
-/// Returns a shell line without its `exec`, if it's one command that another can be put in front of.
+/// Returns a shell command without a leading `exec`, if a debugger can simply be put in front of it. Returns
+/// `None` if the command has an operator or starts with a variable assignment.
 pub(crate) fn simple_command(line: &str) -> Option<&str> {
     let line = line.trim().trim_start_matches("exec ");
-    let has_operator =
-        line.split('\'').step_by(2).any(|unquoted| unquoted.contains([';', '&', '|', '<', '>', '\n']));
+
+    let mut unquoted_parts = line.split('\'').step_by(2);
+    let has_operator = unquoted_parts.any(|part| part.contains([';', '&', '|', '<', '>', '\n']));
     let has_assignment = line.split_whitespace().next()?.contains('=');
-    (!has_operator && !has_assignment).then_some(line)
+    if has_operator || has_assignment { None } else { Some(line) }
 }
 
 #[cfg(test)]
@@ -74,8 +82,8 @@ mod tests {
             ("strace -f", "cd a && ./server", false, "strace -f /bin/sh -ec 'cd a && ./server'"),
             ("strace -f", "A=1 ./server", false, "strace -f /bin/sh -ec 'A=1 ./server'"),
         ] {
-            let words = Debugger::Under(prefix.into()).words(line, is_binary, Path::new("script"));
-            assert_eq!(words[2], *format!("exec env {expected}"));
+            let argv = Debugger::Under(prefix.into()).argv(line, is_binary, Path::new("script"));
+            assert_eq!(argv[2], *format!("exec env {expected}"));
         }
     }
 }

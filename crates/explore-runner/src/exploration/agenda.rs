@@ -1,48 +1,59 @@
-//! The plans of an exploration. With `--test` they grow test by test.
+//! The list of plans that an exploration has to run. With `--test`, the list grows as each test gets its
+//! plans.
 
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 use strongroom_explore::{Plan, PlannerState, Plans, Test};
 
-use crate::Context;
+use crate::Options;
 use crate::error::RunnerError;
 
-/// When a plan runs.
+/// The condition under which a plan runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Need {
-    /// An exploration without it is incomplete.
+pub(crate) enum Priority {
+    /// The exploration is incomplete until the plan has run.
     Required,
-    /// It becomes required if a return code has changed a result.
+    /// The plan becomes required if the command turns out to treat return codes differently.
     Optional,
-    /// It gets the rest of the budget.
+    /// The plan runs only if the budget has time left after all required plans.
     Spare,
 }
 
-/// The plans of this shard, and the tests that have none yet.
+/// The plans of this shard, and the tests that have no plans yet.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Agenda {
-    /// Runs are known by the places of their plans here, so plans are only appended.
+    /// Runs are identified by the index of their plan in this list, so plans are only ever appended.
     pub(crate) plans: Vec<Plan>,
-    needs: Vec<Need>,
+    /// The priority of each plan in `plans`.
+    #[serde(rename = "needs")]
+    priorities: Vec<Priority>,
     pub(crate) tests: VecDeque<Test>,
-    pub(crate) planned: PlannerState,
-    /// The number of plans of all shards.
+    #[serde(rename = "planned")]
+    pub(crate) planner_state: PlannerState,
+    /// The number of plans in all shards together.
     pub(crate) total: usize,
 }
 
 impl Agenda {
-    pub(crate) fn add(&mut self, context: &Context, plans: Plans) -> Result<(), RunnerError> {
-        plans.check_limit().map_err(RunnerError::Refused)?;
-        let (shard, shards) =
-            context.options.shard.filter(|_| !context.options.is_replay()).unwrap_or((1, 1));
-        for (need, plans) in
-            [(Need::Required, plans.required), (Need::Optional, plans.optional), (Need::Spare, plans.spare)]
+    /// Appends this shard's share of the plans. Plans are distributed over the shards in round-robin order.
+    pub(crate) fn add(&mut self, options: &Options, plans: Plans) -> Result<(), RunnerError> {
+        plans.check_limit().map_err(RunnerError::rejected)?;
+
+        // A replay has only one plan, which must run whichever shard it came from.
+        let (shard, shard_count) = match options.shard {
+            Some(shard) if !options.is_replay() => shard,
+            _ => (1, 1),
+        };
+
+        let Plans { required, optional, spare, .. } = plans;
+        for (priority, plans) in
+            [(Priority::Required, required), (Priority::Optional, optional), (Priority::Spare, spare)]
         {
             for plan in plans {
-                if self.total % shards == shard - 1 {
+                if self.total % shard_count == shard - 1 {
                     self.plans.push(plan);
-                    self.needs.push(need);
+                    self.priorities.push(priority);
                 }
                 self.total += 1;
             }
@@ -50,22 +61,23 @@ impl Agenda {
         Ok(())
     }
 
-    /// Returns the plans with a need, and their places.
-    pub(crate) fn with(&self, need: Need) -> impl Iterator<Item = (usize, &Plan)> {
-        self.plans.iter().enumerate().filter(move |(place, _)| self.needs[*place] == need)
+    /// Returns the plans that have a priority, each with its index.
+    pub(crate) fn with_priority(&self, priority: Priority) -> impl Iterator<Item = (usize, &Plan)> {
+        self.plans.iter().enumerate().filter(move |(index, _)| self.priorities[*index] == priority)
     }
 
-    /// Makes the optional plans required, and returns their number.
+    /// Makes all optional plans required, and returns their number.
     pub(crate) fn require_optional(&mut self) -> usize {
-        let count = self.with(Need::Optional).count();
-        for need in self.needs.iter_mut().filter(|need| **need == Need::Optional) {
-            *need = Need::Required;
+        let mut count = 0;
+        for priority in self.priorities.iter_mut().filter(|priority| **priority == Priority::Optional) {
+            *priority = Priority::Required;
+            count += 1;
         }
         count
     }
 
-    /// Returns the number of tests that a complete exploration still needs.
-    pub(crate) fn tests_left(&self) -> usize {
+    /// Returns the number of tests that must still get plans before the exploration can be complete.
+    pub(crate) fn required_tests_left(&self) -> usize {
         self.tests.iter().filter(|test| test.is_required).count()
     }
 }

@@ -1,4 +1,4 @@
-//! Runs the command without faults.
+//! Runs the command without faults, to learn what its runs with faults are compared with.
 
 use std::ffi::OsString;
 use std::thread;
@@ -7,144 +7,171 @@ use std::time::{Duration, Instant};
 use parking_lot::RwLock;
 use strongroom_explore::{Baseline, Recording};
 
-use crate::Context;
+use super::diagnosis::baseline_problem;
+use super::subject::{Subject, hang_timeout};
 use crate::error::RunnerError;
-use crate::exploration::diagnosis::problem;
-use crate::exploration::subject::{self, Subject};
 use crate::job::{self, Job};
-use crate::trial::{self, Again, Observed, Trial};
+use crate::trial::{self, SecondRunPolicy, Trial, TrialResult};
 use crate::workspace::template::Template;
+use crate::{Context, softhsm};
 
-/// How long a server may take to get ready, without `--timeout`.
-const START_LIMIT: Duration = Duration::from_secs(60);
+/// How long a server may take to become ready, unless `--timeout` is given.
+const SERVER_START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Runs the baselines of the command or of a test.
-pub(crate) struct Baselines<'a> {
-    pub(crate) context: &'a Context,
-    pub(crate) template: &'a Template,
+/// Runs the baselines of the whole command or of a single test.
+pub(super) struct BaselineRunner<'a> {
+    pub(super) context: &'a Context,
+    pub(super) template: &'a Template,
 }
 
-impl Baselines<'_> {
-    /// Reports whether `--check` succeeds with what `--setup` has left.
-    pub(crate) fn passes_check(&self, job: &mut Job, subject: &Subject) -> Result<bool, RunnerError> {
+impl BaselineRunner<'_> {
+    /// Reports whether `--check` passes on the state after `--setup`, before the command has run.
+    pub(super) fn passes_check(&self, job: &mut Job, subject: &Subject) -> Result<bool, RunnerError> {
+        // With `--in-place`, the check would see the files that the baselines wrote.
         let options = &self.context.options;
-        // In place, the check would see the baseline's files.
         if options.check.is_none() || options.server.is_some() || options.in_place {
             return Ok(false);
         }
-        let trial = Trial { words: &job::shell(":"), ..subject.trial(self.context, None) };
-        Ok(trial::observe(self.context, self.template, job, trial)?
-            .run
-            .check
-            .is_some_and(|check| check.is_success()))
+
+        // A command that does nothing takes the place of the real command.
+        let trial = Trial { argv: &job::shell_argv(":"), ..subject.trial(self.context, None) };
+        let result = trial::run(self.context, self.template, job, trial)?;
+        Ok(result.run.check.is_some_and(|check| check.is_success()))
     }
 
-    /// Runs the whole command once, to learn which tests make which calls.
-    pub(crate) fn survey(&self, job: &mut Job) -> Result<Observed, RunnerError> {
-        self.first(job, &self.context.words, "the command", Again::Never, None)
+    /// Runs the whole test suite once, to learn which tests make which calls.
+    pub(super) fn run_suite(&self, job: &mut Job) -> Result<TrialResult, RunnerError> {
+        self.run_first(job, &self.context.argv, "the command", SecondRunPolicy::Never, None)
     }
 
-    /// Runs the command or a test at least twice, and returns it with the recordings. Only the first job stays if runs can't be side
-    /// by side.
-    pub(crate) fn learn(
+    /// Runs the command or a test at least twice, and returns it with the recordings of those runs.
+    ///
+    /// If runs turn out to interfere with each other, all jobs except the first are removed from `jobs`.
+    /// `suite_run` is the result of [`Self::run_suite`], with `--test`.
+    pub(super) fn run(
         &self,
         jobs: &mut Vec<Job>,
         test: Option<&str>,
-        survey: Option<&Observed>,
+        suite_run: Option<&TrialResult>,
     ) -> Result<(Subject, Vec<Recording>), RunnerError> {
-        let words = self.context.words_for(test);
+        let context = self.context;
+        let argv = context.argv_for(test);
         let name = test.map_or_else(|| "the command".to_owned(), |test| format!("the test {test}"));
-        let first = self.first(&mut jobs[0], &words, &name, Again::AfterSuccess, survey)?;
-        if !self.context.options.in_place && crate::softhsm::are_shared(self.context, &jobs[0]) {
+        let first = self.run_first(&mut jobs[0], &argv, &name, SecondRunPolicy::AfterSuccess, suite_run)?;
+
+        if !context.options.in_place && softhsm::has_shared_token(context, &jobs[0]) {
             jobs.truncate(1);
-            self.context.note(crate::softhsm::SHARED_NOTE);
+            context.add_note(softhsm::SHARED_NOTE);
         }
-        if self.context.options.selection.skips_setup(&first.run.recording) {
-            self.context.note(crate::softhsm::SETUP_NOTE);
+        if context.options.selection.skips_setup(&first.run.recording) {
+            context.add_note(softhsm::SETUP_NOTE);
         }
+
         let baseline = RwLock::new(Baseline::new(&first.run));
         let mut recordings = vec![first.run.recording.clone()];
-        let mut subject = Subject { test: test.map(str::to_owned), words, baseline, seconds: 0.0, first };
-        for observed in self.later(jobs, &mut subject, &name)? {
-            subject.baseline.get_mut().add(&observed.run);
-            recordings.push(observed.run.recording);
+        let mut subject =
+            Subject { test: test.map(str::to_owned), argv, baseline, seconds_per_run: 0.0, first };
+
+        for result in self.repeat(jobs, &mut subject, &name)? {
+            subject.baseline.get_mut().add(&result.run);
+            recordings.push(result.run.recording);
         }
         Ok((subject, recordings))
     }
 
-    fn first(
+    /// Performs the first run, whose duration isn't known yet. `name` describes the command or test in
+    /// messages.
+    fn run_first(
         &self,
         job: &mut Job,
-        words: &[OsString],
+        argv: &[OsString],
         name: &str,
-        again: Again,
-        survey: Option<&Observed>,
-    ) -> Result<Observed, RunnerError> {
+        second_run: SecondRunPolicy,
+        suite_run: Option<&TrialResult>,
+    ) -> Result<TrialResult, RunnerError> {
         let context = self.context;
-        context.progress.begin(job.number, &format!("baseline of {name}"));
-        let part = match survey {
-            // A test can be due at the end of the budget, which is no fault of its own.
-            Some(survey) => subject::limit(survey.run.ended.seconds + survey.check_seconds()),
-            // Another baseline and one run with a fault must fit, too.
+        context.progress.set_activity(job.number, &format!("baseline of {name}"));
+
+        let max_time = match suite_run {
+            // A test's limit doesn't depend on the remaining budget, which can be nearly used up at its turn.
+            Some(suite) => hang_timeout(suite.run.ended.seconds + suite.check_seconds()),
+            // The budget must also have time for a second baseline and for one run with a fault.
             None => context.time_left() / 3,
         };
-        let timeout = context.options.timeout.or(context.options.server.as_ref().map(|_| START_LIMIT));
-        let time_limit = timeout.map_or(part, |timeout| timeout.min(part));
-        let trial = Trial { check_limit: part, again, ..Trial::new(words, time_limit) };
-        let observed = trial::observe(context, self.template, job, trial)?;
-        let Some(problem) = problem(context, &observed, name) else { return Ok(observed) };
-        Err(self.refuse(&observed, problem))
+        let time_limit = match context.options.timeout {
+            Some(timeout) => timeout.min(max_time),
+            None if context.options.server.is_some() => SERVER_START_TIMEOUT.min(max_time),
+            None => max_time,
+        };
+
+        let trial = Trial { check_limit: max_time, second_run, ..Trial::new(argv, time_limit) };
+        let result = trial::run(context, self.template, job, trial)?;
+        match baseline_problem(context, &result, name) {
+            Some(problem) => Err(self.reject(&result, problem)),
+            None => Ok(result),
+        }
     }
 
-    /// Runs the baseline again, side by side in two jobs if there are that many.
-    fn later(
+    /// Repeats the baseline, in two jobs at once if possible. If concurrent runs fail, falls back to one job.
+    fn repeat(
         &self,
         jobs: &mut Vec<Job>,
         subject: &mut Subject,
         name: &str,
-    ) -> Result<Vec<Observed>, RunnerError> {
+    ) -> Result<Vec<TrialResult>, RunnerError> {
         let context = self.context;
-        let begun = Instant::now();
-        let observe = |job: &mut Job| {
-            context.progress.begin(job.number, &format!("baseline of {name}, again"));
-            let observed = trial::observe(context, self.template, job, subject.trial(context, None));
-            context.progress.end(job.number);
-            observed
-        };
-        let observed: Vec<Observed> = thread::scope(|scope| {
-            let threads: Vec<_> = jobs.iter_mut().take(2).map(|job| scope.spawn(|| observe(job))).collect();
-            threads
-                .into_iter()
-                .map(|thread| thread.join().expect("a run doesn't panic"))
-                .collect::<Result<_, _>>()
-        })?;
-        subject.seconds = begun.elapsed().as_secs_f64();
-        let Some((failed, problem)) =
-            observed.iter().find_map(|one| Some((one, problem(context, one, name)?)))
-        else {
-            return Ok(observed);
-        };
+        let started_at = Instant::now();
+        let results = self.run_concurrently(jobs, subject, name)?;
+        subject.seconds_per_run = started_at.elapsed().as_secs_f64();
+
+        let failure =
+            results.iter().find_map(|result| Some((result, baseline_problem(context, result, name)?)));
+        let Some((failed, problem)) = failure else { return Ok(results) };
         if jobs.len() == 1 {
             let message = format!(
                 "{name} succeeds only sometimes, or only once, so no failure would mean anything. It may depend on time, \
                  randomness, or files outside its working directory. In a later run, {problem}"
             );
-            return Err(self.refuse(failed, message));
+            return Err(self.reject(failed, message));
         }
-        // Each is ended when it's dropped.
+
+        // Dropping the other jobs stops their supervisors.
         jobs.truncate(1);
-        let alone = self.later(jobs, subject, name)?;
-        context.note(
+        let results = self.repeat(jobs, subject, name)?;
+        context.add_note(
             "Two runs at the same time made the command fail, so only one runs at a time. It may use a fixed port or a shared \
              file. Each run has a free port in STRONGROOM_PORT, and its own working directory and TMPDIR.",
         );
-        Ok(alone)
+        Ok(results)
     }
 
-    /// Saves a baseline that can't be used, and returns the failure.
-    fn refuse(&self, observed: &Observed, problem: String) -> RunnerError {
-        RunnerError::refused(match self.context.out.save_baseline(observed) {
-            Ok(Some(folder)) => format!("{problem}. Its output and calls are in {}", folder.display()),
+    /// Runs a baseline in each of the first two jobs at the same time.
+    fn run_concurrently(
+        &self,
+        jobs: &mut [Job],
+        subject: &Subject,
+        name: &str,
+    ) -> Result<Vec<TrialResult>, RunnerError> {
+        let context = self.context;
+        thread::scope(|scope| {
+            let mut threads = Vec::new();
+            for job in jobs.iter_mut().take(2) {
+                threads.push(scope.spawn(move || {
+                    context.progress.set_activity(job.number, &format!("baseline of {name}, again"));
+                    let result = trial::run(context, self.template, job, subject.trial(context, None));
+                    context.progress.clear_activity(job.number);
+                    result
+                }));
+            }
+
+            threads.into_iter().map(|thread| thread.join().expect("a run doesn't panic")).collect()
+        })
+    }
+
+    /// Saves an unusable baseline for the user to inspect, and returns the error that ends the exploration.
+    fn reject(&self, result: &TrialResult, problem: String) -> RunnerError {
+        RunnerError::rejected(match self.context.output.save_baseline(result) {
+            Ok(Some(directory)) => format!("{problem}. Its output and calls are in {}", directory.display()),
             Ok(None) | Err(_) => problem,
         })
     }

@@ -1,63 +1,73 @@
-//! Says what to change if a command can't be explored, or only in part.
+//! Explains to the user why a command can't be explored, or only in part, and what to change.
 
 use strongroom_explore::report::{count, duration};
-use strongroom_explore::{Exit, Limit, ProgramResult, Recording, ServerRun};
+use strongroom_explore::{Exit, Limit, Observation, ProgramResult, Recording, ServerRun};
 
-use crate::Context;
+use super::subject::Subject;
 use crate::error::RunnerError;
-use crate::exploration::subject::Subject;
-use crate::supervisor::MAX_WRITTEN;
-use crate::trial::Observed;
+use crate::supervisor::MAX_WRITTEN_BYTES;
+use crate::trial::TrialResult;
+use crate::{Context, Options};
 
-/// How much of its last output a message about a program has, in characters.
-const QUOTED: usize = 400;
-const ENDPOINT: &str = "An AWS client must use the endpoint in $AWS_ENDPOINT_URL_KMS, which old SDKs and clients with an endpoint of their own ignore";
-const SERVER: &str = "If it's a server, start it with --server, and let the command send one request";
-/// What programs print when they can't ask a person.
-const WANTS_TERMINAL: [&str; 7] =
+/// The maximum number of characters that a message quotes from a program's output.
+const MAX_QUOTE_LEN: usize = 400;
+const ENDPOINT_ADVICE: &str = "An AWS client must use the endpoint in $AWS_ENDPOINT_URL_KMS, which old SDKs and clients with an endpoint of their own ignore";
+const SERVER_ADVICE: &str = "If it's a server, start it with --server, and let the command send one request";
+/// Lowercase fragments of the messages that programs print when they fail to prompt the user.
+const PROMPT_ERRORS: [&str; 7] =
     ["tty", "terminal", "eoferror", "getpass", "ioctl", "no console", "standard input"];
 
-/// Says what the user should know about a baseline, before it runs hundreds of times.
-pub(crate) fn add_notes(context: &Context, subject: &Subject) {
+/// The output stream of a failed program that most likely explains the failure.
+struct ErrorOutput {
+    text: String,
+    /// The end of `text`, short enough for a message.
+    tail: String,
+}
+
+/// Adds notes about a baseline that the user should see before the command runs hundreds of times.
+pub(super) fn add_baseline_notes(context: &Context, subject: &Subject) {
     let run = &subject.first.run;
     for note in &subject.baseline.read().notes() {
-        context.note(note);
+        context.add_note(note);
     }
-    note_survivors(context, &run.ended, "The command", "Make it stop the servers that it starts.");
+    add_survivor_note(context, &run.ended, "The command", "Make it stop the servers that it starts.");
+
     if subject.first.has_changed_token && context.options.setup.is_none() {
         let holder = if run.recording.changes_aws() { "AWS account" } else { "token" };
-        context.note(&format!(
+        context.add_note(&format!(
             "The command changes the {holder}, so many findings may be about that. If it only needs some keys, create them with \
              --setup.",
         ));
     }
+
     let written: u64 = run.state.files.values().map(|file| file.size).sum();
-    if written > MAX_WRITTEN / 10 {
-        context.note(&format!(
-            "Each run writes {} MiB to files. Smaller input makes runs faster.",
-            written >> 20
-        ));
+    if written > MAX_WRITTEN_BYTES / 10 {
+        let mebibytes = written >> 20;
+        context
+            .add_note(&format!("Each run writes {mebibytes} MiB to files. Smaller input makes runs faster."));
     }
-    if context.options.aws && subject.test.is_none() && run.recording.aws_calls() == 0 {
-        context.note(&format!(
-            "No call reached KMS, Private CA or the CloudHSM API, so none is tried. {ENDPOINT}."
-        ));
-    }
+
     if subject.test.is_none() {
-        note_unreached(context, &run.recording);
+        if context.options.aws && run.recording.aws_calls() == 0 {
+            context.add_note(&format!(
+                "No call reached KMS, Private CA or the CloudHSM API, so none is tried. {ENDPOINT_ADVICE}."
+            ));
+        }
+        add_unreached_notes(context, &run.recording);
     }
 }
 
-/// Says which calls of the whole command's baseline no plan can reach.
-pub(crate) fn note_unreached(context: &Context, recording: &Recording) {
+/// Adds notes about the calls in the whole command's baseline that no plan can reach.
+pub(super) fn add_unreached_notes(context: &Context, recording: &Recording) {
     if recording.foreign_calls() > 0 {
-        context.note(&format!(
+        context.add_note(&format!(
             "No fault is tried on {}, because the command loads or clears a fault plan itself, or uses another daemon.",
             count(recording.foreign_calls(), "call")
         ));
     }
+
     if recording.unrecorded_calls > 0 {
-        context.note(&format!(
+        context.add_note(&format!(
             "No fault is tried on {} that the recording lacks. Let all processes keep the variable STRONGROOM_TRACE, \
              which sudo, env -i and some servers remove.",
             count(recording.unrecorded_calls, "call")
@@ -65,87 +75,101 @@ pub(crate) fn note_unreached(context: &Context, recording: &Recording) {
     }
 }
 
-/// Fails if `--setup` has.
-pub(crate) fn check_setup(context: &Context, ended: &ProgramResult) -> Result<(), RunnerError> {
-    if !ended.is_success() {
-        return Err(RunnerError::refused(failed(context, "--setup", ended)));
+/// Returns an error if `--setup` failed, and adds a note if it left processes running.
+pub(crate) fn check_setup(context: &Context, setup: &ProgramResult) -> Result<(), RunnerError> {
+    if !setup.is_success() {
+        return Err(RunnerError::rejected(describe_failure(&context.options, "--setup", setup)));
     }
-    note_survivors(
+
+    add_survivor_note(
         context,
-        ended,
+        setup,
         "--setup",
         "Each run has its own cluster, so start a server with --server.",
     );
     Ok(())
 }
 
-fn note_survivors(context: &Context, ended: &ProgramResult, who: &str, advice: &str) {
-    // The daemons of the kits end a moment after their tests.
-    if let Some(name) = ended.survivors.iter().find(|name| *name != "strongroom") {
-        context.note(&format!(
-            "{who} leaves processes running, such as {name}. They are killed when it ends. {advice}"
+/// Adds a note if a program left processes running. `name` describes the program in the note.
+fn add_survivor_note(context: &Context, program: &ProgramResult, name: &str, advice: &str) {
+    // Daemons that the test kits start are ignored, because they exit on their own shortly after their tests.
+    if let Some(survivor) = program.survivors.iter().find(|survivor| *survivor != "strongroom") {
+        context.add_note(&format!(
+            "{name} leaves processes running, such as {survivor}. They are killed when it ends. {advice}"
         ));
     }
 }
 
-/// Returns why a run without a fault is of no use.
-pub(crate) fn problem(context: &Context, observed: &Observed, name: &str) -> Option<String> {
-    let run = &observed.run;
-    if let Some(server) =
-        run.server.as_ref().filter(|server| server.exit.is_some() || !run.ended.is_success())
+/// Explains why a run without a fault can't serve as a baseline. Returns `None` if the run is usable. `name`
+/// describes the command or test in the message.
+pub(super) fn baseline_problem(context: &Context, result: &TrialResult, name: &str) -> Option<String> {
+    let options = &context.options;
+    let run = &result.run;
+
+    if let Some(server) = &run.server
+        && (server.exit.is_some() || !run.ended.is_success())
     {
-        return Some(server_problem(server, &run.ended));
+        return Some(describe_server_failure(server, &run.ended));
     }
-
     if !run.ended.is_success() {
-        let twin = run
-            .recording
-            .last_twin_rejection()
-            .map(|line| format!(". This is what the twin refuses: {line}"));
-        let call = run.recording.first_failure().map(|(function, code)| {
-            format!(". The first call that failed is {function} ({code}){}", twin.unwrap_or_default())
-        });
-        let aws = if context.options.aws && run.recording.is_empty() {
-            format!(". {ENDPOINT}")
-        } else {
-            String::new()
-        };
-        return Some(failed(context, name, &run.ended) + &call.unwrap_or(aws));
+        return Some(describe_failure(options, name, &run.ended) + &likely_cause(options, &run.recording));
+    }
+    if !run.recording.has_targets() {
+        return Some(describe_missing_calls(options, name, run));
     }
 
-    if !run.recording.has_targets() {
-        let name = if run.server.is_some() { "the server" } else { name };
-        let aws = match context.options.aws {
-            true => format!("No AWS call arrived either. {ENDPOINT}"),
-            false => "If it uses KMS, Private CA or the CloudHSM API, add --aws".to_owned(),
-        };
-        return Some(format!(
-            "{name} makes no PKCS#11 call that can fail ({} in all, {}). It must load the module in $PKCS11_MODULE and keep the \
-             variables STRONGROOM_CONFIG and STRONGROOM_TRACE, which sudo, containers and some servers remove. If it loads \
-             SoftHSM, run `strongroom softhsm on`. If a build tool reports cached or up-to-date tests, make it run them, as \
-             `gradle test --rerun` does. {aws}",
-            count(run.recording.len(), "call"),
-            duration(run.ended.seconds),
-        ));
-    }
-    run.check.as_ref().filter(|check| !check.is_success()).map(|check| failed(context, "--check", check))
+    let failed_check = run.check.as_ref().filter(|check| !check.is_success())?;
+    Some(describe_failure(options, "--check", failed_check))
 }
 
-/// Says why a program failed without a fault, and what to change.
-fn failed(context: &Context, name: &str, ended: &ProgramResult) -> String {
-    let time = duration(ended.seconds);
-    let (text, last, printed) = last_output(ended);
-    match ended.exit {
-        Exit::Stopped(Limit::Time)
-            if context.options.timeout.is_some_and(|limit| ended.seconds > limit.as_secs_f64()) =>
-        {
-            format!("{name} didn't end within {time} without a fault: give a larger --timeout. {SERVER}")
+/// Returns a suffix for the message about a failed command, with what its calls reveal. It can be empty.
+fn likely_cause(options: &Options, recording: &Recording) -> String {
+    if let Some((function, code)) = recording.first_failure() {
+        let twin = match recording.last_twin_rejection() {
+            Some(line) => format!(". This is what the twin refuses: {line}"),
+            None => String::new(),
+        };
+        return format!(". The first call that failed is {function} ({code}){twin}");
+    }
+
+    if options.aws && recording.is_empty() { format!(". {ENDPOINT_ADVICE}") } else { String::new() }
+}
+
+fn describe_missing_calls(options: &Options, name: &str, run: &Observation) -> String {
+    let name = if run.server.is_some() { "the server" } else { name };
+    let aws_advice = if options.aws {
+        format!("No AWS call arrived either. {ENDPOINT_ADVICE}")
+    } else {
+        "If it uses KMS, Private CA or the CloudHSM API, add --aws".to_owned()
+    };
+
+    format!(
+        "{name} makes no PKCS#11 call that can fail ({} in all, {}). It must load the module in $PKCS11_MODULE and keep the \
+         variables STRONGROOM_CONFIG and STRONGROOM_TRACE, which sudo, containers and some servers remove. If it loads \
+         SoftHSM, run `strongroom softhsm on`. If a build tool reports cached or up-to-date tests, make it run them, as \
+         `gradle test --rerun` does. {aws_advice}",
+        count(run.recording.len(), "call"),
+        duration(run.ended.seconds),
+    )
+}
+
+/// Explains how a program failed without a fault, and what the user can change.
+fn describe_failure(options: &Options, name: &str, program: &ProgramResult) -> String {
+    let time = duration(program.seconds);
+    let exceeds_timeout_option =
+        options.timeout.is_some_and(|timeout| program.seconds > timeout.as_secs_f64());
+
+    match program.exit {
+        Exit::Stopped(Limit::Time) if exceeds_timeout_option => {
+            format!(
+                "{name} didn't end within {time} without a fault: give a larger --timeout. {SERVER_ADVICE}"
+            )
         }
         Exit::Stopped(Limit::Time) => format!(
             "{name} didn't end within {time}, so too few runs fit into the budget of {}: a hundred would take more than {}. \
-             Choose a shorter command or a larger --budget. {SERVER}",
-            duration(context.options.budget.as_secs_f64()),
-            duration(ended.seconds * 100.0),
+             Choose a shorter command or a larger --budget. {SERVER_ADVICE}",
+            duration(options.budget.as_secs_f64()),
+            duration(program.seconds * 100.0),
         ),
         Exit::Stopped(Limit::Calls) => format!(
             "{name} made some 300,000 calls in {time} and was stopped: make it do each operation only a few times"
@@ -156,68 +180,89 @@ fn failed(context: &Context, name: &str, ended: &ProgramResult) -> String {
         Exit::Stopped(Limit::Files) => {
             format!("{name} wrote more than 1 GiB to files in {time} and was stopped: give it smaller input")
         }
-        exit => {
-            let options = &context.options;
-            let advice = [
-                (
-                    WANTS_TERMINAL.iter().any(|word| last.to_lowercase().contains(word)),
-                    ". It has no terminal and no input, so give it the PIN in $PKCS11_PIN instead of a prompt",
-                ),
-                (
-                    !options.jce
-                        && text.contains("com.amazonaws.cloudhsm.jce.jni.exception.AuthenticationException"),
-                    ". The Java provider has no login, unless you add --jce",
-                ),
-                (options.setup.is_none(), ". The token is empty, unless --setup creates keys"),
-                (
-                    !options.in_place,
-                    ". It runs in a copy of the working directory, unless you add --in-place",
-                ),
-            ];
-            let advice: String =
-                advice.into_iter().filter_map(|(fits, advice)| fits.then_some(advice)).collect();
-            format!("{name} fails without a fault: it ended with {exit}{printed}{advice}")
+        exit @ (Exit::Code(_) | Exit::Signal(_)) => {
+            let output = ErrorOutput::new(program);
+            let advice = environment_advice(options, &output);
+            format!("{name} fails without a fault: it ended with {exit}{}{advice}", output.quote())
         }
     }
 }
 
-fn server_problem(server: &ServerRun, ended: &ProgramResult) -> String {
-    let (text, _, mut printed) = last_output(ended);
-    // A server goes on logging after the line that matters.
-    if let Some(line) = text.lines().find(|line| line.to_lowercase().contains("error")) {
-        let line = format!("{:?}", line.trim().chars().take(QUOTED).collect::<String>());
+/// Lists the ways in which a run's environment differs from the user's shell and could explain a failure.
+fn environment_advice(options: &Options, output: &ErrorOutput) -> String {
+    let mut advice = String::new();
+
+    let tail = output.tail.to_lowercase();
+    if PROMPT_ERRORS.iter().any(|fragment| tail.contains(fragment)) {
+        advice += ". It has no terminal and no input, so give it the PIN in $PKCS11_PIN instead of a prompt";
+    }
+    if !options.jce
+        && output.text.contains("com.amazonaws.cloudhsm.jce.jni.exception.AuthenticationException")
+    {
+        advice += ". The Java provider has no login, unless you add --jce";
+    }
+
+    if options.setup.is_none() {
+        advice += ". The token is empty, unless --setup creates keys";
+    }
+    if !options.in_place {
+        advice += ". It runs in a copy of the working directory, unless you add --in-place";
+    }
+    advice
+}
+
+fn describe_server_failure(server: &ServerRun, program: &ProgramResult) -> String {
+    let output = ErrorOutput::new(program);
+    let mut printed = output.quote();
+
+    // A server keeps logging after an error, so the first line that mentions one is quoted, too.
+    if let Some(line) = output.text.lines().find(|line| line.to_lowercase().contains("error")) {
+        let line = format!("{:?}", line.trim().chars().take(MAX_QUOTE_LEN).collect::<String>());
         if !printed.contains(line.trim_matches('"')) {
             printed += &format!(", and earlier {line}");
         }
     }
-    let requests = count(server.requests, "request");
-    match (server.exit, server.ready_after) {
-        (Some(exit), _) => format!(
+
+    if let Some(exit) = server.exit {
+        return format!(
             "the server ends without a fault: it ended with {exit}{printed}. It must keep running in the foreground"
-        ),
-        (None, Some(_)) => format!(
-            "a request fails without a fault, after another has succeeded: it ended with {}{printed}. The command must work repeatedly",
-            ended.exit
-        ),
-        (None, None) => format!(
-            "the server never got ready: {requests} failed in {}, the last with {}{printed}. Both must use the port in \
-             $STRONGROOM_PORT, so put the line of --server in single quotes. A slow start needs a larger --timeout",
-            duration(ended.seconds),
-            ended.exit
-        ),
+        );
     }
+    if server.ready_after.is_some() {
+        return format!(
+            "a request fails without a fault, after another has succeeded: it ended with {}{printed}. The command must work repeatedly",
+            program.exit
+        );
+    }
+    format!(
+        "the server never got ready: {} failed in {}, the last with {}{printed}. Both must use the port in \
+         $STRONGROOM_PORT, so put the line of --server in single quotes. A slow start needs a larger --timeout",
+        count(server.requests, "request"),
+        duration(program.seconds),
+        program.exit
+    )
 }
 
-/// Returns the output that tells most, its end, and a clause that quotes the end.
-fn last_output(ended: &ProgramResult) -> (String, String, String) {
-    let text = if ended.stderr.trim().is_empty() { &ended.stdout } else { &ended.stderr };
-    // Java prints the message of an exception before a long list of calls.
-    let text = text.split_inclusive('\n').filter(|line| !line.starts_with("\tat ")).collect::<String>();
-    let last: Vec<char> = text.trim().chars().rev().take(QUOTED).collect();
-    let mut last: String = last.into_iter().rev().collect();
-    if last.len() < text.trim().len() {
-        last.replace_range(..last.find(char::is_whitespace).unwrap_or(0), "...");
+impl ErrorOutput {
+    /// Takes standard error, or standard output if standard error is blank.
+    fn new(program: &ProgramResult) -> Self {
+        let stream = if program.stderr.trim().is_empty() { &program.stdout } else { &program.stderr };
+        // Java stack frames are removed, because they would push the exception's message out of the tail.
+        let text: String = stream.split_inclusive('\n').filter(|line| !line.starts_with("\tat ")).collect();
+
+        let trimmed = text.trim();
+        let omitted = trimmed.chars().count().saturating_sub(MAX_QUOTE_LEN);
+        let mut tail: String = trimmed.chars().skip(omitted).collect();
+        if omitted > 0 {
+            // The first word is replaced, because it may have been cut in half.
+            tail.replace_range(..tail.find(char::is_whitespace).unwrap_or(0), "...");
+        }
+
+        Self { text, tail }
     }
-    let printed = if last.is_empty() { String::new() } else { format!(" and printed {last:?}") };
-    (text, last, printed)
+
+    /// Returns the clause ` and printed "…"`, or the empty string if the program printed nothing.
+    fn quote(&self) -> String {
+        if self.tail.is_empty() { String::new() } else { format!(" and printed {:?}", self.tail) }
+    }
 }

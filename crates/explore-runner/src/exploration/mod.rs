@@ -1,4 +1,10 @@
-//! The steps of an exploration: template, baselines, plans, runs, report.
+//! The steps of an exploration:
+//!
+//! 1. Create the template that all runs start from.
+//! 2. Run the command without faults (`baselines.rs`).
+//! 3. Create the plans (`agenda.rs`), and take over the runs of an unfinished exploration (`resume.rs`).
+//! 4. Run the plans, and confirm their findings (`scheduler.rs`).
+//! 5. Write the report (`reporting.rs`).
 
 pub(crate) mod agenda;
 mod baselines;
@@ -13,305 +19,411 @@ mod waits;
 
 use std::collections::{BTreeSet, HashMap};
 
-use strongroom_explore::report::{count, duration};
-use strongroom_explore::{Effect, History, Planner, Plans, Recording, RunResult, Test};
+use strongroom_explore::report::{Finding, count, duration};
+use strongroom_explore::{Effect, History, Plan, Planner, Plans, Recording, RunResult, Test};
 
-use crate::cancellation::Reason;
+use self::agenda::{Agenda, Priority};
+use self::baselines::BaselineRunner;
+use self::results::Results;
+use self::scheduler::Scheduler;
+use self::subject::{Subject, find_subject};
 use crate::error::RunnerError;
-use crate::exploration::agenda::{Agenda, Need};
-use crate::exploration::baselines::Baselines;
-use crate::exploration::previous::Earlier;
-use crate::exploration::results::Results;
-use crate::exploration::scheduler::Schedule;
-use crate::exploration::subject::Subject;
 use crate::job::Job;
-use crate::output_directory::Started;
-use crate::trial::{self, Observed};
+use crate::output_directory::Invocation;
+use crate::trial::{self, TrialResult};
 use crate::workspace::template::Template;
-use crate::{Context, Outcome, Replay, supervisor};
+use crate::{Context, Options, Outcome, Replay, supervisor};
 
-/// An exploration that has its first baseline.
-pub(crate) struct Exploration<'a> {
-    pub(crate) context: &'a Context,
+/// A limit on the round that includes the plans of every round.
+const ALL_ROUNDS: u8 = u8::MAX;
+
+/// The state of a running exploration.
+struct Exploration<'a> {
+    context: &'a Context,
     template: Template,
     jobs: Vec<Job>,
-    /// The command, or the tests whose plans have been due.
-    pub(crate) subjects: Vec<Subject>,
-    /// The run of the whole command, with `--test`.
-    survey: Option<Observed>,
-    pub(crate) agenda: Agenda,
-    /// The tests that fail alone. They count as left, so the next start tries them again.
-    skipped: Vec<Test>,
-    pub(crate) results: Results,
-    pub(crate) started: Started,
-    pub(crate) history: History,
+    /// The whole command, or with `--test` the tests that have their baselines so far.
+    subjects: Vec<Subject>,
+    /// With `--test`, the run of the whole test suite.
+    suite_run: Option<TrialResult>,
+    agenda: Agenda,
+    /// The tests that fail when they run alone. They count as unexplored, so a resumed exploration retries
+    /// them.
+    skipped_tests: Vec<Test>,
+    results: Results,
+    invocation: Invocation,
+    history: History,
 }
 
-/// Explores the command, lists the plans, or replays a finding.
+/// Explores the command, lists its plans, or replays a finding, depending on the options.
 pub(crate) fn run(context: &Context) -> Result<Outcome, RunnerError> {
-    let earlier = context.options.earlier.as_ref();
+    let options = &context.options;
+    let previous = options.earlier.as_ref();
     supervisor::remove_abandoned();
-    if let Some((debugger, earlier)) = context.options.debugger.as_ref().zip(earlier) {
-        return trial::debug(context, debugger, &earlier.plans[0]).map(|()| Outcome::Debugged);
+
+    if let Some(debugger) = &options.debugger
+        && let Some(previous) = previous
+    {
+        trial::debug(context, debugger, &previous.plans[0])?;
+        return Ok(Outcome::Debugged);
     }
-    if earlier.is_none() && !context.options.list {
-        context.out.remove_reports()?;
+    if previous.is_none() && !options.list {
+        context.output.remove_reports()?;
     }
-    let mut this = Exploration::new(context, earlier)?;
-    if let Some(finding) = earlier.and_then(|earlier| earlier.finding.as_ref()) {
-        let (subject, plan) = (&this.subjects[0], &this.agenda.plans[0]);
-        context.progress.begin(0, &plan.name);
-        let observed =
-            trial::observe(context, &this.template, &mut this.jobs[0], subject.trial(context, Some(plan)))?;
-        let verdict = subject.judge(context, plan, &observed.run);
-        if verdict.result == RunResult::NotReached {
-            return Err(reporting::not_tried(&plan.name));
-        }
-        let replay = Replay { finding: finding.clone(), plan: plan.clone(), run: observed.run, verdict };
-        return Ok(Outcome::Replayed(Box::new(replay)));
+
+    let mut exploration = Exploration::new(context)?;
+    exploration.create_first_plans()?;
+    if let Some(finding) = previous.and_then(|previous| previous.finding.as_ref()) {
+        return exploration.replay(finding);
     }
-    context.out.save_baseline(this.whole())?;
-    if earlier.is_some() {
-        context.note(
+
+    context.output.save_baseline(exploration.whole_command())?;
+    if previous.is_some() {
+        context.add_note(
             "Only the plans of earlier findings run, so this says nothing about other calls and failures.",
         );
     }
-    let seconds = this.announce();
-    if context.options.list {
-        return Ok(reporting::list(&this, seconds));
-    }
-    let ran = resume::begin(&mut this).and_then(|()| this.run_all());
-    // A stop also ends the baselines of a test, and what has run until then still counts.
-    if !matches!(context.stop.reason(), Some(Reason::Budget | Reason::Signal(_))) {
-        ran?;
-    }
-    this.jobs.clear();
-    this.agenda.tests.extend(this.skipped.drain(..));
+    exploration.print_baseline();
+    let expected_seconds = exploration.expected_seconds();
+    exploration.print_estimate(expected_seconds);
 
-    let report = reporting::report(&this)?;
-    this.started.unfinished.take_if(|_| report.complete);
-    context.out.save_started(&this.started)?;
-    reporting::outcome(context, report)
+    if options.list {
+        return Ok(Outcome::Listed(exploration.listing(expected_seconds)));
+    }
+    exploration.explore()
 }
 
-fn job_count(context: &Context) -> usize {
-    let options = &context.options;
+impl<'a> Exploration<'a> {
+    /// Starts the jobs, and creates the template.
+    fn new(context: &'a Context) -> Result<Self, RunnerError> {
+        let mut jobs = (0..job_count(&context.options))
+            .map(|number| Job::start(context, number))
+            .collect::<Result<Vec<_>, _>>()?;
+        let template = Template::create(context, &mut jobs[0])?;
+
+        Ok(Self {
+            context,
+            template,
+            jobs,
+            subjects: Vec::new(),
+            suite_run: None,
+            agenda: Agenda::default(),
+            skipped_tests: Vec::new(),
+            results: Results::default(),
+            invocation: Invocation::default(),
+            history: History::new(&context.output.read_runs()),
+        })
+    }
+
+    /// Runs the first baselines, and creates at least one plan.
+    fn create_first_plans(&mut self) -> Result<(), RunnerError> {
+        let options = &self.context.options;
+        if let Some(previous) = &options.earlier {
+            self.add_subject(previous.plans[0].test.as_deref())?;
+            self.agenda.add(options, Plans { required: previous.plans.clone(), ..Plans::default() })?;
+        } else if options.test.is_some() {
+            self.discover_tests()?;
+        } else {
+            self.plan(None)?;
+        }
+        self.prepare_resume();
+
+        // Tests normally get their plans one at a time, just before these run. `--list` needs all plans now.
+        while self.agenda.required_tests_left() > 0 && (self.agenda.total == 0 || options.list) {
+            self.plan_next_test()?;
+        }
+
+        if self.agenda.total == 0 {
+            return Err(RunnerError::rejected(
+                "no call of the command fits --calls and --failures: run `strongroom explore --list` without them to see all plans",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Runs the whole test suite, and puts the tests that make selected calls on the agenda.
+    fn discover_tests(&mut self) -> Result<(), RunnerError> {
+        let runner = BaselineRunner { context: self.context, template: &self.template };
+        let suite_run = runner.run_suite(&mut self.jobs[0])?;
+        self.agenda.tests =
+            Planner::new(&self.context.options.selection).tests(&suite_run.run.recording).into();
+        self.suite_run = Some(suite_run);
+
+        if self.agenda.tests.is_empty() {
+            return Err(RunnerError::rejected(
+                "the recording names no test that makes these calls: --test needs tests with one of Strongroom's \
+                 kits, or a runner that appends the line {\"test\":\"NAME\"} to $STRONGROOM_TRACE before each test",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Runs the baselines of the command or of a test. Returns their recordings, and the number of nodes that
+    /// were running at the end of the first baseline.
+    fn add_subject(&mut self, test: Option<&str>) -> Result<(Vec<Recording>, usize), RunnerError> {
+        let runner = BaselineRunner { context: self.context, template: &self.template };
+        let (subject, recordings) = runner.run(&mut self.jobs, test, self.suite_run.as_ref())?;
+        if self.subjects.is_empty() {
+            self.template.passes_check = runner.passes_check(&mut self.jobs[0], &subject)?;
+        }
+
+        let nodes = subject.first.running_nodes;
+        self.subjects.push(subject);
+        Ok((recordings, nodes))
+    }
+
+    /// Runs the baselines of the command or of a test, and adds the plans for its calls to the agenda.
+    fn plan(&mut self, test: Option<&str>) -> Result<(), RunnerError> {
+        let (recordings, nodes) = self.add_subject(test)?;
+
+        let mut planner = Planner::new(&self.context.options.selection);
+        planner.state = std::mem::take(&mut self.agenda.planner_state);
+        planner.add(&recordings, test, nodes);
+        let plans = planner.finish();
+        self.agenda.planner_state = planner.state;
+
+        self.agenda.add(&self.context.options, plans)
+    }
+
+    fn plan_next_test(&mut self) -> Result<(), RunnerError> {
+        let test = self.agenda.tests[0].clone();
+        if let Err(error) = self.plan(Some(&test.name)) {
+            if self.results.runs.is_empty() || self.context.cancellation.is_canceled() {
+                return Err(error);
+            }
+            // One broken test must not discard the results of all other tests.
+            self.context.add_note(&format!("A test is skipped: {error}"));
+            self.skipped_tests.push(test);
+        }
+        self.agenda.tests.pop_front();
+
+        let mut saved_agenda = self.agenda.clone();
+        saved_agenda.tests.extend(self.skipped_tests.clone());
+        self.invocation.agenda = Some(saved_agenda);
+        Ok(())
+    }
+
+    /// Runs the plan of an earlier finding once.
+    fn replay(&mut self, finding: &Finding) -> Result<Outcome, RunnerError> {
+        let context = self.context;
+        let subject = &self.subjects[0];
+        let plan = &self.agenda.plans[0];
+
+        context.progress.set_activity(0, &plan.name);
+        let result =
+            trial::run(context, &self.template, &mut self.jobs[0], subject.trial(context, Some(plan)))?;
+        let verdict = subject.evaluate(context, plan, &result.run);
+        if verdict.result == RunResult::NotReached {
+            return Err(reporting::untried_finding_error(&plan.name));
+        }
+
+        let replay = Replay { finding: finding.clone(), plan: plan.clone(), run: result.run, verdict };
+        Ok(Outcome::Replayed(Box::new(replay)))
+    }
+
+    /// Runs the plans, and writes the report.
+    fn explore(&mut self) -> Result<Outcome, RunnerError> {
+        let context = self.context;
+
+        // An interruption causes an error here, but the runs that finished before it still get a report.
+        let result = self.resume().and_then(|()| self.run_all_plans());
+        if !context.cancellation.is_interrupted() {
+            result?;
+        }
+        self.jobs.clear();
+        self.agenda.tests.extend(self.skipped_tests.drain(..));
+
+        let report = self.write_report()?;
+        if report.complete {
+            self.invocation.resume_fingerprint = None;
+        }
+        context.output.save_invocation(&self.invocation)?;
+
+        reporting::check_faults_fired(context, &report)?;
+        Ok(Outcome::Explored(Box::new(report)))
+    }
+
+    fn run_all_plans(&mut self) -> Result<(), RunnerError> {
+        self.run_required_plans()?;
+        if self.context.options.quick {
+            return Ok(());
+        }
+        self.run_spare_plans()
+    }
+
+    fn run_required_plans(&mut self) -> Result<(), RunnerError> {
+        // Each test gets its first round before the next test is planned. Later rounds wait for all tests.
+        while self.agenda.required_tests_left() > 0 {
+            self.run_pending(Priority::Required, 1)?;
+            self.plan_next_test()?;
+            self.context.output.save_invocation(&self.invocation)?;
+        }
+        self.run_pending(Priority::Required, ALL_ROUNDS)?;
+
+        if !distinguishes_return_codes(&self.results) {
+            return Ok(());
+        }
+        let added = self.agenda.require_optional();
+        if added > 0 {
+            let added = count(added, "more plan");
+            let message = format!("{added}, because the return code changes what the command does");
+            self.context.progress.print("plans", &message);
+            self.run_pending(Priority::Required, ALL_ROUNDS)?;
+        }
+        Ok(())
+    }
+
+    /// Spends the rest of the budget on the spare plans, and on the tests that aren't required.
+    fn run_spare_plans(&mut self) -> Result<(), RunnerError> {
+        if self.agenda.with_priority(Priority::Spare).next().is_none() && self.agenda.tests.is_empty() {
+            return Ok(());
+        }
+        self.context.progress.print(
+            "plans",
+            "all have run; the rest of the budget goes to similar calls, unless you add --quick",
+        );
+
+        self.run_pending(Priority::Spare, ALL_ROUNDS)?;
+        while !self.agenda.tests.is_empty() {
+            self.plan_next_test()?;
+            self.run_pending(Priority::Required, ALL_ROUNDS)?;
+            self.run_pending(Priority::Spare, ALL_ROUNDS)?;
+        }
+        Ok(())
+    }
+
+    fn run_pending(&mut self, priority: Priority, last_round: u8) -> Result<(), RunnerError> {
+        self.run_plans(&self.pending_plans(priority, last_round))
+    }
+
+    /// Returns the indexes of the plans with this priority, up to `last_round`, that haven't run yet. The
+    /// indexes are in the order in which the plans should run.
+    fn pending_plans(&self, priority: Priority, last_round: u8) -> Vec<usize> {
+        let mut indexes: Vec<_> = self
+            .agenda
+            .with_priority(priority)
+            .filter(|(index, plan)| {
+                plan.failure.round() <= last_round && !self.results.runs.contains_key(index)
+            })
+            .map(|(index, _)| index)
+            .collect();
+
+        self.history.sort(&mut indexes, &self.agenda.plans, self.context.options.server.is_some());
+        indexes
+    }
+
+    /// Runs the plans with these indexes. A test that has no baselines yet gets them just before its first
+    /// plan. Returns an error if the exploration is canceled.
+    fn run_plans(&mut self, mut indexes: &[usize]) -> Result<(), RunnerError> {
+        loop {
+            let plans = &self.agenda.plans;
+            let ready =
+                indexes.iter().take_while(|&&index| find_subject(&self.subjects, &plans[index]).is_some());
+            let (ready, later) = indexes.split_at(ready.count());
+
+            Scheduler::new(self.context, &self.template, &self.subjects, plans, &mut self.results)
+                .run(&mut self.jobs, ready)?;
+            self.context.cancellation.check()?;
+
+            let Some(&next) = later.first() else { return Ok(()) };
+            let test = plans[next].test.clone();
+            self.add_subject(test.as_deref())?;
+            indexes = later;
+        }
+    }
+
+    /// Returns a run of the whole command without a fault. With `--test`, the subjects are only single tests.
+    fn whole_command(&self) -> &TrialResult {
+        self.suite_run.as_ref().unwrap_or_else(|| &self.subjects[0].first)
+    }
+
+    /// Reports whether each subject makes the same calls in all of its baselines.
+    fn has_same_calls(&self) -> bool {
+        self.subjects.iter().all(|subject| subject.baseline.read().outline.is_some())
+    }
+
+    fn required_plans(&self) -> impl Iterator<Item = &Plan> {
+        self.agenda.with_priority(Priority::Required).map(|(_, plan)| plan)
+    }
+
+    /// Estimates the time that all jobs together need for the required plans.
+    fn expected_seconds(&self) -> f64 {
+        let estimates = self.required_plans().filter_map(|plan| {
+            // A test without baselines is assumed to take as long as the first test.
+            let subject = find_subject(&self.subjects, plan).or(self.subjects.first())?;
+            Some(subject.expected_seconds(plan))
+        });
+        estimates.sum::<f64>() / self.jobs.len() as f64
+    }
+
+    /// Prints a summary of the baselines, followed by the notes about them.
+    fn print_baseline(&self) {
+        let run = &self.whole_command().run;
+        let calls = count(run.recording.len(), "call");
+        let tests = if self.suite_run.is_some() {
+            format!(", in {}", count(self.subjects.len() + self.agenda.required_tests_left(), "test"))
+        } else {
+            String::new()
+        };
+        let same = if self.has_same_calls() { "the same each time" } else { "not the same each time" };
+        self.context
+            .progress
+            .print("baseline", &format!("{}, {calls}{tests}, {same}", duration(run.ended.seconds)));
+
+        for subject in &self.subjects {
+            diagnosis::add_baseline_notes(self.context, subject);
+        }
+    }
+
+    /// Prints the number of plans and their expected time, and adds a note if the budget is too short for
+    /// them.
+    fn print_estimate(&self, expected_seconds: f64) {
+        let context = self.context;
+        let plans = self.required_plans().count();
+        let rounds: BTreeSet<_> = self.required_plans().map(|plan| plan.failure.round()).collect();
+        let time = duration(expected_seconds);
+        let budget = duration(context.options.budget.as_secs_f64());
+
+        let extra_time = if context.options.server.is_some() {
+            let recovery = duration(context.options.recovery.as_secs_f64());
+            format!(", and {recovery} for each state in which the server is stuck")
+        } else if self.agenda.required_tests_left() > 0 {
+            ", and more for each further test".to_owned()
+        } else {
+            String::new()
+        };
+        let message = format!(
+            "{plans} in {}, about {time} with {}{extra_time}; the budget is {budget}",
+            count(rounds.len(), "round"),
+            count(self.jobs.len(), "job")
+        );
+        context.progress.print("plans", &message);
+
+        let seconds_left = context.time_left().as_secs_f64();
+        if expected_seconds > seconds_left {
+            context.add_note(&format!(
+                "All plans need about {time}, so the budget of {budget} is enough for about {:.0} of them. The same command then \
+                 continues. A larger --budget, --shard, --test or a shorter command cover more.",
+                plans as f64 * seconds_left / expected_seconds
+            ));
+        }
+    }
+}
+
+fn job_count(options: &Options) -> usize {
     if options.in_place || options.is_replay() {
         return 1;
     }
     options.jobs.map_or_else(strongroom_os::cores::available, usize::from)
 }
 
-/// Reports whether a call has had different results with different return codes.
-fn looks_at_codes(results: &Results) -> bool {
-    let mut seen = HashMap::new();
-    let runs = results.runs.values().map(|judged| &judged.run);
-    let mut returns = runs.filter(|run| run.plan.failure.spec().effect == Effect::ReturnCode);
-    returns.any(|run| *seen.entry(run.plan.place).or_insert(run.result) != run.result)
-}
-
-impl<'a> Exploration<'a> {
-    /// Runs the setup and the first baselines, and makes the first plans.
-    fn new(context: &'a Context, earlier: Option<&Earlier>) -> Result<Self, RunnerError> {
-        let refuse = |message: &str| Err(RunnerError::refused(message));
-        let mut jobs = (0..job_count(context))
-            .map(|number| Job::start(context, number))
-            .collect::<Result<Vec<_>, _>>()?;
-        let template = Template::create(context, &mut jobs[0])?;
-        let (subjects, survey, agenda, skipped, results, started) = Default::default();
-        let history = History::new(&context.out.runs());
-        let mut this =
-            Self { history, context, template, jobs, subjects, survey, agenda, skipped, results, started };
-        if let Some(earlier) = earlier {
-            this.learn(earlier.plans[0].test.as_deref())?;
-            this.agenda.add(context, Plans { required: earlier.plans.clone(), ..Plans::default() })?;
-        } else if context.options.test.is_some() {
-            let survey = Baselines { context, template: &this.template }.survey(&mut this.jobs[0])?;
-            this.agenda.tests = Planner::new(&context.options.selection).tests(&survey.run.recording).into();
-            this.survey = Some(survey);
-            if this.agenda.tests.is_empty() {
-                return refuse(
-                    "the recording names no test that makes these calls: --test needs tests with one of Strongroom's \
-                     kits, or a runner that appends the line {\"test\":\"NAME\"} to $STRONGROOM_TRACE before each test",
-                );
-            }
-        } else {
-            this.plan(None)?;
-        }
-        resume::recognize(&mut this);
-        while this.agenda.tests_left() > 0 && (this.agenda.total == 0 || context.options.list) {
-            this.plan_next_test()?;
-        }
-        if this.agenda.total == 0 {
-            return refuse(
-                "no call of the command fits --calls and --failures: run `strongroom explore --list` without them to see all plans",
-            );
-        }
-        Ok(this)
-    }
-
-    /// Runs the baselines of the command or a test, and returns their recordings and the number of nodes.
-    fn learn(&mut self, test: Option<&str>) -> Result<(Vec<Recording>, usize), RunnerError> {
-        let baselines = Baselines { context: self.context, template: &self.template };
-        let (subject, recordings) = baselines.learn(&mut self.jobs, test, self.survey.as_ref())?;
-        if self.subjects.is_empty() {
-            self.template.passes_check = baselines.passes_check(&mut self.jobs[0], &subject)?;
-        }
-        let nodes = subject.first.running_nodes;
-        self.subjects.push(subject);
-        Ok((recordings, nodes))
-    }
-
-    fn plan(&mut self, test: Option<&str>) -> Result<(), RunnerError> {
-        let (recordings, nodes) = self.learn(test)?;
-        let mut planner = Planner::new(&self.context.options.selection);
-        planner.state = std::mem::take(&mut self.agenda.planned);
-        planner.add(&recordings, test, nodes);
-        let plans = planner.finish();
-        self.agenda.planned = planner.state;
-        self.agenda.add(self.context, plans)
-    }
-
-    fn plan_next_test(&mut self) -> Result<(), RunnerError> {
-        let test = self.agenda.tests[0].clone();
-        match self.plan(Some(&test.name)) {
-            // One test must not cost the findings of all others.
-            Err(error) if !self.results.runs.is_empty() && self.context.stop.reason().is_none() => {
-                self.context.note(&format!("A test is skipped: {error}"));
-                self.skipped.push(test);
-            }
-            planned => planned?,
-        }
-        self.agenda.tests.pop_front();
-        self.started.agenda.insert(self.agenda.clone()).tests.extend(self.skipped.clone());
-        Ok(())
-    }
-
-    /// Runs the required plans, and then the others as long as the budget lasts.
-    fn run_all(&mut self) -> Result<(), RunnerError> {
-        let context = self.context;
-        while self.agenda.tests_left() > 0 {
-            self.run_waiting(Need::Required, 1)?;
-            self.plan_next_test()?;
-            context.out.save_started(&self.started)?;
-        }
-        self.run_waiting(Need::Required, u8::MAX)?;
-        if looks_at_codes(&self.results)
-            && let more @ 1.. = self.agenda.require_optional()
-        {
-            let more = count(more, "more plan");
-            context
-                .progress
-                .say("plans", &format!("{more}, because the return code changes what the command does"));
-            self.run_waiting(Need::Required, u8::MAX)?;
-        }
-        if context.options.quick
-            || (self.agenda.with(Need::Spare).next().is_none() && self.agenda.tests.is_empty())
-        {
-            return Ok(());
-        }
-        context.progress.say(
-            "plans",
-            "all have run; the rest of the budget goes to similar calls, unless you add --quick",
-        );
-        self.run_waiting(Need::Spare, u8::MAX)?;
-        while !self.agenda.tests.is_empty() {
-            self.plan_next_test()?;
-            self.run_waiting(Need::Required, u8::MAX)?;
-            self.run_waiting(Need::Spare, u8::MAX)?;
-        }
-        Ok(())
-    }
-
-    /// Runs the plans with a need that haven't run, up to a round.
-    fn run_waiting(&mut self, need: Need, last_round: u8) -> Result<(), RunnerError> {
-        self.run_plans(&self.waiting(need, last_round))
-    }
-
-    /// Returns the places of those plans, in the order in which they run.
-    pub(crate) fn waiting(&self, need: Need, last_round: u8) -> Vec<usize> {
-        let due = self.agenda.with(need).filter(|(_, plan)| plan.failure.round() <= last_round);
-        let mut places: Vec<_> =
-            due.map(|(place, _)| place).filter(|place| !self.results.runs.contains_key(place)).collect();
-        self.history.sort(&mut places, &self.agenda.plans, self.context.options.server.is_some());
-        places
-    }
-
-    /// Runs plans. A test gets its baselines when its first plan is due. Fails after a stop.
-    pub(crate) fn run_plans(&mut self, mut places: &[usize]) -> Result<(), RunnerError> {
-        loop {
-            let plans = &self.agenda.plans;
-            let ready =
-                places.iter().take_while(|place| subject::of(&self.subjects, &plans[**place]).is_some());
-            let (now, later) = places.split_at(ready.count());
-            Schedule::new(self.context, &self.template, &self.subjects, plans, &mut self.results)
-                .run(&mut self.jobs, now.iter().copied())?;
-            self.context.stop.check()?;
-            let Some(next) = later.first() else { return Ok(()) };
-            self.learn(plans[*next].test.clone().as_deref())?;
-            places = later;
-        }
-    }
-
-    /// Returns a run of the whole command without a fault.
-    pub(crate) fn whole(&self) -> &Observed {
-        self.survey.as_ref().unwrap_or_else(|| &self.subjects[0].first)
-    }
-
-    /// Reports whether the calls are the same in all baselines.
-    pub(crate) fn has_same_calls(&self) -> bool {
-        self.subjects.iter().all(|subject| subject.baseline.read().outline.is_some())
-    }
-
-    /// Says what the baselines have shown, and what comes now. Returns the expected time.
-    fn announce(&self) -> f64 {
-        let (context, jobs) = (self.context, self.jobs.len());
-        let run = &self.whole().run;
-        let same = if self.has_same_calls() { "the same each time" } else { "not the same each time" };
-        let tests = self
-            .survey
-            .as_ref()
-            .map(|_| format!(", in {}", count(self.subjects.len() + self.agenda.tests_left(), "test")))
-            .unwrap_or_default();
-        let calls = count(run.recording.len(), "call");
-        context.progress.say("baseline", &format!("{}, {calls}{tests}, {same}", duration(run.ended.seconds)));
-        self.subjects.iter().for_each(|subject| diagnosis::add_notes(context, subject));
-
-        let plans: Vec<_> = self.agenda.with(Need::Required).map(|(_, plan)| plan).collect();
-        let seconds = plans
-            .iter()
-            .filter_map(|plan| {
-                Some(subject::of(&self.subjects, plan).or(self.subjects.first())?.expected_seconds(plan))
-            })
-            .sum::<f64>()
-            / jobs as f64;
-        let rounds =
-            count(plans.iter().map(|plan| plan.failure.round()).collect::<BTreeSet<_>>().len(), "round");
-        let budget = duration(context.options.budget.as_secs_f64());
-        let more = match context.options.server {
-            Some(_) => format!(
-                ", and {} for each state in which the server is stuck",
-                duration(context.options.recovery.as_secs_f64())
-            ),
-            None if self.agenda.tests_left() > 0 => ", and more for each further test".to_owned(),
-            None => String::new(),
-        };
-        let text = format!(
-            "{} in {rounds}, about {} with {}{more}; the budget is {budget}",
-            plans.len(),
-            duration(seconds),
-            count(jobs, "job")
-        );
-        context.progress.say("plans", &text);
-        let left = context.time_left().as_secs_f64();
-        if seconds > left {
-            context.note(&format!(
-                "All plans need about {}, so the budget of {budget} is enough for about {:.0} of them. The same command then \
-                 continues. A larger --budget, --shard, --test or a shorter command cover more.",
-                duration(seconds),
-                plans.len() as f64 * left / seconds
-            ));
-        }
-        seconds
-    }
+/// Reports whether different return codes for the same call have led to different results.
+fn distinguishes_return_codes(results: &Results) -> bool {
+    let mut first_results = HashMap::new();
+    results
+        .runs
+        .values()
+        .map(|evaluated| &evaluated.run)
+        .filter(|run| run.plan.failure.spec().effect == Effect::ReturnCode)
+        .any(|run| *first_results.entry(run.plan.place).or_insert(run.result) != run.result)
 }

@@ -1,4 +1,4 @@
-//! What `--replay` and `--failed` take from the last exploration.
+//! Loads the plans and the options of the previous exploration, for `--replay` and `--failed`.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -8,71 +8,69 @@ use strongroom_explore::report::{Finding, Report, Run};
 use strongroom_explore::{Plan, RunResult};
 
 use crate::error::RunnerError;
-use crate::output_directory::Out;
+use crate::output_directory::OutputDirectory;
 
-/// The last exploration.
+/// The parts of the previous exploration that are needed to repeat its findings.
 #[derive(Debug)]
 pub struct Earlier {
-    /// The plans to run again.
+    /// The plans to run again. There is at least one.
     pub(crate) plans: Vec<Plan>,
-    /// The names of those plans, for each finding.
+    /// The names of the plans, grouped by the finding that they triggered.
     triggers: Vec<Vec<String>>,
-    /// The finding of `--replay`.
+    /// The finding that `--replay` names. `None` with `--failed`.
     pub(crate) finding: Option<Finding>,
-    /// Its working directory.
+    /// The working directory of the previous exploration.
     pub directory: PathBuf,
-    /// Its command line.
+    /// The command line of the previous exploration.
     pub command_line: Vec<OsString>,
 }
 
 impl Earlier {
-    /// Reads one finding, or else all, from a folder with results.
+    /// Reads an output directory. `finding` selects one finding by its name or ID, and `None` selects all.
     ///
     /// # Errors
     ///
-    /// The folder lacks its files, or the finding.
-    pub fn read(folder: &Path, finding: Option<&str>) -> Result<Self, RunnerError> {
-        let out = Out::at(folder);
-        let report = out.report()?;
-        let finding = finding.map(|name| find(&report, name)).transpose()?;
-        let started = out.started().ok_or_else(|| {
-            RunnerError::refused(format!(
+    /// Fails if the directory has no report or no saved command line, or if the report has no such finding.
+    pub fn read(directory: &Path, finding: Option<&str>) -> Result<Self, RunnerError> {
+        let output = OutputDirectory::read_only(directory);
+        let report = output.read_report()?;
+        let finding = finding.map(|name| find_finding(&report, name)).transpose()?;
+        let invocation = output.read_invocation().ok_or_else(|| {
+            RunnerError::rejected(format!(
                 "{} no longer has the command and its options: explore the command again",
-                folder.display()
+                directory.display()
             ))
         })?;
-        let runs: Vec<_> = match &finding {
-            Some(finding) => finding.runs.first().and_then(|at| report.runs.get(*at)).into_iter().collect(),
+
+        let runs: Vec<_> = match finding {
+            Some(finding) => report.example_run(finding).into_iter().collect(),
             None => report.runs.iter().filter(|run| run.finding.is_some()).collect(),
         };
         let mut plans: Vec<Plan> = runs.iter().map(|run| run.plan.clone()).collect();
-        let mut triggers = BTreeMap::<_, Vec<_>>::new();
-        for run in runs {
-            triggers.entry(&run.finding).or_default().push(run.plan.name.clone());
-        }
-        let mut triggers: Vec<_> = triggers.into_values().collect();
-        // What the last `--failed` hasn't tried is still open.
-        if started.is_rerun && finding.is_none() && !report.left.is_empty() {
+        let mut triggers = plan_names_by_finding(&runs);
+
+        // Plans that a previous `--failed` didn't get to belong to findings that are still open.
+        if invocation.is_rerun && finding.is_none() {
             plans.extend(report.left.iter().cloned());
             triggers.extend(report.left.iter().map(|plan| vec![plan.name.clone()]));
         }
         if plans.is_empty() {
-            return Err(RunnerError::refused(format!(
-                "the report in {} has no finding to repeat",
-                folder.display()
-            )));
+            let message = format!("the report in {} has no finding to repeat", directory.display());
+            return Err(RunnerError::rejected(message));
         }
+
         Ok(Self {
             plans,
             triggers,
-            finding,
-            directory: started.directory.into(),
-            command_line: started.words,
+            finding: finding.cloned(),
+            directory: invocation.directory.into(),
+            command_line: invocation.command_line,
         })
     }
 
-    /// Returns the names of the plans of those findings for which no fault has fired.
-    pub(crate) fn untried<'a>(&self, runs: impl Iterator<Item = &'a Run>) -> Vec<&String> {
+    /// Returns the names of all plans of the findings that `runs` didn't retest, because none of the
+    /// findings' faults fired.
+    pub(crate) fn untried_plans<'a>(&self, runs: impl Iterator<Item = &'a Run>) -> Vec<&String> {
         let tried: Vec<_> =
             runs.filter(|run| run.result != RunResult::NotReached).map(|run| &run.plan.name).collect();
         self.triggers
@@ -83,18 +81,35 @@ impl Earlier {
     }
 }
 
-fn find(report: &Report, name: &str) -> Result<Finding, RunnerError> {
-    let is_meant = |finding: &&Finding| {
-        [&finding.name, &finding.id].iter().any(|has| has.eq_ignore_ascii_case(name.trim()))
-    };
-    // Up to version 0.4, a finding had the ID of a run.
-    let by_run = || {
-        let run = report.runs.iter().find(|run| run.id.eq_ignore_ascii_case(name.trim()))?;
-        report.findings.iter().find(|finding| run.finding.as_ref() == Some(&finding.name))
-    };
-    report.findings.iter().find(is_meant).or_else(by_run).cloned().ok_or_else(|| {
-        let names: Vec<&str> = report.findings.iter().map(|finding| finding.name.as_str()).collect();
-        let has = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-        RunnerError::refused(format!("the report in {} has no finding {name}; it has {has}", report.out))
-    })
+fn plan_names_by_finding(runs: &[&Run]) -> Vec<Vec<String>> {
+    let mut names = BTreeMap::<_, Vec<_>>::new();
+    for run in runs {
+        names.entry(&run.finding).or_default().push(run.plan.name.clone());
+    }
+    names.into_values().collect()
+}
+
+/// Finds a finding by its name or its ID, ignoring case.
+fn find_finding<'a>(report: &'a Report, name: &str) -> Result<&'a Finding, RunnerError> {
+    let query = name.trim();
+    let by_name_or_id = report
+        .findings
+        .iter()
+        .find(|finding| finding.name.eq_ignore_ascii_case(query) || finding.id.eq_ignore_ascii_case(query));
+    if let Some(finding) = by_name_or_id.or_else(|| find_by_run_id(report, query)) {
+        return Ok(finding);
+    }
+
+    let names: Vec<&str> = report.findings.iter().map(|finding| finding.name.as_str()).collect();
+    let available = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+    Err(RunnerError::rejected(format!(
+        "the report in {} has no finding {name}; it has {available}",
+        report.out
+    )))
+}
+
+/// Finds a finding by the ID of one of its runs, which served as the finding's ID up to version 0.4.
+fn find_by_run_id<'a>(report: &'a Report, id: &str) -> Option<&'a Finding> {
+    let run = report.runs.iter().find(|run| run.id.eq_ignore_ascii_case(id))?;
+    report.findings.iter().find(|finding| run.finding.as_ref() == Some(&finding.name))
 }

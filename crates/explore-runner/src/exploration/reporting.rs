@@ -1,152 +1,220 @@
-//! Puts the results of an exploration together.
+//! Assembles the report of an exploration, and saves it to the output directory.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 
-use strongroom_explore::report::{BaselineReport, Counts, Report, count};
+use strongroom_explore::report::{BaselineReport, Counts, Finding, Hint, Report, Run, count};
 use strongroom_explore::{EvaluatedRun, Plan, RunResult, coverage, findings, hints};
-use strongroom_os::terminal::quoted_path as quoted;
+use strongroom_os::terminal::quoted_path;
 
-use crate::exploration::Exploration;
-use crate::exploration::agenda::Need;
-use crate::exploration::diagnosis;
-use crate::{Context, Listing, Outcome, RunnerError};
+use super::agenda::Priority;
+use super::{ALL_ROUNDS, Exploration, diagnosis};
+use crate::{Context, Listing, RunnerError};
 
-/// Makes the report, and saves it with the files of its findings.
-pub(crate) fn report(this: &Exploration<'_>) -> Result<Report, RunnerError> {
-    let Exploration { context, agenda, results, .. } = this;
-    let judged = &results.runs;
-    // A finding that a stop has left unconfirmed runs again.
-    let is_settled =
-        |judged: &EvaluatedRun| judged.cause.is_none() || judged.confirmed || context.stop.reason().is_none();
-    let is_settled = judged.values().all(is_settled);
-    let untried =
-        context.options.earlier.as_ref().map(|earlier| earlier.untried(judged.values().map(|one| &one.run)));
-    let is_untried = |plan: &Plan| untried.as_ref().is_some_and(|names| names.contains(&&plan.name));
-    let left =
-        agenda.with(Need::Required).filter(|(place, plan)| !judged.contains_key(place) || is_untried(plan));
-    let left: Vec<Plan> = left.map(|(_, plan)| plan.clone()).collect();
-    let judged: Vec<EvaluatedRun> =
-        judged.values().filter(|one| !is_untried(&one.run.plan)).cloned().collect();
-    let (runs, mut findings, notes) = findings(&judged, &context.options.known, &context.command());
-    for note in notes {
-        context.note(&note);
+impl Exploration<'_> {
+    /// Builds the report, and saves it together with the files of its findings.
+    pub(super) fn write_report(&self) -> Result<Report, RunnerError> {
+        let context = self.context;
+        let (evaluated, left) = self.finished_runs_and_left_plans();
+
+        // If a cancellation left a finding unconfirmed, the next exploration must run its plan again.
+        let awaits_confirmation =
+            context.cancellation.is_canceled() && !self.results.runs.values().all(EvaluatedRun::is_final);
+        let complete = left.is_empty() && self.agenda.required_tests_left() == 0 && !awaits_confirmation;
+
+        let (runs, mut findings, notes) =
+            findings(&evaluated, &context.options.known, &context.quoted_command());
+        for note in notes {
+            context.add_note(&note);
+        }
+
+        context.output.remove_reports()?;
+        self.save_findings(&mut findings, &evaluated, &runs)?;
+
+        // The notes are collected again, because later baselines can reveal more that varies between runs.
+        diagnosis::add_unreached_notes(context, &self.whole_command().run.recording);
+        for subject in &self.subjects {
+            diagnosis::add_baseline_notes(context, subject);
+        }
+
+        let report = self.build_report(complete, runs, left, findings, self.hints(&evaluated));
+        context.output.save_report(&report)?;
+        Ok(report)
     }
 
-    context.out.remove_reports()?;
-    for finding in &mut findings {
-        let first = finding.runs[0];
-        let observed = results.evidence(&judged[first]);
-        let differences = [std::slice::from_ref(&finding.reason), &runs[first].detail.differences].concat();
-        finding.files = context.out.save_finding(finding, &differences, observed)?;
+    /// Returns what `--list` prints.
+    pub(super) fn listing(&self, expected_seconds: f64) -> Listing {
+        let pending = self.pending_plans(Priority::Required, ALL_ROUNDS);
+        let plans = pending.into_iter().map(|index| self.agenda.plans[index].clone()).collect();
+        let notes = self.context.notes.lock().clone();
+        Listing { baseline: self.baseline_report(), plans, expected_seconds, notes }
     }
-    let tried: HashSet<_> = runs.iter().filter(|run| run.has_hit_call()).map(|run| run.plan.place).collect();
-    let calls = agenda.planned.calls + agenda.tests.iter().map(|test| test.calls).sum::<usize>();
-    let mut counts = Counts {
+
+    /// Returns the runs that the report lists, and the required plans that still have to run.
+    ///
+    /// With `--failed`, the plans of a finding whose faults didn't fire count as not run, so that the finding
+    /// isn't mistaken for fixed.
+    fn finished_runs_and_left_plans(&self) -> (Vec<EvaluatedRun>, Vec<Plan>) {
+        let runs = &self.results.runs;
+        let untried = match &self.context.options.earlier {
+            Some(previous) => previous.untried_plans(runs.values().map(|evaluated| &evaluated.run)),
+            None => Vec::new(),
+        };
+
+        let finished = runs.values().filter(|evaluated| !untried.contains(&&evaluated.run.plan.name));
+        let left = self
+            .agenda
+            .with_priority(Priority::Required)
+            .filter(|(index, plan)| !runs.contains_key(index) || untried.contains(&&plan.name));
+        (finished.cloned().collect(), left.map(|(_, plan)| plan.clone()).collect())
+    }
+
+    /// Saves the files of each finding, and stores their paths in the finding.
+    fn save_findings(
+        &self,
+        findings: &mut [Finding],
+        evaluated: &[EvaluatedRun],
+        runs: &[Run],
+    ) -> Result<(), RunnerError> {
+        for finding in findings {
+            let example = finding.runs[0];
+            let mut differences = vec![finding.reason.clone()];
+            differences.extend_from_slice(&runs[example].detail.differences);
+
+            let evidence = self.results.evidence(&evaluated[example]);
+            finding.files = self.context.output.save_finding(finding, &differences, evidence)?;
+        }
+        Ok(())
+    }
+
+    fn hints(&self, evaluated: &[EvaluatedRun]) -> Vec<Hint> {
+        let options = &self.context.options;
+        let broken_rules =
+            self.subjects.iter().flat_map(|subject| subject.baseline.read().broken_rules.clone());
+        hints(evaluated, broken_rules.collect(), &options.known, options.fail_on_hints)
+    }
+
+    fn build_report(
+        &self,
+        complete: bool,
+        runs: Vec<Run>,
+        left: Vec<Plan>,
+        findings: Vec<Finding>,
+        hints: Vec<Hint>,
+    ) -> Report {
+        let context = self.context;
+        let recording = &self.whole_command().run.recording;
+
+        Report {
+            complete,
+            server: context.options.server.clone(),
+            command: context.quoted_command(),
+            out: context.output.path.display().to_string(),
+            replay: replay_command(&context.output.path),
+            known_file: context.options.known_file.display().to_string(),
+            seconds: context.started_at.elapsed().as_secs_f64(),
+            baseline: self.baseline_report(),
+            hints: hints.iter().map(|hint| hint.text.clone()).collect(),
+            hint_details: hints,
+            notes: context.notes.lock().clone(),
+            advice: context.host.advice(&self.whole_command().raw_recording),
+            coverage: coverage(recording, &runs),
+            counts: counts(&runs, &left, &findings),
+            untried_calls: self.untried_calls(&runs),
+            unreached_calls: recording.foreign_calls() + recording.unrecorded_calls,
+            findings,
+            runs,
+            left,
+            tests_left: self.agenda.required_tests_left(),
+        }
+    }
+
+    /// Returns the number of selected calls that no fault has hit, including the calls of tests without
+    /// plans.
+    fn untried_calls(&self, runs: &[Run]) -> usize {
+        let in_unplanned_tests: usize = self.agenda.tests.iter().map(|test| test.calls).sum();
+        let tried: HashSet<_> =
+            runs.iter().filter(|run| run.has_hit_call()).map(|run| run.plan.place).collect();
+        (self.agenda.planner_state.calls + in_unplanned_tests).saturating_sub(tried.len())
+    }
+
+    fn baseline_report(&self) -> BaselineReport {
+        let run = &self.whole_command().run;
+        let printed = self.subjects.iter().map(|subject| {
+            (subject.test.clone().unwrap_or_default(), subject.baseline.read().printed.clone())
+        });
+
+        BaselineReport {
+            seconds: run.ended.seconds,
+            calls: run.recording.len(),
+            same_calls: self.has_same_calls(),
+            printed: printed.collect(),
+        }
+    }
+}
+
+/// Returns an error if a report has no findings only because its faults didn't fire. Such a report would look
+/// like a success.
+pub(super) fn check_faults_fired(context: &Context, report: &Report) -> Result<(), RunnerError> {
+    if context.options.earlier.is_some()
+        && let Some(plan) = report.left.first()
+        && report.counts.findings == 0
+        && !context.cancellation.is_canceled()
+    {
+        return Err(untried_finding_error(&plan.name));
+    }
+
+    // Load plans have no fault that must fire, so they don't show whether the other plans reached their
+    // calls.
+    let fault_runs: Vec<_> = report.runs.iter().filter(|run| !run.plan.is_load()).collect();
+    let has_only_loads = fault_runs.is_empty() && !report.runs.is_empty();
+    let has_fired = fault_runs.iter().any(|run| run.result != RunResult::NotReached);
+    if has_fired || has_only_loads || report.counts.plans == 0 || !report.findings.is_empty() {
+        return Ok(());
+    }
+
+    if report.runs.is_empty() {
+        context.cancellation.check()?;
+    }
+    if let Some(run) = fault_runs.iter().find(|run| !run.reason.is_empty()) {
+        return Err(RunnerError::rejected(format!("no run can be judged: {}", run.reason)));
+    }
+    Err(RunnerError::rejected(format!(
+        "no fault fired in {}, because the command didn't repeat the calls of its baseline: give it fixed input",
+        count(fault_runs.len(), "run")
+    )))
+}
+
+/// Returns the error for an earlier finding that couldn't be retested, because its plan's fault didn't fire.
+pub(super) fn untried_finding_error(plan_name: &str) -> RunnerError {
+    RunnerError::rejected(format!(
+        "the fault \"{plan_name}\" didn't fire at the finding's call, so the finding wasn't tried: if the program's calls have \
+         changed, explore it again without --replay or --failed"
+    ))
+}
+
+fn counts(runs: &[Run], left: &[Plan], findings: &[Finding]) -> Counts {
+    let mut results = BTreeMap::new();
+    for run in runs {
+        *results.entry(run.result).or_default() += 1;
+    }
+
+    Counts {
         plans: runs.len() + left.len(),
         runs: runs.len(),
         left: left.len(),
         findings: findings.iter().filter(|finding| finding.is_new()).count(),
         known: findings.iter().filter(|finding| finding.known.is_some()).count(),
-        ..Counts::default()
+        results,
+    }
+}
+
+/// Returns the command that replays a finding. It names the output directory unless that is the default.
+fn replay_command(output_directory: &Path) -> String {
+    let out_option = if output_directory == Path::new("explore.out") {
+        String::new()
+    } else {
+        format!(" --out {}", quoted_path(output_directory))
     };
-    runs.iter().for_each(|run| *counts.results.entry(run.result).or_default() += 1);
-    diagnosis::note_unreached(context, &this.whole().run.recording);
-    // Later baselines can show more that varies.
-    this.subjects.iter().for_each(|subject| diagnosis::add_notes(context, subject));
-    let out = &context.out.path;
-    let named_out =
-        if out == Path::new("explore.out") { String::new() } else { format!(" --out {}", quoted(out)) };
-    let broken_rules = this.subjects.iter().flat_map(|subject| subject.baseline.read().broken_rules.clone());
-    let hints = hints(&judged, broken_rules.collect(), &context.options.known, context.options.fail_on_hints);
-    let recording = &this.whole().run.recording;
-
-    let report = Report {
-        complete: left.is_empty() && is_settled && agenda.tests_left() == 0,
-        server: context.options.server.clone(),
-        command: context.command(),
-        out: out.display().to_string(),
-        replay: format!("strongroom explore{named_out} --replay"),
-        known_file: context.options.known_file.display().to_string(),
-        seconds: context.begun.elapsed().as_secs_f64(),
-        baseline: baseline(this),
-        hints: hints.iter().map(|hint| hint.text.clone()).collect(),
-        hint_details: hints,
-        notes: context.notes.lock().clone(),
-        advice: context.host.advice(&this.whole().calls),
-        coverage: coverage(recording, &runs),
-        counts,
-        findings,
-        runs,
-        left,
-        tests_left: agenda.tests_left(),
-        untried_calls: calls.saturating_sub(tried.len()),
-        unreached_calls: recording.foreign_calls() + recording.unrecorded_calls,
-    };
-    context.out.save_report(&report)?;
-    Ok(report)
-}
-
-/// Fails if no fault has happened, since an empty report would look like a good one.
-pub(crate) fn outcome(context: &Context, report: Report) -> Result<Outcome, RunnerError> {
-    if context.options.earlier.is_some()
-        && let Some(plan) = report.left.first()
-        && report.counts.findings == 0
-        && context.stop.reason().is_none()
-    {
-        return Err(not_tried(&plan.name));
-    }
-
-    // A load needs no fault to fire, so it can't vouch for the other plans.
-    let faults: Vec<_> = report.runs.iter().filter(|run| !run.plan.is_load()).collect();
-    let has_only_loads = faults.is_empty() && !report.runs.is_empty();
-    if report.counts.plans > 0
-        && report.findings.is_empty()
-        && !has_only_loads
-        && faults.iter().all(|run| run.result == RunResult::NotReached)
-    {
-        if report.runs.is_empty() {
-            context.stop.check()?;
-        }
-        if let Some(run) = faults.iter().find(|run| !run.reason.is_empty()) {
-            return Err(RunnerError::refused(format!("no run can be judged: {}", run.reason)));
-        }
-
-        let message = format!(
-            "no fault fired in {}, because the command didn't repeat the calls of its baseline: give it fixed input",
-            count(faults.len(), "run")
-        );
-        return Err(RunnerError::refused(message));
-    }
-    Ok(Outcome::Explored(Box::new(report)))
-}
-
-/// Returns the error for the plan of a finding whose fault didn't fire.
-pub(crate) fn not_tried(plan: &str) -> RunnerError {
-    RunnerError::refused(format!(
-        "the fault \"{plan}\" didn't fire at the finding's call, so the finding wasn't tried: if the program's calls have \
-         changed, explore it again without --replay or --failed"
-    ))
-}
-
-/// Returns what `--list` prints.
-pub(crate) fn list(this: &Exploration<'_>, expected_seconds: f64) -> Outcome {
-    let plans =
-        this.waiting(Need::Required, u8::MAX).iter().map(|place| this.agenda.plans[*place].clone()).collect();
-    let notes = this.context.notes.lock().clone();
-    Outcome::Listed(Listing { baseline: baseline(this), plans, expected_seconds, notes })
-}
-
-fn baseline(this: &Exploration<'_>) -> BaselineReport {
-    let run = &this.whole().run;
-    let printed = this
-        .subjects
-        .iter()
-        .map(|subject| (subject.test.clone().unwrap_or_default(), subject.baseline.read().printed.clone()));
-    BaselineReport {
-        seconds: run.ended.seconds,
-        calls: run.recording.len(),
-        same_calls: this.has_same_calls(),
-        printed: printed.collect(),
-    }
+    format!("strongroom explore{out_option} --replay")
 }

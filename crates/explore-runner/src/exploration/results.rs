@@ -1,81 +1,81 @@
-//! What the runs of an exploration have shown so far.
+//! Collects the finished runs of an exploration, and keeps the best example of each finding.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use strongroom_explore::{EvaluatedRun, Mistake, Plan};
 
-use crate::exploration::waits::Waits;
-use crate::trial::Observed;
+use super::waits::Waits;
+use crate::trial::TrialResult;
 
-/// The most unconfirmed runs whose output and calls stay in memory.
-const MAX_SUSPECTS: usize = 16;
+/// The maximum number of unconfirmed runs whose full output and recording are kept in memory.
+const MAX_UNCONFIRMED_RESULTS: usize = 16;
 
-/// What has run so far.
+/// The results so far. A run is identified by the index of its plan in the agenda.
 #[derive(Default)]
-pub(crate) struct Results {
-    /// The runs, by the places of their plans.
-    pub(crate) runs: BTreeMap<usize, EvaluatedRun>,
-    /// For the key of each confirmed cause, the place and the run of its best example.
-    examples: HashMap<String, (usize, Observed)>,
-    /// The runs that wait for their confirmation, or never got one, by their places.
-    suspects: HashMap<usize, Observed>,
-    pub(crate) waits: Waits,
-    /// The headings and IDs that the progress has shown.
-    pub(crate) announced: HashSet<(&'static str, String)>,
+pub(super) struct Results {
+    pub(super) runs: BTreeMap<usize, EvaluatedRun>,
+    /// For the key of each confirmed cause, the index and the full result of its best example.
+    examples: HashMap<String, (usize, TrialResult)>,
+    /// The full results of the runs whose findings aren't confirmed.
+    unconfirmed: HashMap<usize, TrialResult>,
+    pub(super) waits: Waits,
+    /// The heading and the cause ID of each progress message so far, so that none is printed twice.
+    pub(super) printed: HashSet<(&'static str, String)>,
 }
 
 impl Results {
-    /// Reports whether a run is no finding, or one that has a better example.
-    pub(crate) fn is_settled(&self, place: usize, judged: &EvaluatedRun) -> bool {
-        // The rank decides, so a command's report is the same with any number of jobs.
-        judged.cause.as_ref().is_none_or(|cause| {
-            self.examples
-                .get(&cause.key)
-                .is_some_and(|(best, _)| (self.runs[best].rank(), *best) < (judged.rank(), place))
+    /// Reports whether a run is a finding, and ranks before every confirmed example of its cause.
+    pub(super) fn is_best_example(&self, index: usize, run: &EvaluatedRun) -> bool {
+        let Some(cause) = &run.cause else { return false };
+        let Some((best, _)) = self.examples.get(&cause.key) else { return true };
+
+        // The order in which runs finish plays no part, so the report is the same for any number of jobs.
+        (run.rank(), index) <= (self.runs[best].rank(), *best)
+    }
+
+    /// Reports whether any run has confirmed this run's cause.
+    pub(super) fn has_confirmed_cause(&self, run: &EvaluatedRun) -> bool {
+        run.cause.as_ref().is_some_and(|cause| self.examples.contains_key(&cause.key))
+    }
+
+    /// Reports whether a plan is likely to run into a deadlock that is already confirmed.
+    pub(super) fn expects_deadlock(&self, plan: &Plan, has_server: bool) -> bool {
+        // Wherever an outage starts, it lasts until the command reaches the call after which it hangs.
+        let reaches_all_calls = plan.failure.spec().is_outage() && !has_server;
+
+        self.examples.values().any(|(index, _)| {
+            let EvaluatedRun { cause, run, .. } = &self.runs[index];
+            cause.as_ref().is_some_and(|cause| cause.mistake == Mistake::Deadlock)
+                && (reaches_all_calls || run.plan.calling_function() == plan.calling_function())
         })
     }
 
-    /// Reports whether a run has a cause that is confirmed.
-    pub(crate) fn is_confirmed(&self, judged: &EvaluatedRun) -> bool {
-        judged.cause.as_ref().is_some_and(|cause| self.examples.contains_key(&cause.key))
-    }
-
-    /// Reports whether a plan resembles one after which the program hangs.
-    pub(crate) fn expects_deadlock(&self, plan: &Plan, has_server: bool) -> bool {
-        let function = |plan: &Plan| plan.caller.as_ref().and_then(|frame| frame.function.clone());
-        // An outage lasts until a command reaches the call after which it hangs, wherever it begins.
-        let reaches_all_calls = plan.failure.spec().is_outage() && !has_server;
-        self.examples.values().map(|(place, _)| &self.runs[place]).any(
-            |EvaluatedRun { cause, run, .. }| {
-                cause.as_ref().is_some_and(|cause| cause.mistake == Mistake::Deadlock)
-                    && (reaches_all_calls || function(&run.plan) == function(plan))
-            },
-        )
-    }
-
-    /// Returns what was observed in the example of a finding.
-    pub(crate) fn evidence(&self, example: &EvaluatedRun) -> Option<&Observed> {
-        match self.examples.get(&example.cause.as_ref()?.key) {
-            Some((_, observed)) => Some(observed),
-            None => self
-                .suspects
-                .iter()
-                .find(|(place, _)| self.runs[place].run.plan == example.run.plan)
-                .map(|(_, observed)| observed),
+    /// Returns the full output and recording for the example of a finding, if they were kept.
+    pub(super) fn evidence(&self, example: &EvaluatedRun) -> Option<&TrialResult> {
+        if let Some((_, result)) = self.examples.get(&example.cause.as_ref()?.key) {
+            return Some(result);
         }
+
+        let (_, result) =
+            self.unconfirmed.iter().find(|(index, _)| self.runs[index].run.plan == example.run.plan)?;
+        Some(result)
     }
 
-    /// Adds a run, which may become the example of its finding.
-    pub(crate) fn add(&mut self, place: usize, judged: EvaluatedRun, observed: Observed) {
-        self.suspects.remove(&place);
-        if let Some(cause) = judged.cause.as_ref().filter(|_| judged.confirmed) {
-            self.waits.outlasted(&cause.symptom);
-            if !self.is_settled(place, &judged) {
-                self.examples.insert(cause.key.clone(), (place, observed));
+    /// Adds a run, or replaces an earlier run of the same plan. The run may become its finding's example.
+    pub(super) fn add(&mut self, index: usize, run: EvaluatedRun, result: TrialResult) {
+        self.unconfirmed.remove(&index);
+
+        if let Some(cause) = &run.cause {
+            if run.confirmed {
+                self.waits.record_no_recovery(&cause.symptom);
+                if self.is_best_example(index, &run) {
+                    self.examples.insert(cause.key.clone(), (index, result));
+                }
+            } else if self.unconfirmed.len() < MAX_UNCONFIRMED_RESULTS {
+                self.unconfirmed.insert(index, result);
             }
-        } else if judged.cause.is_some() && self.suspects.len() < MAX_SUSPECTS {
-            self.suspects.insert(place, observed);
         }
-        self.runs.insert(place, judged);
+
+        self.runs.insert(index, run);
     }
 }

@@ -1,124 +1,166 @@
-//! Continues an exploration that was interrupted, or whose budget ended.
+//! Resumes an exploration that was interrupted or ran out of budget.
+//!
+//! An exploration is only resumed if its fingerprint is unchanged. Otherwise all plans run again.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsStr;
 use std::fs;
+use std::time::SystemTime;
 
 use strongroom_explore::report::count;
 use strongroom_explore::{EvaluatedRun, digest};
 
+use super::Exploration;
+use crate::Options;
 use crate::error::RunnerError;
-use crate::exploration::Exploration;
-use crate::output_directory::Started;
+use crate::output_directory::Invocation;
 
-/// Notes how the exploration was started. If it continues one with `--test`, it takes that one's plans.
-pub(crate) fn recognize(this: &mut Exploration<'_>) {
-    this.started = Started {
-        words: this.context.options.command_line.clone(),
-        directory: this.context.options.directory.clone().into(),
-        unfinished: this.context.options.earlier.is_none().then(|| fingerprint(this)),
-        agenda: None,
-        is_rerun: this.context.options.earlier.is_some(),
-    };
-    if let Some(agenda) = continued(this).and_then(|last| last.agenda).filter(|_| !this.context.options.list)
-    {
-        this.agenda = this.started.agenda.insert(agenda).clone();
-    } else if this.context.options.shard.is_none() {
-        // The order of the tests decides about the shards, which must agree.
-        let tests = this.agenda.tests.make_contiguous();
-        tests.sort_by_key(|test| (!test.is_required, !this.history.has_finding_in(&test.name)));
-    }
-}
+impl Exploration<'_> {
+    /// Sets the invocation that the next exploration needs for resuming this one. With `--test`, also takes
+    /// over the plans of an unfinished exploration, or else moves the tests that had findings to the front.
+    pub(super) fn prepare_resume(&mut self) {
+        let options = &self.context.options;
+        let is_rerun = options.earlier.is_some();
+        self.invocation = Invocation {
+            command_line: options.command_line.clone(),
+            directory: options.directory.clone().into(),
+            resume_fingerprint: if is_rerun { None } else { Some(self.fingerprint()) },
+            agenda: None,
+            is_rerun,
+        };
 
-/// Returns the last exploration, if this one continues it.
-fn continued(this: &Exploration<'_>) -> Option<Started> {
-    this.context
-        .out
-        .started()
-        .filter(|last| last.unfinished.is_some() && last.unfinished == this.started.unfinished)
-}
-
-/// Takes the runs that still hold, and notes in the folder that this exploration has begun.
-pub(crate) fn begin(this: &mut Exploration<'_>) -> Result<(), RunnerError> {
-    let (context, out) = (this.context, &this.context.out);
-    let kept = continued(this).map(|_| finished_runs(this)).unwrap_or_default();
-    out.save_runs(kept.values())?;
-    out.save_started(&this.started)?;
-    if kept.is_empty() {
-        return Ok(());
-    }
-    let (runs, out_path) = (count(kept.len(), "run"), out.path.display());
-    context.note(&format!(
-        "This continues an unfinished exploration with {runs}. To begin again, delete {out_path}."
-    ));
-    // People often interrupt at the first finding, and correct their program. So one run of each finding must still show it.
-    let mut examples = HashMap::new();
-    for (place, judged) in &kept {
-        if let Some(cause) = &judged.cause {
-            let example = examples.entry(&cause.key).or_insert(*place);
-            if judged.rank() < kept[example].rank() {
-                *example = *place;
-            }
+        if !options.list
+            && let Some(agenda) = self.resumable_invocation().and_then(|previous| previous.agenda)
+        {
+            self.agenda = agenda.clone();
+            self.invocation.agenda = Some(agenda);
+        } else if options.shard.is_none() {
+            // Shards keep the original order, because all of them must distribute the plans in the same way.
+            let tests = self.agenda.tests.make_contiguous();
+            tests.sort_by_key(|test| (!test.is_required, !self.history.has_finding_in(&test.name)));
         }
     }
-    let ran = this.run_plans(&examples.values().copied().collect::<Vec<_>>());
-    let runs = &mut this.results.runs;
-    if examples.iter().any(|(cause, place)| {
-        runs.get(place).is_some_and(|judged| judged.cause.as_ref().is_none_or(|now| now.key != **cause))
-    }) {
-        context.note("A finding of the unfinished exploration is gone, so all plans run again.");
-    } else {
-        // A repetition that a stop has left unconfirmed must not replace its confirmed run.
-        runs.extend(kept);
+
+    /// Takes over the runs of an unfinished exploration if they are still valid, and records in the output
+    /// directory that this exploration has started.
+    pub(super) fn resume(&mut self) -> Result<(), RunnerError> {
+        let context = self.context;
+        let previous_runs =
+            if self.resumable_invocation().is_some() { self.previous_runs() } else { BTreeMap::new() };
+        context.output.save_runs(previous_runs.values())?;
+        context.output.save_invocation(&self.invocation)?;
+        if previous_runs.is_empty() {
+            return Ok(());
+        }
+
+        context.add_note(&format!(
+            "This continues an unfinished exploration with {}. To begin again, delete {}.",
+            count(previous_runs.len(), "run"),
+            context.output.path.display()
+        ));
+
+        // Users often interrupt at the first finding and fix their program, which invalidates the earlier
+        // runs. So one run of each finding is repeated, and must still show the same cause.
+        let examples = best_examples(&previous_runs);
+        let recheck = self.run_plans(&examples.values().copied().collect::<Vec<_>>());
+
+        if examples.iter().any(|(key, index)| self.has_lost_cause(*index, key)) {
+            context.add_note("A finding of the unfinished exploration is gone, so all plans run again.");
+        } else {
+            // The earlier runs overwrite the repetitions, which a cancellation may have left unconfirmed.
+            self.results.runs.extend(previous_runs);
+        }
+
+        context.output.save_runs(self.results.runs.values().filter(|run| run.is_final()))?;
+        recheck
     }
-    out.save_runs(runs.values().filter(|judged| is_final(judged)))?;
-    ran
+
+    /// Reports whether the plan with this index has run again, and no longer shows the cause with this key.
+    fn has_lost_cause(&self, index: usize, key: &str) -> bool {
+        let Some(run) = self.results.runs.get(&index) else { return false };
+        run.cause.as_ref().is_none_or(|cause| cause.key != key)
+    }
+
+    /// Returns the invocation of the previous exploration, if that is unfinished and has the same
+    /// fingerprint.
+    fn resumable_invocation(&self) -> Option<Invocation> {
+        self.context.output.read_invocation().filter(|previous| {
+            previous.resume_fingerprint.is_some()
+                && previous.resume_fingerprint == self.invocation.resume_fingerprint
+        })
+    }
+
+    /// Returns the final runs of the previous exploration, by the indexes of their plans in this exploration.
+    fn previous_runs(&self) -> BTreeMap<usize, EvaluatedRun> {
+        let plans = &self.agenda.plans;
+        let indexes: HashMap<_, _> =
+            plans.iter().enumerate().map(|(index, plan)| ((&plan.name, &plan.text), index)).collect();
+
+        let mut runs = BTreeMap::new();
+        for mut evaluated in self.context.output.read_runs().into_iter().filter(EvaluatedRun::is_final) {
+            let plan = &evaluated.run.plan;
+            let Some(&index) = indexes.get(&(&plan.name, &plan.text)) else { continue };
+            evaluated.run.plan = plans[index].clone();
+            runs.insert(index, evaluated);
+        }
+        runs
+    }
+
+    /// Returns a hash of everything that determines the results: the command and its files, the options, and
+    /// the calls of the baselines.
+    fn fingerprint(&self) -> String {
+        let options = &self.context.options;
+        let calls: Vec<_> =
+            self.subjects.iter().map(|subject| subject.baseline.read().outline.clone()).collect();
+        // With `--test`, plans are saved instead of recomputed, so the options that select them must not
+        // change.
+        let tests = options.test.as_ref().map(|_| (&self.agenda.tests, &options.selection, options.shard));
+        let command = (&options.command, &options.directory, named_file_versions(options), calls, tests);
+
+        let runs = (
+            &options.setup,
+            &options.check,
+            &options.test,
+            &options.results,
+            options.expect,
+            options.timeout,
+            &options.server,
+            options.recovery,
+            options.no_stacks,
+        );
+        let cluster = (self.context.host.fingerprint(), &options.faults, options.aws, options.in_place);
+
+        digest(&format!("{:?}", (env!("CARGO_PKG_VERSION"), command, runs, cluster)))
+    }
 }
 
-/// Returns the runs of the last exploration, by the places of their plans in this one.
-fn finished_runs(this: &Exploration<'_>) -> BTreeMap<usize, EvaluatedRun> {
-    let places: HashMap<_, _> =
-        this.agenda.plans.iter().enumerate().map(|(place, plan)| ((&plan.name, &plan.text), place)).collect();
-    let placed = this.context.out.runs().into_iter().filter(is_final).filter_map(|mut judged| {
-        let place = *places.get(&(&judged.run.plan.name, &judged.run.plan.text))?;
-        judged.run.plan = this.agenda.plans[place].clone();
-        Some((place, judged))
-    });
-    placed.collect()
+/// Maps the key of each cause to the index of its best run.
+fn best_examples(runs: &BTreeMap<usize, EvaluatedRun>) -> HashMap<&String, usize> {
+    let mut examples = HashMap::new();
+    for (&index, run) in runs {
+        let Some(cause) = &run.cause else { continue };
+        let best = examples.entry(&cause.key).or_insert(index);
+        if run.rank() < runs[best].rank() {
+            *best = index;
+        }
+    }
+    examples
 }
 
-fn is_final(judged: &EvaluatedRun) -> bool {
-    judged.cause.is_none() || judged.confirmed
-}
+/// Returns the size and the modification time of the twin file, and of each file that the command or the
+/// server's command line names.
+fn named_file_versions(options: &Options) -> Vec<(u64, Option<SystemTime>)> {
+    // With `--in-place`, the command may modify the files in its arguments, so only the program itself
+    // counts.
+    let command = options.command.iter().take(if options.in_place { 1 } else { usize::MAX }).map(OsStr::new);
+    let server = options.server.iter().flat_map(|line| line.split_whitespace()).map(OsStr::new);
+    let twin = options.twin.as_ref().map(OsStr::new);
 
-/// Returns a hash of all that decides the results: the command and its files, the options, and the calls of the baselines.
-fn fingerprint(this: &Exploration<'_>) -> String {
-    let (context, options) = (this.context, &this.context.options);
-    // In place, the command changes the files that it names.
-    let named = options.command.iter().take(if options.in_place { 1 } else { usize::MAX });
-    let of_server = options.server.iter().flat_map(|line| line.split_whitespace()).map(OsStr::new);
-    let files = named
-        .map(OsStr::new)
-        .chain(of_server)
-        .chain(options.twin.as_ref().map(OsStr::new))
-        .filter_map(|word| fs::metadata(context.options.directory.join(word)).ok())
-        .filter(fs::Metadata::is_file);
-    let files: Vec<_> = files.map(|file| (file.len(), file.modified().ok())).collect();
-    let calls: Vec<_> = this.subjects.iter().map(|subject| subject.baseline.read().outline.clone()).collect();
-    // The saved plans of tests fit only the same choice.
-    let tests = options.test.as_ref().map(|_| (&this.agenda.tests, &options.selection, options.shard));
-    let command = (&options.command, &context.options.directory, files, calls, tests);
-    let runs = (
-        &options.setup,
-        &options.check,
-        &options.test,
-        &options.results,
-        options.expect,
-        options.timeout,
-        &options.server,
-        options.recovery,
-        options.no_stacks,
-    );
-    let cluster = (context.host.fingerprint(), &options.faults, options.aws, options.in_place);
-    digest(&format!("{:?}", (env!("CARGO_PKG_VERSION"), command, runs, cluster)))
+    command
+        .chain(server)
+        .chain(twin)
+        .filter_map(|argument| fs::metadata(options.directory.join(argument)).ok())
+        .filter(fs::Metadata::is_file)
+        .map(|file| (file.len(), file.modified().ok()))
+        .collect()
 }

@@ -1,4 +1,4 @@
-//! Runs the plans in all jobs, and confirms each new finding.
+//! Distributes plans over the jobs, and confirms each new finding by repeating its run.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -8,42 +8,45 @@ use std::thread;
 use parking_lot::{Mutex, RwLock};
 use strongroom_explore::{Cause, EvaluatedRun, Mistake, Observation, Plan, RunResult, Verdict};
 
+use super::results::Results;
+use super::subject::{Subject, find_subject};
+use super::waits::holds_despite_short_limit;
 use crate::Context;
-use crate::cancellation::Reason;
+use crate::cancellation::CancelReason;
 use crate::error::RunnerError;
-use crate::exploration::results::Results;
-use crate::exploration::subject::{self, Subject};
-use crate::exploration::waits::holds_despite_short_limit;
 use crate::job::Job;
-use crate::trial::{self, Observed, Trial};
+use crate::trial::{self, Trial, TrialResult};
 use crate::workspace::template::Template;
 
-/// How often a finding must happen again if chance can explain it. Otherwise once is enough.
-const REPEATS: usize = 3;
-/// The most repetitions of a plan that goes wrong in another way each time.
-const MAX_REPEATS: usize = 6;
-/// The headings with which the progress tells of a cause.
+/// How many consecutive repetitions must agree to confirm a finding that chance could explain. Other findings
+/// need only one.
+const UNCERTAIN_CONFIRMATIONS: usize = 3;
+/// The maximum number of repetitions of a plan whose result keeps changing.
+const MAX_REPETITIONS: usize = 6;
+
+// The headings of the progress messages about a cause.
 const SUSPECTED: &str = "suspected";
 const FOUND: &str = "found";
 const DISMISSED: &str = "dismissed";
 
-/// The runs of an exploration.
-pub(crate) struct Schedule<'a> {
+/// Runs a batch of plans, with one thread for each job.
+pub(super) struct Scheduler<'a> {
     context: &'a Context,
     template: &'a Template,
     subjects: &'a [Subject],
-    /// All plans. Their places here order the runs.
+    /// All plans of the exploration. `queue` and `results` refer to plans by their index in this slice.
     plans: &'a [Plan],
-    /// Runs share it. A confirmation has it alone, if load could explain the finding.
+    /// Ordinary runs hold this lock in shared mode. A confirmation holds it exclusively if the load from
+    /// other runs could have caused the finding.
     machine: RwLock<()>,
     results: Mutex<&'a mut Results>,
-    waiting: Mutex<VecDeque<usize>>,
-    /// The number of plans that wait or run.
-    left: AtomicUsize,
+    queue: Mutex<VecDeque<usize>>,
+    /// The number of plans that are queued or running.
+    remaining: AtomicUsize,
 }
 
-impl<'a> Schedule<'a> {
-    pub(crate) fn new(
+impl<'a> Scheduler<'a> {
+    pub(super) fn new(
         context: &'a Context,
         template: &'a Template,
         subjects: &'a [Subject],
@@ -57,240 +60,288 @@ impl<'a> Schedule<'a> {
             plans,
             machine: RwLock::new(()),
             results: Mutex::new(results),
-            waiting: Mutex::default(),
-            left: AtomicUsize::new(0),
+            queue: Mutex::default(),
+            remaining: AtomicUsize::new(0),
         }
     }
 
-    /// Runs plans until all are done or the exploration stops.
-    pub(crate) fn run(
-        &mut self,
-        jobs: &mut [Job],
-        places: impl IntoIterator<Item = usize>,
-    ) -> Result<(), RunnerError> {
-        *self.waiting.get_mut() = places.into_iter().collect();
-        *self.left.get_mut() = self.waiting.get_mut().len();
-        self.show_counts();
-        let this = &*self;
+    /// Runs the plans with these indexes, until all are done or the exploration is canceled.
+    pub(super) fn run(&self, jobs: &mut [Job], indexes: &[usize]) -> Result<(), RunnerError> {
+        self.queue.lock().extend(indexes);
+        self.remaining.store(indexes.len(), Ordering::Relaxed);
+        self.update_counts();
+
         thread::scope(|scope| {
-            let threads: Vec<_> = jobs.iter_mut().map(|job| scope.spawn(|| this.work(job))).collect();
-            let ends: Vec<_> =
+            let threads: Vec<_> = jobs.iter_mut().map(|job| scope.spawn(|| self.work(job))).collect();
+            let results: Vec<_> =
                 threads.into_iter().map(|thread| thread.join().expect("a run doesn't panic")).collect();
-            ends.into_iter().collect()
+            results.into_iter().collect()
         })
     }
 
+    /// Runs queued plans in one job. An error cancels the other jobs, too.
     fn work(&self, job: &mut Job) -> Result<(), RunnerError> {
-        let stop = &self.context.stop;
-        while stop.reason().is_none() {
-            let Some(place) = self.waiting.lock().pop_front() else { break };
-            let done = self.run_plan(job, place);
-            self.context.progress.end(job.number);
-            // Runs that a stop ends don't count.
-            if done.is_err() && stop.reason().is_none() {
-                stop.now(Reason::Error);
-                return done;
+        let cancellation = &self.context.cancellation;
+
+        while !cancellation.is_canceled() {
+            let Some(index) = self.queue.lock().pop_front() else { break };
+            let result = self.run_plan(job, index);
+            self.context.progress.clear_activity(job.number);
+
+            // A run that a cancellation aborted also returns an error, which is ignored.
+            if result.is_err() && !cancellation.is_canceled() {
+                cancellation.cancel(CancelReason::Error);
+                return result;
             }
         }
         Ok(())
     }
 
-    fn subject(&self, plan: &Plan) -> &Subject {
-        subject::of(self.subjects, plan).expect("a test has its baselines before its plans run")
-    }
-
-    fn run_plan(&self, job: &mut Job, place: usize) -> Result<(), RunnerError> {
-        let plan = &self.plans[place];
+    fn run_plan(&self, job: &mut Job, index: usize) -> Result<(), RunnerError> {
+        let plan = &self.plans[index];
         let shared = self.machine.read();
-        let observed = self.first_run(job, plan)?;
-        let (verdict, judged) = self.judge(plan, &observed);
-        if self.needs_no_confirmation(place, &judged) {
-            return self.finish(place, &verdict, judged, observed);
+
+        let result = self.first_run(job, plan)?;
+        let (verdict, evaluated) = self.evaluate(plan, &result);
+        if !self.needs_confirmation(index, &evaluated) {
+            return self.finish(index, &verdict, evaluated, result);
         }
-        self.announce(SUSPECTED, &verdict, plan);
-        // It stays unconfirmed if the exploration stops now.
-        self.results.lock().add(
-            place,
-            EvaluatedRun::new(plan, &observed.run, &verdict, false),
-            observed.clone(),
-        );
-        // Load can't make a server refuse every request promptly, and in the same way.
-        if observed.run.server.is_some() && verdict.result == RunResult::Lasting && !verdict.is_uncertain {
-            return self.confirm(job, place, observed, verdict.cause.as_ref());
+
+        // The run is stored as unconfirmed, so that it's reported even if the exploration is canceled now.
+        self.print_cause(SUSPECTED, &verdict, plan);
+        self.results.lock().add(index, EvaluatedRun::new(plan, &result.run, &verdict, false), result.clone());
+
+        // Load can't make a server reject every request promptly and in the same way, so such a finding is
+        // confirmed while other runs continue.
+        if result.run.server.is_some() && verdict.result == RunResult::Lasting && !verdict.is_uncertain {
+            return self.confirm(job, index, result, verdict.cause.as_ref());
         }
+
         drop(shared);
-        self.context.progress.begin(job.number, &format!("waiting to confirm {}", plan.name));
-        let _alone = self.machine.write();
-        // Another confirmation may have settled it, or improved the baseline.
-        let (verdict, judged) = self.judge(plan, &observed);
-        if self.needs_no_confirmation(place, &judged) {
-            return self.finish(place, &verdict, judged, observed);
+        self.context.progress.set_activity(job.number, &format!("waiting to confirm {}", plan.name));
+        let _exclusive = self.machine.write();
+
+        // While this job waited for the lock, another job may have confirmed the cause or refined the
+        // baseline.
+        let (verdict, evaluated) = self.evaluate(plan, &result);
+        if !self.needs_confirmation(index, &evaluated) {
+            return self.finish(index, &verdict, evaluated, result);
         }
-        self.confirm(job, place, observed, None)
+        self.confirm(job, index, result, None)
     }
 
-    /// Runs a plan, but doesn't wait for a recovery or an end that another run has waited for in vain.
-    fn first_run(&self, job: &mut Job, plan: &Plan) -> Result<Observed, RunnerError> {
+    /// Runs a plan for the first time. The run is cut short if the program gets stuck with a symptom from
+    /// which it didn't recover in another run.
+    fn first_run(&self, job: &mut Job, plan: &Plan) -> Result<TrialResult, RunnerError> {
         let subject = self.subject(plan);
-        let is_in_vain = |cause: &Cause| self.results.lock().waits.is_in_vain(&cause.symptom);
-        let suspicion = RefCell::new(None);
+
+        // While a server keeps failing, the trial calls this closure with the run so far.
+        let suspected = RefCell::new(None);
         let can_stop = |run: &Observation| {
-            let verdict = subject.judge(self.context, plan, run);
-            self.announce(SUSPECTED, &verdict, plan);
-            suspicion.borrow_mut().insert(verdict).cause.as_ref().is_some_and(is_in_vain)
+            let verdict = subject.evaluate(self.context, plan, run);
+            self.print_cause(SUSPECTED, &verdict, plan);
+            let is_futile = verdict.cause.as_ref().is_some_and(|cause| self.is_waiting_futile(cause));
+            suspected.replace(Some(verdict));
+            is_futile
         };
         let trial = Trial { can_stop: Some(&can_stop), ..subject.trial(self.context, Some(plan)) };
-        let time_limit = subject.short_limit();
-        let has_server = self.context.options.server.is_some();
-        if time_limit < trial.time_limit
-            && !plan.is_load()
-            && self.results.lock().expects_deadlock(plan, has_server)
-        {
-            let observed = self.observe(job, Trial { time_limit, ..trial }, &plan.name)?;
-            let verdict = subject.judge(self.context, plan, &observed.run);
-            if verdict.cause.is_some_and(|cause| cause.mistake == Mistake::Deadlock && is_in_vain(&cause)) {
-                return Ok(Observed { is_cut_short: true, ..observed });
+
+        // A plan that will probably hit a known deadlock first gets a short time limit.
+        let short_limit = subject.short_timeout();
+        if short_limit < trial.time_limit && self.expects_deadlock(plan) {
+            let result = self.run_trial(job, Trial { time_limit: short_limit, ..trial }, &plan.name)?;
+            let verdict = subject.evaluate(self.context, plan, &result.run);
+
+            if verdict
+                .cause
+                .is_some_and(|cause| cause.mistake == Mistake::Deadlock && self.is_waiting_futile(&cause))
+            {
+                return Ok(TrialResult { is_cut_short: true, ..result });
             }
-            if holds_despite_short_limit(verdict.result, observed.has_timed_out) {
-                return Ok(self.review(suspicion.take(), plan, observed));
+            if holds_despite_short_limit(verdict.result, result.has_timed_out) {
+                self.dismiss_if_recovered(suspected.take(), plan, &result);
+                return Ok(result);
             }
         }
-        let observed = self.observe(job, trial, &plan.name)?;
-        Ok(self.review(suspicion.take(), plan, observed))
+
+        let result = self.run_trial(job, trial, &plan.name)?;
+        self.dismiss_if_recovered(suspected.take(), plan, &result);
+        Ok(result)
     }
 
-    /// Withdraws a suspicion if the server has recovered after all.
-    fn review(&self, suspicion: Option<Verdict>, plan: &Plan, observed: Observed) -> Observed {
-        if let Some(verdict) =
-            suspicion.filter(|verdict| observed.run.ended.is_success() && verdict.result != RunResult::Crash)
+    /// Withdraws the verdict that was `suspected` during a run, if the server recovered after all.
+    fn dismiss_if_recovered(&self, suspected: Option<Verdict>, plan: &Plan, result: &TrialResult) {
+        if let Some(verdict) = suspected
             && let Some(cause) = &verdict.cause
+            && result.run.ended.is_success()
+            && verdict.result != RunResult::Crash
         {
-            self.results.lock().waits.recovered(&cause.symptom);
-            self.announce(DISMISSED, &verdict, plan);
+            self.results.lock().waits.record_recovery(&cause.symptom);
+            self.print_cause(DISMISSED, &verdict, plan);
         }
-        observed
     }
 
-    /// Judges a run as if its cause were confirmed.
-    fn judge(&self, plan: &Plan, observed: &Observed) -> (Verdict, EvaluatedRun) {
-        let verdict = self.subject(plan).judge(self.context, plan, &observed.run);
-        let mut judged = EvaluatedRun::new(plan, &observed.run, &verdict, verdict.cause.is_some());
-        judged.run.cut_short = observed.is_cut_short;
-        (verdict, judged)
-    }
-
-    fn needs_no_confirmation(&self, place: usize, judged: &EvaluatedRun) -> bool {
-        let results = self.results.lock();
-        // A better example isn't worth another wait.
-        results.is_settled(place, judged)
-            || (judged.run.result == RunResult::Hang && results.is_confirmed(judged))
-    }
-
-    /// Repeats a plan. A run without a fault follows each repetition, and shows what has changed by itself,
-    /// such as the date. A server that gets the `expected` symptom again isn't waited for.
+    /// Repeats a plan until its finding is confirmed or dismissed.
+    ///
+    /// A run without a fault follows each repetition, to expose changes that have nothing to do with the
+    /// fault, such as a new date. If a server shows the symptom of the `expected` cause again, the repetition
+    /// doesn't wait for a recovery.
     fn confirm(
         &self,
         job: &mut Job,
-        place: usize,
-        first: Observed,
+        index: usize,
+        first: TrialResult,
         expected: Option<&Cause>,
     ) -> Result<(), RunnerError> {
-        let plan = &self.plans[place];
+        let plan = &self.plans[index];
         let subject = self.subject(plan);
-        let what = format!("confirming {}", plan.name);
-        let can_stop = |run: &Observation| {
-            expected
-                .zip(subject.judge(self.context, plan, run).cause)
-                .is_some_and(|(one, other)| one.symptom == other.symptom)
-        };
-        let (suspected, as_first) = self.judge(plan, &first);
-        let mut result = suspected.result;
-        let mut repeats = 0;
-        let mut agreed = 0;
+        let activity = format!("confirming {}", plan.name);
+        let (first_verdict, first_evaluated) = self.evaluate(plan, &first);
+
+        let mut previous_result = first_verdict.result;
+        let mut agreements = 0;
+        let mut repetitions = 0;
         loop {
-            let trial = Trial { can_stop: Some(&can_stop), ..subject.trial(self.context, Some(plan)) };
-            let again = self.observe(job, trial, &what)?;
-            let is_reliable = self.control(job, subject, &what)?;
-            let (next, mut judged) = self.judge(plan, &again);
-            if next.cause.is_none() {
-                let (earlier, _) = self.judge(plan, &first);
-                judged.unreproduced =
-                    earlier.cause.is_some().then(|| format!("{}: {}", earlier.result, earlier.reason));
-                self.announce(DISMISSED, &suspected, plan);
+            let trial = Trial {
+                can_stop: Some(&|run| self.shows_symptom(plan, run, expected)),
+                ..subject.trial(self.context, Some(plan))
+            };
+            let repeated = self.run_trial(job, trial, &activity)?;
+            let baseline_passes = self.run_baseline(job, subject, &activity)?;
+
+            let (verdict, mut evaluated) = self.evaluate(plan, &repeated);
+            evaluated.confirmed &= baseline_passes;
+            if verdict.cause.is_none() {
+                evaluated.unreproduced = self.describe_finding(plan, &first);
+                self.print_cause(DISMISSED, &first_verdict, plan);
             }
-            judged.confirmed &= is_reliable;
-            if judged.confirmed && again.is_cut_short {
-                return self.finish(place, &suspected, as_first, first);
+
+            // Only the first run waited for the full time, so it's the better example.
+            if evaluated.confirmed && repeated.is_cut_short {
+                return self.finish(index, &first_verdict, first_evaluated, first);
             }
-            repeats += 1;
-            agreed = if next.result == result { agreed + 1 } else { 0 };
-            result = next.result;
-            if !judged.confirmed
-                || agreed >= if next.is_uncertain { REPEATS } else { 1 }
-                || repeats == MAX_REPEATS
-            {
-                return self.finish(place, &next, judged, again);
+
+            repetitions += 1;
+            agreements = if verdict.result == previous_result { agreements + 1 } else { 0 };
+            previous_result = verdict.result;
+
+            let needed = if verdict.is_uncertain { UNCERTAIN_CONFIRMATIONS } else { 1 };
+            if !evaluated.confirmed || agreements >= needed || repetitions == MAX_REPETITIONS {
+                return self.finish(index, &verdict, evaluated, repeated);
             }
         }
     }
 
-    /// Runs the command without a fault. Returns false if it fails by itself.
-    fn control(&self, job: &mut Job, subject: &Subject, what: &str) -> Result<bool, RunnerError> {
-        let run = self.observe(job, subject.trial(self.context, None), what)?.run;
+    fn shows_symptom(&self, plan: &Plan, run: &Observation, expected: Option<&Cause>) -> bool {
+        let Some(expected) = expected else { return false };
+        let verdict = self.subject(plan).evaluate(self.context, plan, run);
+        verdict.cause.is_some_and(|cause| cause.symptom == expected.symptom)
+    }
+
+    /// Describes the finding of a run, or returns `None` if the latest baseline shows that it's no finding.
+    fn describe_finding(&self, plan: &Plan, result: &TrialResult) -> Option<String> {
+        let verdict = self.subject(plan).evaluate(self.context, plan, &result.run);
+        verdict.cause.is_some().then(|| format!("{}: {}", verdict.result, verdict.reason))
+    }
+
+    /// Runs the command without a fault, and adds the run to the baseline. Returns false if the run fails.
+    fn run_baseline(&self, job: &mut Job, subject: &Subject, activity: &str) -> Result<bool, RunnerError> {
+        let run = self.run_trial(job, subject.trial(self.context, None), activity)?.run;
+
         let is_success = run.ended.is_success() && run.check.as_ref().is_none_or(|check| check.is_success());
         if is_success {
             subject.baseline.write().add(&run);
         } else {
-            self.context.note("The command or its check sometimes fails without a fault, so some findings couldn't be confirmed.");
+            self.context.add_note(
+                "The command or its check sometimes fails without a fault, so some findings couldn't be confirmed.",
+            );
         }
         Ok(is_success)
     }
 
-    fn observe(&self, job: &mut Job, trial: Trial<'_>, what: &str) -> Result<Observed, RunnerError> {
-        self.context.stop.check()?;
-        self.context.progress.begin(job.number, what);
-        trial::observe(self.context, self.template, job, trial)
+    fn run_trial(&self, job: &mut Job, trial: Trial<'_>, activity: &str) -> Result<TrialResult, RunnerError> {
+        self.context.cancellation.check()?;
+        self.context.progress.set_activity(job.number, activity);
+        trial::run(self.context, self.template, job, trial)
     }
 
-    /// Tells of a cause once under each heading, until it's confirmed.
-    fn announce(&self, heading: &'static str, verdict: &Verdict, plan: &Plan) {
-        let Some(cause) = &verdict.cause else { return };
-        let announced = &mut self.results.lock().announced;
-        if !announced.contains(&(FOUND, cause.id.clone())) && announced.insert((heading, cause.id.clone())) {
-            let result = verdict.result.name().to_uppercase();
-            let what = if heading == SUSPECTED { verdict.headline() } else { cause.title.clone() };
-            self.context.progress.say(heading, &format!("{result}: {what} ({})", plan.name));
-        }
+    fn subject(&self, plan: &Plan) -> &Subject {
+        find_subject(self.subjects, plan).expect("a test has its baselines before its plans run")
     }
 
+    /// Evaluates a run against the current baseline. A finding is provisionally marked as confirmed.
+    fn evaluate(&self, plan: &Plan, result: &TrialResult) -> (Verdict, EvaluatedRun) {
+        let verdict = self.subject(plan).evaluate(self.context, plan, &result.run);
+        let mut evaluated = EvaluatedRun::new(plan, &result.run, &verdict, verdict.cause.is_some());
+        evaluated.run.cut_short = result.is_cut_short;
+        (verdict, evaluated)
+    }
+
+    /// Reports whether a run must be repeated, because it would become the example of its finding.
+    fn needs_confirmation(&self, index: usize, evaluated: &EvaluatedRun) -> bool {
+        let results = self.results.lock();
+        // A better example of a confirmed hang isn't worth waiting for another timeout.
+        let is_confirmed_hang =
+            evaluated.run.result == RunResult::Hang && results.has_confirmed_cause(evaluated);
+        results.is_best_example(index, evaluated) && !is_confirmed_hang
+    }
+
+    fn expects_deadlock(&self, plan: &Plan) -> bool {
+        !plan.is_load() && self.results.lock().expects_deadlock(plan, self.context.options.server.is_some())
+    }
+
+    fn is_waiting_futile(&self, cause: &Cause) -> bool {
+        self.results.lock().waits.is_futile(&cause.symptom)
+    }
+
+    /// Stores the final result of a plan, and appends it to `runs.jsonl`.
     fn finish(
         &self,
-        place: usize,
+        index: usize,
         verdict: &Verdict,
-        judged: EvaluatedRun,
-        observed: Observed,
+        evaluated: EvaluatedRun,
+        result: TrialResult,
     ) -> Result<(), RunnerError> {
-        if judged.confirmed {
-            self.announce(FOUND, verdict, &self.plans[place]);
+        if evaluated.confirmed {
+            self.print_cause(FOUND, verdict, &self.plans[index]);
         }
-        if verdict.result == RunResult::Hang
-            && observed.has_timed_out
-            && self.context.options.timeout.is_none()
+        if verdict.result == RunResult::Hang && result.has_timed_out && self.context.options.timeout.is_none()
         {
-            self.context.note("The expected time doesn't include runs that hang. A shorter --timeout makes them end sooner.");
+            self.context.add_note(
+                "The expected time doesn't include runs that hang. A shorter --timeout makes them end sooner.",
+            );
         }
+
+        // The lock also keeps two jobs from appending to the file at the same time.
         let mut results = self.results.lock();
-        let saved = self.context.out.append(&judged);
-        results.add(place, judged, observed);
+        let saved = self.context.output.append_run(&evaluated);
+        results.add(index, evaluated, result);
         drop(results);
-        self.left.fetch_sub(1, Ordering::Relaxed);
-        self.show_counts();
+
+        self.remaining.fetch_sub(1, Ordering::Relaxed);
+        self.update_counts();
         saved
     }
 
-    fn show_counts(&self) {
+    /// Prints a progress message about a verdict's cause. Each heading is printed once for a cause, and
+    /// nothing more is printed after [`FOUND`].
+    fn print_cause(&self, heading: &'static str, verdict: &Verdict, plan: &Plan) {
+        let Some(cause) = &verdict.cause else { return };
+        let mut results = self.results.lock();
+        if results.printed.contains(&(FOUND, cause.id.clone()))
+            || !results.printed.insert((heading, cause.id.clone()))
+        {
+            return;
+        }
+
+        let result = verdict.result.name().to_uppercase();
+        let description = if heading == SUSPECTED { verdict.headline() } else { cause.title.clone() };
+        self.context.progress.print(heading, &format!("{result}: {description} ({})", plan.name));
+    }
+
+    fn update_counts(&self) {
         let results = self.results.lock();
-        let found = results.announced.iter().filter(|(heading, _)| *heading == FOUND).count();
-        self.context.progress.count(self.left.load(Ordering::Relaxed), found);
+        let findings = results.printed.iter().filter(|(heading, _)| *heading == FOUND).count();
+        self.context.progress.set_counts(self.remaining.load(Ordering::Relaxed), findings);
     }
 }

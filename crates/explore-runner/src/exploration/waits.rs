@@ -1,37 +1,41 @@
-//! Remembers which waits were in vain. A program may have a timer, so each symptom needs one full wait.
+//! Tracks the symptoms from which a program doesn't recover, so that later runs need not wait for a recovery.
+//!
+//! A program may reconnect on a timer, so each symptom must be waited out in full once.
 
 use std::collections::HashSet;
 
 use strongroom_explore::RunResult;
 
-/// What the full waits have shown, by [`strongroom_explore::Cause::symptom`].
+/// The outcomes of waiting for a recovery, by [`strongroom_explore::Cause::symptom`].
 #[derive(Debug, Default)]
-pub(crate) struct Waits {
-    in_vain: HashSet<String>,
-    /// The symptoms that a program has lost by itself.
+pub(super) struct Waits {
+    /// The symptoms that outlasted a full wait at least once.
+    persistent: HashSet<String>,
+    /// The symptoms from which the program recovered at least once.
     transient: HashSet<String>,
 }
 
 impl Waits {
-    /// Reports whether a run with this symptom can end now.
-    pub(crate) fn is_in_vain(&self, symptom: &str) -> bool {
-        self.in_vain.contains(symptom) && !self.transient.contains(symptom)
+    /// Reports whether a run with this symptom can be stopped, because the program has never recovered from
+    /// it.
+    pub(super) fn is_futile(&self, symptom: &str) -> bool {
+        self.persistent.contains(symptom) && !self.transient.contains(symptom)
     }
 
-    /// Notes a confirmed symptom that has outlasted a full wait.
-    pub(crate) fn outlasted(&mut self, symptom: &str) {
-        self.in_vain.insert(symptom.to_owned());
+    /// Records that a confirmed symptom outlasted a full wait.
+    pub(super) fn record_no_recovery(&mut self, symptom: &str) {
+        self.persistent.insert(symptom.to_owned());
     }
 
-    /// Notes that a program has recovered from a symptom.
-    pub(crate) fn recovered(&mut self, symptom: &str) {
+    pub(super) fn record_recovery(&mut self, symptom: &str) {
         self.transient.insert(symptom.to_owned());
     }
 }
 
-/// Reports whether a run that got a short time limit would have shown the same with the full one. That limit
-/// also gives a server fewer requests in which to recover.
-pub(crate) fn holds_despite_short_limit(result: RunResult, has_timed_out: bool) -> bool {
+/// Reports whether a run with a shortened time limit would have had the same result with the full limit. That
+/// isn't certain for a server that stays down, because a shorter limit also gives it fewer requests to
+/// recover.
+pub(super) fn holds_despite_short_limit(result: RunResult, has_timed_out: bool) -> bool {
     !has_timed_out && !matches!(result, RunResult::NotReached | RunResult::Lasting)
 }
 
@@ -49,11 +53,11 @@ mod tests {
     #[test]
     fn wait_is_skipped_only_for_a_symptom_that_never_went_away() {
         let mut waits = Waits::default();
-        waits.recovered("sometimes");
-        waits.outlasted("sometimes");
-        waits.outlasted("always");
+        waits.record_recovery("sometimes");
+        waits.record_no_recovery("sometimes");
+        waits.record_no_recovery("always");
         assert_eq!(
-            ["always", "sometimes", "new"].map(|symptom| waits.is_in_vain(symptom)),
+            ["always", "sometimes", "new"].map(|symptom| waits.is_futile(symptom)),
             [true, false, false]
         );
     }

@@ -1,103 +1,135 @@
-//! Finds, waits for and ends the descendants of this process.
+//! Finds, reaps and kills the descendants of the current process.
+//!
+//! The process must be a subreaper (prctl(2)). Orphaned descendants then become its direct children, so even
+//! a program that daemonizes can be found.
 
 use std::fs;
+use std::path::Path;
 
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, set_child_subreaper, wait, waitpid};
 use strongroom_explore::Exit;
 
 use super::DAEMONS;
+use crate::workspace::tree;
 
-/// Kills the descendants that were started in its lifetime, when it's dropped.
-pub(crate) struct Orphans {
-    /// The children that this process has inherited, such as the `tee` of a script.
-    earlier: Vec<Pid>,
+/// A direct child of the current process.
+struct ChildProcess {
+    pid: Pid,
+    name: String,
+    is_zombie: bool,
 }
 
-impl Orphans {
-    pub(crate) fn adopt() -> Self {
-        // Without it, daemons would only be missed.
-        let _ = set_child_subreaper(Some(getpid()));
-        Self { earlier: running(None) }
+/// When dropped, kills all descendants that were started during the guard's lifetime.
+pub(crate) struct DescendantGuard {
+    /// The children that existed before the guard, such as a `tee` that was inherited from a script.
+    preexisting: Vec<Pid>,
+}
+
+impl DescendantGuard {
+    pub(crate) fn new() -> Self {
+        become_subreaper();
+        Self { preexisting: running(None) }
     }
 }
 
-impl Drop for Orphans {
+impl Drop for DescendantGuard {
     fn drop(&mut self) {
-        kill_all(self.earlier.drain(..));
+        kill_all(self.preexisting.drain(..));
     }
 }
 
-/// Kills all descendants but some children, waits for them, and returns the names of those that still ran.
+/// Makes orphaned descendants children of the current process.
+pub(super) fn become_subreaper() {
+    // A failure is tolerated, because it only means that processes which daemonize aren't found and killed.
+    let _ = set_child_subreaper(Some(getpid()));
+}
+
+/// Kills and reaps all descendants except the `spared` children. Returns the names of the processes that were
+/// still running, without the daemons of SoftHSM tokens.
 ///
-/// It only signals children, whose ids no other process can get before this one has waited for them. Their own children then become
-/// ours, since this process is a subreaper (prctl(2)).
+/// Only direct children are signaled, because their process IDs can't be reused before they are reaped.
+/// Killing a child turns its children into direct children, so the loop repeats until none are left.
 pub(super) fn kill_all(spared: impl IntoIterator<Item = Pid>) -> Vec<String> {
+    let mut skipped: Vec<Pid> = spared.into_iter().collect();
     let mut names = Vec::new();
-    let mut left: Vec<Pid> = spared.into_iter().collect();
-    let mut has_tokens = false;
+    let mut found_token_daemon = false;
+
     loop {
-        let mut found = children();
-        found.retain(|(pid, _)| !left.contains(pid));
-        if found.is_empty() {
-            if has_tokens && let Some(daemons) = DAEMONS.get() {
-                (daemons.clean_up_tokens)();
-            }
-            return names;
+        let mut children = list_children();
+        children.retain(|child| !skipped.contains(&child.pid));
+        if children.is_empty() {
+            break;
         }
-        for (pid, name) in found {
-            let is_token = serves_token(pid);
-            has_tokens |= is_token;
-            match kill_process(pid, Signal::KILL) {
-                Ok(()) => _ = rustix::io::retry_on_intr(|| waitpid(Some(pid), WaitOptions::empty())),
-                // It belongs to another user, as after sudo.
-                Err(_) => left.push(pid),
+
+        for child in children {
+            if is_token_daemon(child.pid) {
+                found_token_daemon = true;
+            } else if !child.is_zombie {
+                names.push(child.name);
             }
-            names.extend(name.filter(|_| !is_token));
+
+            match kill_process(child.pid, Signal::KILL) {
+                Ok(()) => _ = rustix::io::retry_on_intr(|| waitpid(Some(child.pid), WaitOptions::empty())),
+                // The child belongs to another user, for example because it was started with sudo.
+                Err(_) => skipped.push(child.pid),
+            }
         }
     }
+
+    if found_token_daemon && let Some(daemons) = DAEMONS.get() {
+        (daemons.clean_up_tokens)();
+    }
+    names
 }
 
-/// Waits for the children that have ended, and returns how they did.
+/// Reaps the children that have exited, without blocking, and returns their exit statuses.
 pub(super) fn reap() -> Vec<(Pid, Exit)> {
-    let ended = std::iter::from_fn(|| wait(WaitOptions::NOHANG).ok().flatten());
-    let ended = ended.map(|(pid, status)| {
-        (
-            pid,
-            status
-                .terminating_signal()
-                .map_or_else(|| Exit::Code(status.exit_status().unwrap_or(1)), Exit::Signal),
-        )
-    });
-    ended.collect()
+    let mut exited = Vec::new();
+    while let Ok(Some((pid, status))) = wait(WaitOptions::NOHANG) {
+        let exit = match status.terminating_signal() {
+            Some(signal) => Exit::Signal(signal),
+            None => Exit::Code(status.exit_status().unwrap_or(1)),
+        };
+        exited.push((pid, exit));
+    }
+    exited
 }
 
-/// Returns the children that run, but one.
-pub(super) fn running(spared: Option<Pid>) -> Vec<Pid> {
-    children()
+/// Returns the children that are still running, except `excluded` and the daemons of SoftHSM tokens.
+pub(super) fn running(excluded: Option<Pid>) -> Vec<Pid> {
+    list_children()
         .into_iter()
-        .filter(|(pid, name)| name.is_some() && Some(*pid) != spared && !serves_token(*pid))
-        .map(|(pid, _)| pid)
+        .filter(|child| !child.is_zombie && Some(child.pid) != excluded && !is_token_daemon(child.pid))
+        .map(|child| child.pid)
         .collect()
 }
 
-/// Returns whether a process is the daemon of a SoftHSM token, which the command doesn't know of.
-fn serves_token(pid: Pid) -> bool {
-    let line = fs::read(format!("/proc/{}/cmdline", pid.as_raw_nonzero())).unwrap_or_default();
-    line.split(|byte| *byte == 0).skip(1).take(2).eq([&b"serve"[..], b"--token"])
+/// Reports whether a process is the daemon of a SoftHSM token. The module starts such daemons without the
+/// command's knowledge, so they don't count as the command's processes.
+fn is_token_daemon(pid: Pid) -> bool {
+    let command_line = fs::read(format!("/proc/{}/cmdline", pid.as_raw_nonzero())).unwrap_or_default();
+    command_line.split(|byte| *byte == 0).skip(1).take(2).eq([&b"serve"[..], b"--token"])
 }
 
-/// Returns the children, with the names of those that haven't ended.
-fn children() -> Vec<(Pid, Option<String>)> {
-    let own = getpid().as_raw_nonzero().to_string();
-    let child = |entry: fs::DirEntry| {
-        let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
-        let stat = fs::read(entry.path().join("stat")).ok()?;
-        let stat = String::from_utf8_lossy(&stat);
-        // proc_pid_stat(5): "pid (name) state parent ...". The name can have any character.
-        let (name, rest) = stat.split_once('(')?.1.rsplit_once(')')?;
-        let mut fields = rest.split_whitespace();
-        let (state, parent) = (fields.next()?, fields.next()?);
-        (parent == own).then(|| (pid, (state != "Z").then(|| name.to_owned())))
-    };
-    fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(child).collect()
+fn list_children() -> Vec<ChildProcess> {
+    let own_pid = getpid().as_raw_nonzero().to_string();
+    tree::entries(Path::new("/proc")).filter_map(|entry| read_child(&entry, &own_pid)).collect()
+}
+
+/// Reads an entry of `/proc`. Returns `None` unless the entry is a process whose parent is `parent_pid`.
+fn read_child(entry: &fs::DirEntry, parent_pid: &str) -> Option<ChildProcess> {
+    let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
+    let stat = fs::read(entry.path().join("stat")).ok()?;
+    let stat = String::from_utf8_lossy(&stat);
+
+    // The format is "pid (name) state parent ..." (proc_pid_stat(5)). The name can contain any character,
+    // including a parenthesis.
+    let (name, rest) = stat.split_once('(')?.1.rsplit_once(')')?;
+    let mut fields = rest.split_whitespace();
+    let state = fields.next()?;
+    if fields.next()? != parent_pid {
+        return None;
+    }
+
+    Some(ChildProcess { pid, name: name.to_owned(), is_zombie: state == "Z" })
 }

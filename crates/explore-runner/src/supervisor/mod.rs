@@ -1,14 +1,18 @@
-//! The process that runs the programs of one job, and owns the job's temporary folder.
+//! The supervisor: a helper process that runs the programs of one job, and owns the job's temporary
+//! directory.
 //!
-//! It's a process of its own for two reasons. The orphans of a run become its children, so it ends them and nothing else. And it
-//! outlives `kill -9` of `explore`: when its standard input ends, it ends its children and deletes the folder.
+//! The supervisor is a separate process for two reasons:
+//!
+//! - The orphans of a run become its children, so it can kill exactly the processes that the run left behind.
+//! - It survives a `kill -9` of `explore`. When its standard input closes, it kills its children and deletes
+//!   the directory.
 
 mod children;
 mod output;
 mod program;
 mod server;
 
-use std::fs::{self, File, Permissions};
+use std::fs::{File, Permissions};
 use std::io::{self, BufRead, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -18,7 +22,7 @@ use std::time::Duration;
 use std::{env, thread};
 
 use rustix::net::{Shutdown, shutdown};
-use rustix::process::{Pid, Resource, Rlimit, geteuid, getpid, set_child_subreaper, setrlimit, setsid};
+use rustix::process::{Pid, Resource, Rlimit, geteuid, setrlimit, setsid};
 use serde::{Deserialize, Serialize};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
@@ -26,166 +30,208 @@ use strongroom_daemon_control::Status;
 use strongroom_daemon_home::Home;
 
 use crate::error::RunnerError;
-use crate::workspace::tree;
-pub(crate) use children::Orphans;
-pub(crate) use program::{MAX_WRITTEN, Program};
+use crate::workspace::{HOME_DIRECTORY, tree};
+pub(crate) use children::DescendantGuard;
+pub(crate) use program::{MAX_WRITTEN_BYTES, Program};
 use server::Server;
 pub(crate) use server::ServerState;
 
-/// How the names of the temporary folders begin.
-pub(crate) const PREFIX: &str = "sr-explore-";
-/// The longest path of a folder for them: a socket in a home directory below it has at most 107 bytes.
-const LONGEST_FOLDER: usize = 40;
-/// The file in a job's folder that its supervisor has locked.
-const LOCK: &str = "lock";
+/// The prefix of the name of each job's temporary directory.
+pub(crate) const DIRECTORY_PREFIX: &str = "sr-explore-";
+/// The maximum length of the path in which job directories are created. A job's home directory contains a
+/// Unix socket, whose whole path is limited to 107 bytes.
+const MAX_PARENT_PATH_LEN: usize = 40;
+/// The file in a job's directory that the supervisor keeps locked for as long as it runs.
+const LOCK_FILE: &str = "lock";
 
-/// The argument of [`serve`], which a process calls once.
+/// The callbacks that were passed to [`serve`]. They are unset in a process that isn't a supervisor.
 static DAEMONS: OnceLock<Daemons> = OnceLock::new();
 
-/// Starts a daemon as a child process. A temporary one ends with its standard input.
+/// Starts a daemon as a child process. A temporary daemon exits when its standard input closes.
 pub type Launch = fn(&Home, serves_aws: bool, is_temporary: bool) -> Result<(Child, Status), RunnerError>;
 
-/// How a supervisor handles daemons.
+/// The callbacks with which a supervisor starts daemons and cleans up after them.
 #[derive(Debug)]
 pub struct Daemons {
     /// Starts the daemon of a run.
     pub launch: Launch,
-    /// Deletes what the killed daemons of SoftHSM tokens have left.
+    /// Deletes the files that killed daemons of SoftHSM tokens have left behind.
     pub clean_up_tokens: fn(),
 }
 
-/// What a job asks of its supervisor. Requests and answers are lines of JSON. An answer is a `Result`.
+/// A request from a job to its supervisor. Each request and each response is one line of JSON, and each
+/// response is a `Result`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// Starts a daemon in the job's home directory. The answer is its status.
+    /// Starts a daemon in the job's home directory. The response is the daemon's [`Status`].
     StartDaemon { aws: bool, keeps_home: bool },
-    /// Runs a program. The answer is its end.
+    /// Runs a program to completion. The response is its exit status and output.
     Run(Program),
-    /// Starts a server, which stays while other programs run.
+    /// Starts a server, which keeps running while other programs run.
     StartServer(Program),
-    /// The same for a program that is started again and again. The daemon isn't told, because it would keep
-    /// a descriptor for each.
+    /// Like `StartServer`, but for a program that is started many times. The program isn't registered with
+    /// the daemon, which would keep a file descriptor for each start.
     StartInBackground(Program),
-    /// The answer is the server's state.
+    /// Queries the [`ServerState`].
     CheckServer,
-    /// Stops the server, which gets this time to end by itself. The answer is its end.
+    /// Stops the server, which gets this grace period to exit. The response is its exit status and output.
     StopServer(Duration),
-    /// Kills the daemon.
+    /// Kills the daemon and all other descendants.
     KillDaemon,
 }
 
-/// The daemon of the present run.
+struct Supervisor<'a> {
+    launch: Launch,
+    directory: &'a Path,
+    daemon: Option<RunningDaemon>,
+    server: Option<Server>,
+}
+
+/// The daemon of the current run.
 struct RunningDaemon {
     pid: Pid,
-    /// It kills the processes that this names if the supervisor is killed.
+    /// The daemon's standard input. If the supervisor is killed, the daemon kills the processes whose IDs
+    /// were written here.
     input: Option<ChildStdin>,
 }
 
-/// Answers with the path of a new folder, and then serves requests until standard input ends.
+/// The main function of a supervisor process. It creates the job's directory, sends its path as the first
+/// response, and then serves requests until standard input closes.
 pub fn serve(daemons: Daemons) {
     let launch = DAEMONS.get_or_init(|| daemons).launch;
-    // Ctrl-C and signals to the process group must not end this process before it has cleaned up.
-    let _ = setsid();
-    // Without it, daemons that a command starts would only be missed.
-    let _ = set_child_subreaper(Some(getpid()));
-    // A command that crashes in each run would fill the disk.
-    let _ = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) });
-    if let Ok(mut signals) = Signals::new([SIGHUP, SIGINT, SIGTERM]) {
-        thread::spawn(move || signals.forever().for_each(|_| _ = shutdown(io::stdin(), Shutdown::Read)));
-    }
-    let (folder, _lock) = match make_folder() {
-        Ok(made) => made,
-        Err(failure) => return answer::<()>(Err(failure)),
+    set_up_process();
+
+    let (directory, _lock) = match create_job_directory() {
+        Ok(created) => created,
+        Err(error) => return respond::<()>(Err(error)),
     };
-    answer(Ok(folder.as_os_str()));
-    let (mut running, mut server) = (None, None);
+    respond(Ok(directory.as_os_str()));
+
+    let mut supervisor = Supervisor { launch, directory: &directory, daemon: None, server: None };
     for line in io::stdin().lock().lines().map_while(Result::ok) {
         let Ok(request) = serde_json::from_str(&line) else { break };
-        handle(launch, &folder, request, &mut running, &mut server);
+        supervisor.handle(request);
     }
+
     children::kill_all(None);
-    // Nobody is left to tell.
-    let _ = tree::remove(&folder);
+    // The connection is closed, so an error can't be reported.
+    let _ = tree::remove(&directory);
 }
 
-fn handle(
-    launch: Launch,
-    folder: &Path,
-    request: Request,
-    running: &mut Option<RunningDaemon>,
-    server: &mut Option<Server>,
-) {
-    let spared = running.as_ref().map(|daemon| daemon.pid);
-    let to_daemon = running.as_mut().and_then(|daemon| daemon.input.as_mut());
-    match request {
-        Request::StartDaemon { aws, keeps_home } => {
-            let started = launch(&Home::new(folder.join("home")), aws, !keeps_home);
-            answer(started.map(|(mut child, status)| {
-                *running = Some(RunningDaemon { pid: Pid::from_child(&child), input: child.stdin.take() });
-                status
-            }));
-        }
-        Request::Run(program) => answer(program.run(folder, spared, to_daemon, server.as_mut())),
-        Request::StartServer(program) => {
-            answer(program.start(to_daemon).map(|started| *server = Some(Server::new(started))))
-        }
-        Request::StartInBackground(program) => {
-            answer(program.start(None).map(|started| *server = Some(Server::new(started))))
-        }
-        Request::CheckServer => answer(Ok(server.as_mut().map(|server| server.state(spared)))),
-        Request::StopServer(grace) => {
-            answer(Ok(server.take().map(|server| server.stop(folder, spared, grace))))
-        }
-        Request::KillDaemon => {
-            children::kill_all(None);
-            (*running, *server) = (None, None);
-            answer(Ok(()));
-        }
+fn set_up_process() {
+    // In a session of its own, the supervisor isn't killed by Ctrl-C or by a signal to `explore`'s process
+    // group before it has cleaned up.
+    let _ = setsid();
+    children::become_subreaper();
+
+    // Core dumps are disabled, because a command that crashes in every run would fill the disk.
+    let _ = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) });
+
+    // A termination signal closes standard input, which leads to the normal cleanup.
+    if let Ok(mut signals) = Signals::new([SIGHUP, SIGINT, SIGTERM]) {
+        thread::spawn(move || {
+            for _ in signals.forever() {
+                let _ = shutdown(io::stdin(), Shutdown::Read);
+            }
+        });
     }
 }
 
-fn answer<T: Serialize>(result: Result<T, RunnerError>) {
+impl Supervisor<'_> {
+    fn handle(&mut self, request: Request) {
+        let daemon_pid = self.daemon.as_ref().map(|daemon| daemon.pid);
+        let daemon_input = self.daemon.as_mut().and_then(|daemon| daemon.input.as_mut());
+
+        match request {
+            Request::StartDaemon { aws, keeps_home } => respond(self.start_daemon(aws, keeps_home)),
+            Request::Run(program) => {
+                respond(program.run(self.directory, daemon_pid, daemon_input, self.server.as_mut()));
+            }
+            Request::StartServer(program) => respond(start_server(&mut self.server, &program, daemon_input)),
+            Request::StartInBackground(program) => respond(start_server(&mut self.server, &program, None)),
+            Request::CheckServer => respond(Ok(self.server.as_mut().map(|server| server.state(daemon_pid)))),
+            Request::StopServer(grace) => {
+                respond(Ok(self.server.take().map(|server| server.stop(self.directory, daemon_pid, grace))));
+            }
+            Request::KillDaemon => {
+                children::kill_all(None);
+                self.daemon = None;
+                self.server = None;
+                respond(Ok(()));
+            }
+        }
+    }
+
+    fn start_daemon(&mut self, aws: bool, keeps_home: bool) -> Result<Status, RunnerError> {
+        let home = Home::new(self.directory.join(HOME_DIRECTORY));
+        let (mut child, status) = (self.launch)(&home, aws, !keeps_home)?;
+
+        self.daemon = Some(RunningDaemon { pid: Pid::from_child(&child), input: child.stdin.take() });
+        Ok(status)
+    }
+}
+
+fn start_server(
+    server: &mut Option<Server>,
+    program: &Program,
+    daemon_input: Option<&mut ChildStdin>,
+) -> Result<(), RunnerError> {
+    let (pid, streams) = program.start(daemon_input)?;
+    *server = Some(Server::new(pid, streams));
+    Ok(())
+}
+
+fn respond<T: Serialize>(result: Result<T, RunnerError>) {
     let line = serde_json::to_string(&result).expect("answers have texts and numbers");
-    // If `explore` has gone, standard input ends, too.
+    // The write fails if `explore` has exited. Standard input is then closed, too, which ends the request
+    // loop.
     let _ = writeln!(io::stdout(), "{line}");
 }
 
-/// Returns the folder for the jobs' folders.
-fn parent() -> PathBuf {
-    // Programs print their working directory without links.
-    let usual = env::temp_dir();
-    let usual = usual.canonicalize().unwrap_or(usual);
-    if usual.as_os_str().len() > LONGEST_FOLDER { PathBuf::from("/tmp") } else { usual }
+/// Returns the directory in which job directories are created.
+fn parent_directory() -> PathBuf {
+    // The path is canonical so that it can be recognized in the output of programs, which print their working
+    // directory with symbolic links resolved.
+    let temp_dir = env::temp_dir();
+    let temp_dir = temp_dir.canonicalize().unwrap_or(temp_dir);
+
+    if temp_dir.as_os_str().len() > MAX_PARENT_PATH_LEN { PathBuf::from("/tmp") } else { temp_dir }
 }
 
-fn make_folder() -> Result<(PathBuf, File), RunnerError> {
-    let parent = parent();
-    // A server that root starts may change to another user.
-    let mode = Permissions::from_mode(if geteuid().is_root() { 0o711 } else { 0o700 });
-    let made =
-        tempfile::Builder::new().prefix(PREFIX).permissions(mode).tempdir_in(&parent).and_then(|folder| {
-            // The lock gets its name when it's taken, so nobody takes the folder for abandoned.
-            let lock = tempfile::NamedTempFile::new_in(folder.path())?;
-            lock.as_file().lock()?;
-            let lock = lock.persist(folder.path().join(LOCK))?;
-            Ok((folder.keep(), lock))
-        });
-    made.map_err(|error| {
-        let message = format!(
+/// Creates a job's directory. Returns its path, and the lock that marks it as in use.
+fn create_job_directory() -> Result<(PathBuf, File), RunnerError> {
+    let parent = parent_directory();
+    create_locked_directory(&parent).map_err(|error| {
+        RunnerError::File(format!(
             "no directory can be made in {}: {error}; set TMPDIR to a directory that you can write to",
             parent.display()
-        );
-        RunnerError::File(message)
+        ))
     })
 }
 
-/// Deletes this user's folders whose supervisors were killed together with their `explore`.
+fn create_locked_directory(parent: &Path) -> io::Result<(PathBuf, File)> {
+    // A server that root starts may switch to another user, who must still be able to traverse the directory.
+    let mode = Permissions::from_mode(if geteuid().is_root() { 0o711 } else { 0o700 });
+    let directory = tempfile::Builder::new().prefix(DIRECTORY_PREFIX).permissions(mode).tempdir_in(parent)?;
+
+    // The file is locked before it gets its final name, so that `remove_abandoned` never sees it unlocked.
+    let lock = tempfile::NamedTempFile::new_in(directory.path())?;
+    lock.as_file().lock()?;
+    let lock = lock.persist(directory.path().join(LOCK_FILE))?;
+
+    Ok((directory.keep(), lock))
+}
+
+/// Deletes this user's job directories whose supervisors were killed before they could clean up.
 pub(crate) fn remove_abandoned() {
-    for entry in fs::read_dir(parent()).into_iter().flatten().flatten() {
-        let is_ours = entry.file_name().to_string_lossy().starts_with(PREFIX)
-            && entry.metadata().is_ok_and(|found| found.is_dir() && found.uid() == geteuid().as_raw());
-        if is_ours && File::open(entry.path().join(LOCK)).is_ok_and(|lock| lock.try_lock().is_ok()) {
-            // The next exploration tries again.
+    for entry in tree::entries(&parent_directory()) {
+        let is_own_job = entry.file_name().to_string_lossy().starts_with(DIRECTORY_PREFIX)
+            && entry
+                .metadata()
+                .is_ok_and(|metadata| metadata.is_dir() && metadata.uid() == geteuid().as_raw());
+
+        if is_own_job && File::open(entry.path().join(LOCK_FILE)).is_ok_and(|lock| lock.try_lock().is_ok()) {
+            // If the deletion fails, the next exploration tries again.
             let _ = tree::remove(&entry.path());
         }
     }

@@ -1,8 +1,9 @@
-//! Keeps the beginning and the end of a program's output.
+//! Captures the standard output and standard error of a program. Of a long output, only the start and the end
+//! are kept.
 
 use std::collections::VecDeque;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, ErrorKind, Read};
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::Path;
 use std::process::Child;
@@ -11,108 +12,142 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::ioctl_fionbio;
 use strongroom_explore::{Exit, ProgramResult};
 
-/// How many bytes of an output are kept at its beginning, and at its end.
-const KEPT: usize = 512 * 1024;
-/// How often the limits are checked and orphans are waited for.
-const TICK: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
+/// The number of bytes that are kept at each end of a stream.
+const KEPT_BYTES: usize = 512 * 1024;
+/// The maximum time that one poll blocks. Between polls, the supervisor checks the limits and reaps orphans.
+const POLL_TIMEOUT: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
+const READ_BUFFER_LEN: usize = 64 * 1024;
+/// The maximum number of consecutive reads from a pipe, so that a program that prints without pause can't
+/// keep the supervisor from checking the limits.
+const MAX_CONSECUTIVE_READS: usize = 16;
 
-/// Standard output or standard error of a program.
-pub(super) struct Stream {
-    /// `None` after its end.
+/// The standard output and the standard error of a program.
+pub(super) struct Streams {
+    stdout: Stream,
+    stderr: Stream,
+}
+
+struct Stream {
+    /// The nonblocking read end of the pipe. `None` after the end of the stream.
     pipe: Option<File>,
     head: Vec<u8>,
     tail: VecDeque<u8>,
-    pub(super) total: u64,
-    is_kept: bool,
+    /// The number of captured bytes, including those that were dropped between `head` and `tail`.
+    total: u64,
+    is_capturing: bool,
 }
 
-/// Takes the standard output and the standard error of a program.
-pub(super) fn streams(child: &mut Child) -> [Stream; 2] {
-    [child.stdout.take().map(OwnedFd::from), child.stderr.take().map(OwnedFd::from)].map(Stream::new)
-}
-
-/// Describes the end of a program with the rest of its output.
-pub(super) fn ended(
-    mut streams: [Stream; 2],
-    folder: &Path,
-    exit: Exit,
-    seconds: f64,
-    survivors: Vec<String>,
-) -> ProgramResult {
-    for stream in &mut streams {
-        stream.read();
+impl Streams {
+    /// Takes over the output pipes of a child process.
+    pub(super) fn new(child: &mut Child) -> Self {
+        Self {
+            stdout: Stream::new(child.stdout.take().map(OwnedFd::from)),
+            stderr: Stream::new(child.stderr.take().map(OwnedFd::from)),
+        }
     }
-    let is_truncated = streams[0].is_truncated();
-    // Each job has another folder, which programs print.
-    let [stdout, stderr] = streams.map(|stream| stream.text().replace(&*folder.to_string_lossy(), "$RUN"));
-    ProgramResult { exit, seconds, stdout, stderr, is_truncated, survivors }
-}
 
-/// Waits briefly for output or for the end of a process, and reads what there is. Returns false if `explore`
-/// has gone.
-pub(super) fn read(streams: &mut [Stream; 2], process: Option<&OwnedFd>) -> bool {
-    let input = io::stdin();
-    let pipes = streams.iter().filter_map(|stream| stream.pipe.as_ref().map(File::as_fd));
-    let others = pipes.chain(process.map(OwnedFd::as_fd));
-    let mut watched: Vec<_> = std::iter::once(input.as_fd())
-        .chain(others)
-        .map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN))
-        .collect();
-    // After a signal, the caller comes back.
-    let _ = poll(&mut watched, Some(&TICK));
-    // `explore` sends nothing during a run, so this is the end of the input.
-    let has_gone = !watched[0].revents().is_empty();
-    for stream in streams {
-        stream.read();
+    /// Reports whether any process can still write to either stream.
+    pub(super) const fn is_open(&self) -> bool {
+        self.stdout.pipe.is_some() || self.stderr.pipe.is_some()
     }
-    !has_gone
+
+    pub(super) const fn total_bytes(&self) -> u64 {
+        self.stdout.total + self.stderr.total
+    }
+
+    /// Reads the output that is available, without blocking.
+    pub(super) fn read(&mut self) {
+        self.stdout.read();
+        self.stderr.read();
+    }
+
+    /// Waits briefly for output, or for the exit of the process behind `pidfd`, and reads what is available.
+    /// Returns false if `explore` has closed its connection to the supervisor.
+    pub(super) fn poll(&mut self, pidfd: Option<&OwnedFd>) -> bool {
+        let input = io::stdin();
+        let mut descriptors = vec![input.as_fd()];
+        descriptors.extend(self.stdout.pipe.iter().chain(&self.stderr.pipe).map(File::as_fd));
+        descriptors.extend(pidfd.map(OwnedFd::as_fd));
+
+        let mut watched: Vec<_> =
+            descriptors.into_iter().map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
+        // An interruption by a signal is harmless, because every caller polls in a loop.
+        let _ = poll(&mut watched, Some(&POLL_TIMEOUT));
+        // `explore` sends nothing during a run, so standard input only becomes readable when it's closed.
+        let is_connected = watched[0].revents().is_empty();
+
+        self.read();
+        is_connected
+    }
+
+    /// Captures the pending output, and discards everything that is written later.
+    pub(super) fn stop_capturing(&mut self) {
+        self.read();
+        self.stdout.is_capturing = false;
+        self.stderr.is_capturing = false;
+    }
+
+    /// Reads the remaining output, and combines it with the program's exit status.
+    pub(super) fn into_result(
+        mut self,
+        job_directory: &Path,
+        exit: Exit,
+        seconds: f64,
+        survivors: Vec<String>,
+    ) -> ProgramResult {
+        self.read();
+        let is_truncated = self.stdout.is_truncated();
+
+        // Each job has a different directory. A placeholder makes the outputs of different jobs comparable.
+        let job_directory = job_directory.to_string_lossy();
+        let stdout = self.stdout.into_text().replace(&*job_directory, "$RUN");
+        let stderr = self.stderr.into_text().replace(&*job_directory, "$RUN");
+
+        ProgramResult { exit, seconds, stdout, stderr, is_truncated, survivors }
+    }
 }
 
 impl Stream {
     fn new(pipe: Option<OwnedFd>) -> Self {
-        let pipe = pipe.filter(|pipe| ioctl_fionbio(pipe, true).is_ok());
-        Self { pipe: pipe.map(File::from), head: Vec::new(), tail: VecDeque::new(), total: 0, is_kept: true }
-    }
-
-    pub(super) const fn is_open(&self) -> bool {
-        self.pipe.is_some()
-    }
-
-    /// Discards all that is written from now on.
-    pub(super) fn stop_keeping(&mut self) {
-        self.read();
-        self.is_kept = false;
+        let pipe = pipe.filter(|pipe| ioctl_fionbio(pipe, true).is_ok()).map(File::from);
+        Self { pipe, head: Vec::new(), tail: VecDeque::new(), total: 0, is_capturing: true }
     }
 
     fn is_truncated(&self) -> bool {
-        self.total > 2 * KEPT as u64
+        self.total > 2 * KEPT_BYTES as u64
     }
 
-    /// Reads what the pipe has, but not for so long that a limit is missed.
-    pub(super) fn read(&mut self) {
-        let mut buffer = vec![0; 64 * 1024];
-        for _ in 0..16 {
-            let length = match self.pipe.as_mut().map(|pipe| pipe.read(&mut buffer)) {
-                Some(Ok(1..)) if !self.is_kept => continue,
-                Some(Ok(length @ 1..)) => length,
-                Some(Err(error))
-                    if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) =>
-                {
+    fn read(&mut self) {
+        let mut buffer = vec![0; READ_BUFFER_LEN];
+
+        for _ in 0..MAX_CONSECUTIVE_READS {
+            let Some(pipe) = &mut self.pipe else { return };
+            match pipe.read(&mut buffer) {
+                Ok(length @ 1..) => self.capture(&buffer[..length]),
+                Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {
                     return;
                 }
-                _ => return self.pipe = None,
-            };
-            self.total += length as u64;
-            let (first, rest) = buffer[..length].split_at(length.min(KEPT - self.head.len()));
-            self.head.extend_from_slice(first);
-            self.tail.extend(rest);
-            self.tail.drain(..self.tail.len().saturating_sub(KEPT));
+                Ok(0) | Err(_) => self.pipe = None,
+            }
         }
     }
 
-    fn text(mut self) -> String {
+    fn capture(&mut self, bytes: &[u8]) {
+        if !self.is_capturing {
+            return;
+        }
+        self.total += bytes.len() as u64;
+
+        let (for_head, for_tail) = bytes.split_at(bytes.len().min(KEPT_BYTES - self.head.len()));
+        self.head.extend_from_slice(for_head);
+        self.tail.extend(for_tail);
+        self.tail.drain(..self.tail.len().saturating_sub(KEPT_BYTES));
+    }
+
+    fn into_text(mut self) -> String {
         if self.is_truncated() {
-            self.head.extend(format!("\n[{} bytes are left out]\n", self.total - 2 * KEPT as u64).bytes());
+            let omitted = self.total - 2 * KEPT_BYTES as u64;
+            self.head.extend(format!("\n[{omitted} bytes are left out]\n").bytes());
         }
         self.head.extend(self.tail);
         String::from_utf8_lossy(&self.head).into_owned()

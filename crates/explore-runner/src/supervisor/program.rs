@@ -1,4 +1,4 @@
-//! Runs a program within limits.
+//! Runs a program, and enforces the limits on its time, output, recording and files.
 
 use std::ffi::OsString;
 use std::fs;
@@ -14,153 +14,166 @@ use serde::{Deserialize, Serialize};
 use strongroom_explore::{Exit, Limit, ProgramResult};
 
 use super::children;
-use super::output::{self, Stream, read};
+use super::output::Streams;
 use super::server::Server;
 use crate::error::RunnerError;
-use crate::workspace::tree;
+use crate::workspace::{TEMP_DIRECTORY, WORK_DIRECTORY, tree};
 
-/// The most bytes that a run may print, and the most that it may write to files.
-pub(crate) const MAX_WRITTEN: u64 = 1 << 30;
-/// How long processes such as `tee` get to write the rest of the output.
-const GRACE: Duration = Duration::from_millis(200);
-/// The shortest time between two measurements of the files.
-const MEASURE_EVERY: Duration = Duration::from_secs(1);
+/// The maximum number of bytes that a run may print. The same limit applies separately to the files it
+/// writes.
+pub(crate) const MAX_WRITTEN_BYTES: u64 = 1 << 30;
+/// How long to wait after a program's exit for helpers such as `tee` to write the rest of the output.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(200);
+/// The minimum time between two measurements of the size of a run's files.
+const MIN_MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A program with its limits.
+/// A program to run, with its environment and its limits.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Program {
-    pub(crate) words: Vec<OsString>,
+    pub(crate) argv: Vec<OsString>,
     pub(crate) directory: OsString,
-    /// The variables that differ from the supervisor's.
+    /// The variables that are added to the supervisor's own environment.
     pub(crate) environment: Vec<(OsString, OsString)>,
     pub(crate) time_limit: Duration,
-    /// The recording, and the most bytes in it.
+    /// The path of the recording and its maximum size in bytes, if the program's calls are recorded.
     pub(crate) recording: Option<(OsString, u64)>,
-    /// The bytes that the working directory has before the run.
-    pub(crate) files: u64,
+    /// The size of the working directory before the run, in bytes. It doesn't count toward the limit on
+    /// files.
+    pub(crate) initial_size: u64,
 }
 
 impl Program {
-    /// Runs the program, and then ends every process but the daemon and those of the server.
+    /// Runs the program, and then kills the processes that it left behind. The daemon and the server survive.
     pub(super) fn run(
         &self,
-        folder: &Path,
+        job_directory: &Path,
         daemon: Option<Pid>,
-        to_daemon: Option<&mut ChildStdin>,
+        daemon_input: Option<&mut ChildStdin>,
         mut server: Option<&mut Server>,
     ) -> Result<ProgramResult, RunnerError> {
-        let begun = Instant::now();
-        let (pid, mut streams) = self.start(to_daemon)?;
-        let exit = self.wait(pid, &mut streams, folder, server.as_deref_mut());
-        let seconds = begun.elapsed().as_secs_f64();
-        let ended = Instant::now();
-        while matches!(exit, Some(Exit::Code(_) | Exit::Signal(_)))
-            && streams.iter().any(Stream::is_open)
-            && ended.elapsed() < GRACE
-        {
-            read(&mut streams, None);
-        }
-        let survivors = match server {
-            None => children::kill_all(daemon),
-            Some(_) => {
-                // The group is usually empty by now.
-                let _ = kill_process_group(pid, Signal::KILL);
-                Vec::new()
+        let started_at = Instant::now();
+        let (pid, mut streams) = self.start(daemon_input)?;
+        let exit = self.wait(pid, &mut streams, job_directory, server.as_deref_mut());
+        let seconds = started_at.elapsed().as_secs_f64();
+
+        if exit.is_some_and(|exit| !exit.is_stopped()) {
+            let exited_at = Instant::now();
+            while streams.is_open() && exited_at.elapsed() < DRAIN_TIMEOUT {
+                streams.poll(None);
             }
+        }
+
+        let survivors = if server.is_some() {
+            // The server's processes must survive, so only the program's own group is killed. This usually
+            // fails because the group is already empty.
+            let _ = kill_process_group(pid, Signal::KILL);
+            Vec::new()
+        } else {
+            children::kill_all(daemon)
         };
-        let exit = exit.ok_or_else(|| RunnerError::refused("a signal has stopped the run"))?;
-        Ok(output::ended(streams, folder, exit, seconds, survivors))
+
+        let exit = exit.ok_or_else(|| RunnerError::rejected("a signal has stopped the run"))?;
+        Ok(streams.into_result(job_directory, exit, seconds, survivors))
     }
 
-    /// Starts the program, and tells the daemon to kill it if this process is killed.
-    pub(super) fn start(
-        &self,
-        to_daemon: Option<&mut ChildStdin>,
-    ) -> Result<(Pid, [Stream; 2]), RunnerError> {
+    /// Starts the program, and registers it with the daemon, which kills it if the supervisor is killed.
+    pub(super) fn start(&self, daemon_input: Option<&mut ChildStdin>) -> Result<(Pid, Streams), RunnerError> {
         let mut child = self.spawn().map_err(|error| {
             let hint =
                 "name a program in PATH, or a path such as ./run-tests; a shell line needs sh -c '...'";
-            RunnerError::refused(format!("{} can't be run: {error}; {hint}", self.words[0].display()))
+            RunnerError::rejected(format!("{} can't be run: {error}; {hint}", self.argv[0].display()))
         })?;
-        if let Some(input) = to_daemon {
-            // The next request to the daemon tells if it has died.
+
+        if let Some(input) = daemon_input {
+            // The write fails if the daemon has died, which the next request to the daemon will report.
             let _ = writeln!(input, "{}", child.id());
         }
-        Ok((Pid::from_child(&child), output::streams(&mut child)))
+        Ok((Pid::from_child(&child), Streams::new(&mut child)))
     }
 
-    /// Returns a command with the program's directory and variables.
-    pub(crate) fn command(&self, words: &[OsString]) -> Command {
-        let mut command = Command::new(&words[0]);
-        command.args(&words[1..]).current_dir(&self.directory).envs(self.environment.iter().cloned());
+    /// Returns a command that runs `argv` in the program's directory and environment.
+    pub(crate) fn command(&self, argv: &[OsString]) -> Command {
+        let mut command = Command::new(&argv[0]);
+        command.args(&argv[1..]).current_dir(&self.directory).envs(self.environment.iter().cloned());
         command
     }
 
     fn spawn(&self) -> io::Result<Child> {
-        let spawn = |command: &mut Command| {
-            // With a group of its own, `kill 0` in a script doesn't reach the supervisor.
-            command
-                .process_group(0)
-                .stdin(Stdio::null())
-                .stdout(Stdio::piped())
-                .stderr(Stdio::piped())
-                .spawn()
-        };
-        match spawn(&mut self.command(&self.words)) {
-            // A script without `#!` is for a shell (POSIX.1-2024, "execvp").
+        match spawn_captured(&mut self.command(&self.argv)) {
+            // A script without a `#!` line must be run by a shell (POSIX.1-2024, "execvp").
             Err(error) if error.raw_os_error() == Some(Errno::NOEXEC.raw_os_error()) => {
-                spawn(self.command(&["/bin/sh".into()]).args(&self.words))
+                spawn_captured(self.command(&["/bin/sh".into()]).args(&self.argv))
             }
-            spawned => spawned,
+            result => result,
         }
     }
 
-    /// Waits until the program ends or passes a limit. Returns `None` if `explore` has gone.
+    /// Waits until the program exits or exceeds a limit. Returns `None` if `explore` has closed its
+    /// connection.
     fn wait(
         &self,
         pid: Pid,
-        streams: &mut [Stream; 2],
-        folder: &Path,
+        streams: &mut Streams,
+        job_directory: &Path,
         mut server: Option<&mut Server>,
     ) -> Option<Exit> {
-        let begun = Instant::now();
-        let handle = pidfd_open(pid, PidfdFlags::empty()).ok();
-        let mut measure_at = MEASURE_EVERY;
-        loop {
-            if !read(streams, handle.as_ref()) {
-                return None;
-            }
-            // Scripts wait until a server that they have stopped is gone, so orphans must not stay as zombies.
-            let ended = children::reap();
+        let started_at = Instant::now();
+        let pidfd = pidfd_open(pid, PidfdFlags::empty()).ok();
+        let mut next_measurement = MIN_MEASURE_INTERVAL;
+
+        while streams.poll(pidfd.as_ref()) {
+            // Orphans are reaped promptly, because a script that stops a server waits until its process is
+            // gone.
+            let exited = children::reap();
             if let Some(server) = &mut server {
-                server.attend(ended.iter().filter(|(ended, _)| *ended != pid));
+                server.update(exited.iter().filter(|(child, _)| *child != pid));
             }
-            if let Some((_, exit)) = ended.iter().find(|(ended, _)| *ended == pid) {
+            if let Some((_, exit)) = exited.iter().find(|(child, _)| *child == pid) {
                 return Some(*exit);
             }
-            let now = begun.elapsed();
-            if now > self.time_limit {
-                return Some(Exit::Stopped(Limit::Time));
+
+            let elapsed = started_at.elapsed();
+            if let Some(limit) = self.exceeded_limit(elapsed, streams) {
+                return Some(Exit::Stopped(limit));
             }
-            if streams.iter().map(|stream| stream.total).sum::<u64>() > MAX_WRITTEN {
-                return Some(Exit::Stopped(Limit::Output));
-            }
-            if self
-                .recording
-                .as_ref()
-                .is_some_and(|(path, most)| fs::metadata(path).is_ok_and(|file| file.len() > *most))
-            {
-                return Some(Exit::Stopped(Limit::Calls));
-            }
-            if now > measure_at {
-                if tree::size(&folder.join("work")) + tree::size(&folder.join("tmp"))
-                    > self.files + MAX_WRITTEN
-                {
+
+            if elapsed > next_measurement {
+                if self.exceeds_file_limit(job_directory) {
                     return Some(Exit::Stopped(Limit::Files));
                 }
-                // Measuring a large folder must not slow the program down.
-                measure_at = now + MEASURE_EVERY.max(20 * (begun.elapsed() - now));
+                // A large directory is measured less often, so that measuring takes at most 5% of the time.
+                let measuring_time = started_at.elapsed() - elapsed;
+                next_measurement = elapsed + MIN_MEASURE_INTERVAL.max(20 * measuring_time);
             }
         }
+        None
     }
+
+    /// Checks the limits that are cheap to check, which are all except the size of the files.
+    fn exceeded_limit(&self, elapsed: Duration, streams: &Streams) -> Option<Limit> {
+        if elapsed > self.time_limit {
+            return Some(Limit::Time);
+        }
+        if streams.total_bytes() > MAX_WRITTEN_BYTES {
+            return Some(Limit::Output);
+        }
+        if let Some((path, max_size)) = &self.recording
+            && fs::metadata(path).is_ok_and(|file| file.len() > *max_size)
+        {
+            return Some(Limit::Calls);
+        }
+        None
+    }
+
+    fn exceeds_file_limit(&self, job_directory: &Path) -> bool {
+        let size =
+            tree::size(&job_directory.join(WORK_DIRECTORY)) + tree::size(&job_directory.join(TEMP_DIRECTORY));
+        size > self.initial_size + MAX_WRITTEN_BYTES
+    }
+}
+
+/// Spawns a command without input and with piped output. The child gets a process group of its own, so that
+/// `kill 0` in a script doesn't reach the supervisor.
+fn spawn_captured(command: &mut Command) -> io::Result<Child> {
+    command.process_group(0).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()
 }

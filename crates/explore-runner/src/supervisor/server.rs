@@ -1,4 +1,4 @@
-//! A server that runs while other programs send it requests.
+//! Tracks the server of a run (`--server`), which keeps running while request commands come and go.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -8,76 +8,88 @@ use serde::{Deserialize, Serialize};
 use strongroom_explore::{Exit, ProgramResult};
 
 use super::children;
-use super::output::{self, Stream};
+use super::output::Streams;
 
-/// The server of the present run.
+/// The server of the current run.
 pub(super) struct Server {
     pid: Pid,
-    streams: [Stream; 2],
-    begun: Instant,
-    /// How its first process has ended, or how an orphan has crashed.
+    streams: Streams,
+    started_at: Instant,
+    /// The exit status of the server's first process, or of an orphaned process that crashed.
     exit: Option<Exit>,
 }
 
-/// Whether a server runs.
+/// Whether a server is still running.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) enum ServerState {
     Running,
-    /// Its first process has succeeded, and others go on.
+    /// The server's first process exited successfully, but other processes are still running.
     Daemonized,
-    Ended(Exit),
+    Exited(Exit),
 }
 
 impl Server {
-    pub(super) fn new((pid, streams): (Pid, [Stream; 2])) -> Self {
-        Self { pid, streams, begun: Instant::now(), exit: None }
+    pub(super) fn new(pid: Pid, streams: Streams) -> Self {
+        Self { pid, streams, started_at: Instant::now(), exit: None }
     }
 
-    /// Notes processes that have ended, and reads the output so that the server doesn't block.
-    pub(super) fn attend<'a>(&mut self, ended: impl Iterator<Item = &'a (Pid, Exit)>) {
-        for stream in &mut self.streams {
-            stream.read();
-        }
-        for (_, exit) in ended.filter(|(pid, exit)| *pid == self.pid || exit.crash().is_some()) {
-            self.exit = self.exit.filter(|known| *known != Exit::Code(0)).or(Some(*exit));
+    /// Records the processes that have `exited`, and drains the server's output so that it never blocks on a
+    /// full pipe.
+    pub(super) fn update<'a>(&mut self, exited: impl Iterator<Item = &'a (Pid, Exit)>) {
+        self.streams.read();
+
+        for (pid, exit) in exited {
+            // The first failure is kept. A successful exit can be replaced, because a daemon can crash later.
+            let has_failed = self.exit.is_some_and(|exit| exit != Exit::Code(0));
+            if !has_failed && (*pid == self.pid || exit.crash().is_some()) {
+                self.exit = Some(*exit);
+            }
         }
     }
 
+    /// Returns the server's state. `daemon` is Strongroom's daemon, which isn't one of the server's
+    /// processes.
     pub(super) fn state(&mut self, daemon: Option<Pid>) -> ServerState {
-        // In this order, a process that ends in between still counts as running, and its end isn't missed.
-        let is_gone = self.exit.is_some() && children::running(daemon).is_empty();
+        // The children are listed before they are reaped. A process that exits in between then still counts
+        // as running, and its exit status isn't missed.
         let was_running = self.exit.is_none();
-        self.attend(children::reap().iter());
+        let has_no_processes = !was_running && children::running(daemon).is_empty();
+        self.update(children::reap().iter());
+
         match self.exit {
             None => ServerState::Running,
+            // The first process has only just exited, so the remaining processes haven't been listed yet.
             Some(Exit::Code(0)) if was_running => self.state(daemon),
-            Some(Exit::Code(0)) if !is_gone => ServerState::Daemonized,
-            Some(exit) => ServerState::Ended(exit),
+            Some(Exit::Code(0)) if !has_no_processes => ServerState::Daemonized,
+            Some(exit) => ServerState::Exited(exit),
         }
     }
 
-    /// Sends SIGTERM, and kills what is left after a time. The survivors are those that had to be killed.
-    pub(super) fn stop(mut self, folder: &Path, daemon: Option<Pid>, grace: Duration) -> ProgramResult {
-        let seconds = self.begun.elapsed().as_secs_f64();
-        let asked = Instant::now();
-        // What it prints while it stops is no part of the run.
-        for stream in &mut self.streams {
-            stream.stop_keeping();
-        }
+    /// Sends `SIGTERM` to the server's processes, and kills those that are left after the grace period. The
+    /// result lists the killed processes as survivors.
+    pub(super) fn stop(
+        mut self,
+        job_directory: &Path,
+        daemon: Option<Pid>,
+        grace: Duration,
+    ) -> ProgramResult {
+        let seconds = self.started_at.elapsed().as_secs_f64();
+        let stopping_since = Instant::now();
+        // Messages about the shutdown aren't part of the run's output.
+        self.streams.stop_capturing();
+
         for group in children::running(daemon).into_iter().filter_map(|pid| getpgid(Some(pid)).ok()) {
-            // It may have ended just now.
+            // This fails if the group has exited in the meantime.
             let _ = kill_process_group(group, Signal::TERM);
         }
-        while asked.elapsed() < grace
-            && !children::running(daemon).is_empty()
-            && output::read(&mut self.streams, None)
-        {}
-        output::ended(
-            self.streams,
-            folder,
-            self.exit.unwrap_or(Exit::Code(0)),
-            seconds,
-            children::kill_all(daemon),
-        )
+        while stopping_since.elapsed() < grace && !children::running(daemon).is_empty() {
+            let is_connected = self.streams.poll(None);
+            if !is_connected {
+                break;
+            }
+        }
+
+        let survivors = children::kill_all(daemon);
+        self.streams.into_result(job_directory, self.exit.unwrap_or(Exit::Code(0)), seconds, survivors)
     }
 }

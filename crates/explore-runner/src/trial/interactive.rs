@@ -1,4 +1,5 @@
-//! A run on the user's terminal, in a debugger or a shell. It has no time limit, and isn't judged.
+//! Replays a plan on the user's terminal, in a debugger or a shell. Such a run has no time limit, and isn't
+//! evaluated.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
@@ -10,130 +11,166 @@ use std::time::{Duration, Instant};
 use std::{env, thread};
 
 use strongroom_explore::{Load, Plan, Recording};
-use strongroom_model::AwsService;
 use strongroom_os::terminal::quoted_path;
 
-use super::requests::{DURING_OUTAGE, together};
-use super::{Run, Trial};
+use super::requests::{REQUESTS_DURING_OUTAGE, concurrent_argv};
+use super::{ActiveTrial, Trial};
 use crate::debugger::{Debugger, GDB_SCRIPT, simple_command};
-use crate::job::Job;
-use crate::supervisor::{Orphans, Request, ServerState};
+use crate::job::{Job, quote_argv};
+use crate::supervisor::{DescendantGuard, Request, ServerState};
 use crate::workspace::template::Template;
-use crate::{Context, RunnerError, file_failure, stacks};
+use crate::{Context, RunnerError, file_error, stacks};
 
-/// How often the debugger and the present request are looked at.
-const TICK: Duration = Duration::from_millis(50);
-/// The shortest time between two requests to a server.
-const REQUEST_INTERVAL: Duration = Duration::from_millis(500);
+/// How often the runner checks whether the debugger or the current request has exited.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The minimum time between two requests to a server.
+const MIN_REQUEST_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Opens a plan in a debugger. Fails if its fault hasn't fired when that ends.
+/// Runs a plan in a debugger. Returns an error if the debugger exits before the fault has fired.
 pub(crate) fn debug(context: &Context, debugger: &Debugger, plan: &Plan) -> Result<(), RunnerError> {
     let program = debugger.program();
-    find(None, &context.options.directory, &program).map_err(|missing| {
-        RunnerError::refused(format!("{missing}: install it, or name another with --under"))
-    })?;
-    // It's dropped last, since the supervisor must clean up first.
-    let _orphans = Orphans::adopt();
+    if find_program(None, &context.options.directory, &program).is_none() {
+        return Err(missing_program(&program, "install it, or name another with --under"));
+    }
+
+    // The guard is declared before the job, so that it's dropped after the supervisor has cleaned up.
+    let _descendants = DescendantGuard::new();
     let mut job = Job::start(context, 0)?;
     let template = Template::create(context, &mut job)?;
-    context.progress.end(job.number);
-    let words = context.words_for(plan.test.as_deref());
-    let trial = Trial { plan: Some(plan), ..Trial::new(&words, Duration::ZERO) };
-    let mut run = Run::prepare(context, &template, &mut job, trial)?;
-    let mut child = run.start_debugger(debugger, plan)?;
-    if run.attend(&mut child, plan)? || Recording::parse(&run.calls()?).is_hit_by(plan, run.fault_line) {
-        return Ok(());
+    context.progress.clear_activity(job.number);
+
+    let argv = context.argv_for(plan.test.as_deref());
+    let trial = Trial { plan: Some(plan), ..Trial::new(&argv, Duration::ZERO) };
+    let mut active = ActiveTrial::start(context, &template, &mut job, trial)?;
+    let mut child = active.start_debugger(debugger, plan)?;
+
+    let has_fired = active.wait_for_debugger(&mut child, plan)?
+        || Recording::parse(&active.read_recording()?).is_hit_by(plan, active.fault_line);
+    if !has_fired {
+        return Err(RunnerError::rejected(format!(
+            "the fault \"{}\" didn't fire before {} ended, so the finding wasn't tried",
+            plan.name,
+            program.display()
+        )));
     }
-    Err(RunnerError::refused(format!(
-        "the fault \"{}\" didn't fire before {} ended, so the finding wasn't tried",
-        plan.name,
-        program.display()
-    )))
+    Ok(())
 }
 
-impl Run<'_> {
+impl ActiveTrial<'_> {
+    /// Starts the debugger with the command, or with the server if there is one.
     fn start_debugger(&self, debugger: &Debugger, plan: &Plan) -> Result<Child, RunnerError> {
         let context = self.context;
-        let directory = self.job.directory(context);
-        let path = self.job.environment.get("PATH");
-        find(path, directory, &self.trial.words[0]).map_err(|missing| {
-            RunnerError::refused(format!("{missing}: build it, or give another command after --"))
-        })?;
-        let command = self.trial.words.iter().map(quoted_path).collect::<Vec<_>>().join(" ");
+        if self.find_in_job(&self.trial.argv[0]).is_none() {
+            return Err(missing_program(&self.trial.argv[0], "build it, or give another command after --"));
+        }
+
+        let command = quote_argv(self.trial.argv);
         let line = context.options.server.as_ref().unwrap_or(&command);
         let program = simple_command(line).and_then(|line| line.split_whitespace().next());
-        let is_binary = program.is_some_and(|name| find(path, directory, name.as_ref()).is_ok_and(is_elf));
-        let script = self.job.folder.join("follow.gdb");
-        fs::write(&script, GDB_SCRIPT).map_err(file_failure("written", &script))?;
+        let is_binary =
+            program.and_then(|name| self.find_in_job(name.as_ref())).is_some_and(|path| is_elf(&path));
 
-        let stop = if plan.is_load() {
-            "no call fails, so set a breakpoint yourself"
-        } else if AwsService::of(&plan.function).is_some() {
-            "it fires once; set a breakpoint yourself, since no library of Strongroom sees an AWS call"
-        } else {
-            stacks::set_breakpoint(self.job, self.fault_line)?;
-            "it fires once, and a native debugger stops there with SIGTRAP"
-        };
+        let script = self.job.directory.join("follow.gdb");
+        fs::write(&script, GDB_SCRIPT).map_err(file_error("written", &script))?;
+        let breakpoint_advice = self.set_breakpoint(plan)?;
+
         let caller = plan.caller.as_ref().map(|frame| format!(", in {frame}")).unwrap_or_default();
-        context.progress.say("fault", &format!("{}{caller}; {stop}", plan.name));
+        context.progress.print("fault", &format!("{}{caller}; {breakpoint_advice}", plan.name));
         context
             .progress
-            .say(if matches!(debugger, Debugger::Shell(_)) { "now run" } else { "running" }, line);
+            .print(if matches!(debugger, Debugger::Shell(_)) { "now run" } else { "running" }, line);
         if context.options.server.is_some() {
-            context.progress.say("requests", &format!("{command} repeats in the background"));
+            context.progress.print("requests", &format!("{command} repeats in the background"));
         }
         if !context.options.in_place {
-            context.progress.say("note", "This is a copy of the working directory. Changes to it are lost.");
+            context
+                .progress
+                .print("note", "This is a copy of the working directory. Changes to it are lost.");
         }
+
         context.is_debugging.store(true, Ordering::Relaxed);
-        let words = debugger.words(line, is_binary, &script);
-        self.recorded(&words, Duration::ZERO)
-            .command(&words)
-            .spawn()
-            .map_err(file_failure("run", words[0].as_ref()))
+        let argv = debugger.argv(line, is_binary, &script);
+        let mut command = self.recorded_program(&argv, Duration::ZERO).command(&argv);
+        command.spawn().map_err(file_error("run", argv[0].as_ref()))
     }
 
-    /// Waits for the debugger's end, and meanwhile sends a server its requests. Returns whether the daemon
-    /// has seen the fault fire.
-    fn attend(&mut self, debugger: &mut Child, plan: &Plan) -> Result<bool, RunnerError> {
-        let words = self.trial.words;
+    /// Sets a breakpoint at the plan's fault if that is possible, and returns an explanation for the user.
+    fn set_breakpoint(&self, plan: &Plan) -> Result<&'static str, RunnerError> {
+        if plan.is_load() {
+            return Ok("no call fails, so set a breakpoint yourself");
+        }
+        if plan.is_aws() {
+            return Ok(
+                "it fires once; set a breakpoint yourself, since no library of Strongroom sees an AWS call",
+            );
+        }
+
+        stacks::set_breakpoint(self.job, self.fault_line)?;
+        Ok("it fires once, and a native debugger stops there with SIGTRAP")
+    }
+
+    /// Waits until the debugger exits, and meanwhile keeps sending requests to a server. Returns whether the
+    /// daemon has seen the fault fire.
+    fn wait_for_debugger(&mut self, debugger: &mut Child, plan: &Plan) -> Result<bool, RunnerError> {
+        let failure = plan.failure.spec();
+        let argv = self.trial.argv;
         let request =
-            if plan.failure.spec().load() == Some(Load::Parallel) { together(words) } else { words.to_vec() };
-        let mut sent = Instant::now();
-        let mut since_fault = 0;
+            if failure.load() == Some(Load::Parallel) { concurrent_argv(argv) } else { argv.to_vec() };
+        let must_end_fault = failure.outlasts_waiting() && !plan.is_load();
+
+        let mut last_sent_at = Instant::now();
+        let mut requests_since_fault = 0;
         while matches!(debugger.try_wait(), Ok(None)) {
-            self.context.stop.check()?;
-            thread::sleep(TICK);
+            self.context.cancellation.check()?;
+            thread::sleep(POLL_INTERVAL);
             if self.context.options.server.is_none() {
                 continue;
             }
-            // A request can wait at a breakpoint for hours, so it runs in the background, as servers do.
-            let state: Option<ServerState> = self.job.ask(&Request::CheckServer)?;
-            if matches!(state, Some(ServerState::Running)) || sent.elapsed() < REQUEST_INTERVAL {
+
+            // A request can be blocked by a breakpoint for hours, so the supervisor runs it in the background
+            // and tracks it like a server. `CheckServer` therefore reports on the previous request.
+            let state: Option<ServerState> = self.job.request(&Request::CheckServer)?;
+            if matches!(state, Some(ServerState::Running)) || last_sent_at.elapsed() < MIN_REQUEST_INTERVAL {
                 continue;
             }
-            since_fault += usize::from(since_fault > 0 || self.has_happened()?);
-            if since_fault == DURING_OUTAGE + 1 && plan.failure.spec().outlasts_waiting() && !plan.is_load() {
+
+            if requests_since_fault > 0 || self.has_fault_fired()? {
+                requests_since_fault += 1;
+            }
+            if must_end_fault && requests_since_fault == REQUESTS_DURING_OUTAGE + 1 {
                 self.end_fault()?;
             }
-            self.job.ask::<()>(&Request::StartInBackground(self.recorded(&request, Duration::ZERO)))?;
-            sent = Instant::now();
+
+            let program = self.recorded_program(&request, Duration::ZERO);
+            self.job.request::<()>(&Request::StartInBackground(program))?;
+            last_sent_at = Instant::now();
         }
-        Ok(plan.is_load() || since_fault > 0 || self.has_happened()?)
+
+        Ok(plan.is_load() || requests_since_fault > 0 || self.has_fault_fired()?)
+    }
+
+    /// Looks up a program with the working directory and the `PATH` of the run.
+    fn find_in_job(&self, name: &OsStr) -> Option<PathBuf> {
+        find_program(self.job.environment.get("PATH"), self.job.working_directory(self.context), name)
     }
 }
 
-/// Finds a program as a shell in this directory would, or says that it's missing. `path` replaces
-/// this process's `PATH`.
-fn find(path: Option<&OsString>, directory: &Path, name: &OsStr) -> Result<PathBuf, String> {
-    let has_path = name.as_encoded_bytes().contains(&b'/');
-    let path = path.cloned().or_else(|| env::var_os("PATH")).unwrap_or_else(|| "/usr/bin:/bin".into());
-    let folders = env::split_paths(if has_path { ".".as_ref() } else { &*path });
-    let found = folders.map(|folder| directory.join(folder).join(name)).find(|path| path.is_file());
-    found.ok_or_else(|| format!("there is no program {}", quoted_path(name)))
+/// Looks up a program as a shell in `directory` would. `search_path` overrides the `PATH` of this process.
+fn find_program(search_path: Option<&OsString>, directory: &Path, name: &OsStr) -> Option<PathBuf> {
+    let search_path = if name.as_encoded_bytes().contains(&b'/') {
+        ".".into()
+    } else {
+        search_path.cloned().or_else(|| env::var_os("PATH")).unwrap_or_else(|| "/usr/bin:/bin".into())
+    };
+
+    env::split_paths(&search_path).map(|entry| directory.join(entry).join(name)).find(|path| path.is_file())
 }
 
-fn is_elf(path: PathBuf) -> bool {
+fn missing_program(name: &OsStr, advice: &str) -> RunnerError {
+    RunnerError::rejected(format!("there is no program {}: {advice}", quoted_path(name)))
+}
+
+fn is_elf(path: &Path) -> bool {
     let mut magic = [0; 4];
     File::open(path).and_then(|mut file| file.read_exact(&mut magic)).is_ok() && magic == *b"\x7fELF"
 }

@@ -1,4 +1,4 @@
-//! The objects that a run leaves.
+//! Lists the token objects and AWS resources that a run leaves behind.
 
 use strongroom_daemon_control::{ControlRequest, ObjectSummary, call};
 use strongroom_explore::Object;
@@ -7,23 +7,29 @@ use strongroom_model::ObjectClass;
 use crate::job::Job;
 use crate::{Context, RunnerError, softhsm};
 
-/// Returns the token objects and the AWS resources of a job's daemon.
-pub(crate) fn objects(context: &Context, job: &Job) -> Result<Vec<Object>, RunnerError> {
+/// Returns the objects in a job's cluster and in its SoftHSM tokens, and with `--aws` its AWS resources.
+pub(crate) fn list_objects(context: &Context, job: &Job) -> Result<Vec<Object>, RunnerError> {
     let request = ControlRequest::Objects { cluster: context.options.cluster.clone() };
-    let objects: Vec<ObjectSummary> = call(&job.home, request)?;
-    let objects = objects.into_iter().chain(softhsm::objects(context, job)).map(|object| Object {
-        class: noun(object.class).to_owned(),
-        label: object.label,
-        is_aws: false,
-    });
-    let resources: Vec<(String, String)> =
-        if context.options.aws { call(&job.home, ControlRequest::AwsResources)? } else { Vec::new() };
-    Ok(objects
-        .chain(resources.into_iter().map(|(class, label)| Object { class, label, is_aws: true }))
-        .collect())
+    let mut summaries: Vec<ObjectSummary> = call(&job.home, request)?;
+    summaries.extend(softhsm::token_objects(context, job));
+
+    let mut objects: Vec<_> = summaries
+        .into_iter()
+        .map(|object| Object {
+            class: class_noun(object.class).to_owned(),
+            label: object.label,
+            is_aws: false,
+        })
+        .collect();
+
+    if context.options.aws {
+        let resources: Vec<(String, String)> = call(&job.home, ControlRequest::AwsResources)?;
+        objects.extend(resources.into_iter().map(|(class, label)| Object { class, label, is_aws: true }));
+    }
+    Ok(objects)
 }
 
-const fn noun(class: ObjectClass) -> &'static str {
+const fn class_noun(class: ObjectClass) -> &'static str {
     match class {
         ObjectClass::PrivateKey => "private key",
         ObjectClass::PublicKey => "public key",

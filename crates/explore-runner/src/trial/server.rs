@@ -1,174 +1,232 @@
-//! A run with `--server`: carries out what `requests/` decides.
+//! Performs a trial with `--server`. The state machine in `requests/` decides each step, and this file
+//! executes the steps.
 
 use std::ffi::OsString;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use strongroom_explore::{Exit, ProgramResult, REQUEST_HEADING, Recording, ServerRun};
+use strongroom_explore::{Object, ProgramResult, REQUEST_HEADING, Recording, ServerRun};
 
-use super::requests::{Requests, Response, Step, Times, together};
-use super::{Observed, RECORDING, Run, objects};
+use super::requests::{Requests, Response, Step, Times, concurrent_argv};
+use super::{ActiveTrial, TrialResult, list_objects};
 use crate::error::RunnerError;
 use crate::supervisor::{Request, ServerState};
 use crate::{job, softhsm};
 
-/// How long a server may take to end after SIGTERM.
-const GRACE: Duration = Duration::from_secs(3);
-/// The same for a server that is known to be stuck, and may never handle the signal.
-const SHORT_GRACE: Duration = Duration::from_secs(1);
+/// How long a server may take to exit after `SIGTERM`.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
+/// The shorter timeout for a server that is known to be stuck, and may never handle the signal.
+const STUCK_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl Run<'_> {
-    pub(super) fn observe_server(&mut self, line: &str) -> Result<Observed, RunnerError> {
-        self.job.ask::<()>(&Request::StartServer(self.recorded(&job::shell(line), Duration::ZERO)))?;
-        let begun = Instant::now();
-        let mut requests = Requests::new(self.trial.plan.map(|plan| plan.failure), self.times());
-        let mut last = None;
-        let mut early_check = None;
-        let mut first_objects = None;
-        let mut has_timed_out = false;
-        let mut idle_from = u64::MAX;
-        let (last, is_cut_short) = loop {
-            match (requests.next(begun.elapsed()), &last) {
-                (Step::Send { pause, timeout }, _) => {
-                    thread::sleep(pause);
-                    let ended = last.insert(self.send(self.trial.words, &mut requests, begun, timeout)?);
-                    has_timed_out |= matches!(ended.exit, Exit::Stopped(_));
-                }
-                (Step::SendTogether { timeout }, _) => {
-                    last = Some(self.send(&together(self.trial.words), &mut requests, begun, timeout)?);
-                }
-                (Step::Idle(time), _) => {
-                    idle_from = self.recorded_bytes();
-                    thread::sleep(time);
-                }
-                (Step::LookForLeak, _) => {
-                    if Recording::parse(&self.calls()?).has_leak(&requests.server.served) {
-                        requests.go_on(begun.elapsed());
-                    }
-                }
-                (Step::ListObjects, _) => first_objects = Some(objects(self.context, self.job)?),
-                (Step::Check, _) => early_check = self.check_if(true)?,
-                (Step::EndFault, _) => self.end_fault()?,
-                (Step::Diagnose, Some(last)) => {
-                    let (so_far, _) = self.observation(last.clone(), Some(self.server_run(&requests)))?;
-                    if self.trial.can_stop.is_some_and(|can_stop| can_stop(&so_far)) {
-                        break (so_far.ended, true);
-                    }
-                }
-                (Step::Stop, Some(last)) => break (last.clone(), false),
-                (_, None) => unreachable!("the first step is a request"),
-            }
-        };
-        let (observed, ..) = self.collect(last, Some(self.server_run(&requests)))?;
-        let mut observed = Observed { is_cut_short, has_timed_out, ..observed };
-        let run = &mut observed.run;
-        run.recording.ready_at = requests.ready_at;
-        run.recording.set_idle_from(idle_from);
+/// The state that accumulates while requests are sent to a server.
+struct RequestLoop {
+    requests: Requests,
+    /// When the server was started. All times in `requests` count from this moment.
+    started_at: Instant,
+    last_request: Option<ProgramResult>,
+    /// The result of `--check` right after a request succeeded despite the fault.
+    early_check: Option<ProgramResult>,
+    /// The token objects after the first successful request of a baseline.
+    objects_when_ready: Option<Vec<Object>>,
+    /// The length of the recording after the last request of a baseline. Later calls are background activity.
+    idle_from: u64,
+    has_timed_out: bool,
+    is_cut_short: bool,
+}
+
+impl RequestLoop {
+    fn last_request(&self) -> ProgramResult {
+        self.last_request.clone().expect("the first step is a request")
+    }
+}
+
+impl ActiveTrial<'_> {
+    /// Starts the server with the shell command `line`, sends it requests, and stops it.
+    pub(super) fn run_server(&mut self, line: &str) -> Result<TrialResult, RunnerError> {
+        let server = self.recorded_program(&job::shell_argv(line), Duration::ZERO);
+        self.job.request::<()>(&Request::StartServer(server))?;
+        let state = self.send_requests()?;
+
+        let (mut result, ..) = self.collect(state.last_request(), Some(self.server_run(&state.requests)))?;
+        result.is_cut_short = state.is_cut_short;
+        result.has_timed_out = state.has_timed_out;
+
+        let run = &mut result.run;
+        run.recording.ready_at = state.requests.ready_at;
+        run.recording.set_idle_from(state.idle_from);
         if let Some(server) = &mut run.server {
-            server.keeps_objects = first_objects.as_ref() == Some(&run.state.objects);
+            server.keeps_objects = state.objects_when_ready.as_ref() == Some(&run.state.objects);
         }
-        run.check = match early_check.filter(|check| !check.is_success()) {
-            None => self.check_if(run.ended.is_success())?,
-            failed => failed,
-        };
 
-        let stopped = self.stop_server(is_cut_short)?;
-        let ended = &mut run.ended;
-        for (own, of_request) in [(stopped.stdout, &mut ended.stdout), (stopped.stderr, &mut ended.stderr)] {
-            let heading = if of_request.is_empty() { "" } else { REQUEST_HEADING };
-            *of_request = format!("{own}{heading}{of_request}");
+        // A failed early check is kept, because later requests may have repaired what it found.
+        run.check = state.early_check.filter(|check| !check.is_success());
+        if run.check.is_none() && run.ended.is_success() {
+            run.check = self.run_check()?;
         }
-        ended.seconds = stopped.seconds;
-        Ok(observed)
+
+        // The run has the exit status of the last request, but the server's running time and the output of
+        // both.
+        let server = self.stop_server(state.is_cut_short)?;
+        run.ended.stdout = join_output(&server.stdout, &run.ended.stdout);
+        run.ended.stderr = join_output(&server.stderr, &run.ended.stderr);
+        run.ended.seconds = server.seconds;
+        Ok(result)
     }
 
-    /// Leaves only the faults of `--faults`.
+    /// Executes the steps of the state machine until it stops, or until [`super::Trial::can_stop`] ends the
+    /// wait.
+    fn send_requests(&mut self) -> Result<RequestLoop, RunnerError> {
+        let mut state = RequestLoop {
+            started_at: Instant::now(),
+            requests: Requests::new(self.trial.plan.map(|plan| plan.failure), self.times()),
+            last_request: None,
+            early_check: None,
+            objects_when_ready: None,
+            idle_from: u64::MAX,
+            has_timed_out: false,
+            is_cut_short: false,
+        };
+
+        while !state.is_cut_short {
+            match state.requests.next(state.started_at.elapsed()) {
+                Step::Send { delay, timeout } => {
+                    thread::sleep(delay);
+                    let request = self.send(self.trial.argv, &mut state, timeout)?;
+                    state.has_timed_out |= request.exit.is_stopped();
+                    state.last_request = Some(request);
+                }
+                Step::SendConcurrently { timeout } => {
+                    state.last_request =
+                        Some(self.send(&concurrent_argv(self.trial.argv), &mut state, timeout)?);
+                }
+                Step::Idle(time) => {
+                    state.idle_from = self.recording_len();
+                    thread::sleep(time);
+                }
+                Step::LookForLeak => {
+                    if Recording::parse(&self.read_recording()?).has_leak(&state.requests.server.served) {
+                        state.requests.extend_load(state.started_at.elapsed());
+                    }
+                }
+                Step::ListObjects => state.objects_when_ready = Some(list_objects(self.context, self.job)?),
+                Step::Check => state.early_check = self.run_check()?,
+                Step::EndFault => self.end_fault()?,
+                Step::Diagnose => state.is_cut_short = self.can_stop_waiting(&state)?,
+                Step::Stop => break,
+            }
+        }
+        Ok(state)
+    }
+
+    /// Passes the run so far to [`super::Trial::can_stop`], and returns its decision.
+    fn can_stop_waiting(&self, state: &RequestLoop) -> Result<bool, RunnerError> {
+        let (run, _) = self.observe_calls(state.last_request(), Some(self.server_run(&state.requests)))?;
+        Ok(self.trial.can_stop.is_some_and(|can_stop| can_stop(&run)))
+    }
+
+    /// Unloads the trial's fault. The faults of `--faults` stay loaded.
     pub(super) fn end_fault(&self) -> Result<(), RunnerError> {
-        softhsm::replace_plans(self.context, self.job, &self.context.options.faults);
-        self.load("")
+        softhsm::replace_fault_plans(self.context, self.job, &self.context.options.faults);
+        self.load_faults("")
     }
 
     fn times(&self) -> Times {
-        let (start, request) = self.trial.server_times.unwrap_or_default();
+        let (startup, request) = self.trial.server_times.unwrap_or_default();
         Times {
             timeout: self.trial.time_limit,
             recovery: self.context.options.recovery,
-            usual_start: Duration::from_secs_f64(start),
-            usual_request: Duration::from_secs_f64(request),
+            baseline_startup: Duration::from_secs_f64(startup),
+            baseline_request: Duration::from_secs_f64(request),
         }
     }
 
     fn server_run(&self, requests: &Requests) -> ServerRun {
         let server = requests.server.clone();
-        // Listing the sockets is slow, and only tells something about a server that isn't ready.
-        let matters = self.trial.plan.is_none() || (server.ready_after.is_none() && server.exit.is_none());
-        ServerRun { is_listening: matters && is_bound(self.job.port), ..server }
+
+        // Listing the sockets is slow, so it's only done for a baseline and for a server that is still
+        // starting.
+        let is_starting = server.ready_after.is_none() && server.exit.is_none();
+        let is_listening = (self.trial.plan.is_none() || is_starting) && is_port_bound(self.job.port);
+        ServerRun { is_listening, ..server }
     }
 
-    fn recorded_bytes(&self) -> u64 {
-        fs::metadata(self.job.folder.join(RECORDING)).map_or(0, |file| file.len())
+    fn recording_len(&self) -> u64 {
+        fs::metadata(self.recording_path()).map_or(0, |file| file.len())
     }
 
+    /// Runs a request command, and reports its outcome to the state machine.
     fn send(
         &mut self,
-        words: &[OsString],
-        requests: &mut Requests,
-        begun: Instant,
+        argv: &[OsString],
+        state: &mut RequestLoop,
         timeout: Duration,
     ) -> Result<ProgramResult, RunnerError> {
-        let before = self.recorded_bytes();
-        let sent = begun.elapsed();
-        let ended = self.job.run(self.recorded(words, timeout))?;
-        let state = self.job.ask(&Request::CheckServer)?;
-        if matches!(state, ServerState::Daemonized) && self.trial.plan.is_none() {
-            self.context.note(
+        let first_byte = self.recording_len();
+        let sent_at = state.started_at.elapsed();
+        let request = self.job.run(self.recorded_program(argv, timeout))?;
+
+        let server_state = self.job.request(&Request::CheckServer)?;
+        if matches!(server_state, ServerState::Daemonized) && self.trial.plan.is_none() {
+            self.context.add_note(
                 "The server daemonizes, so its output and exit code are missing. Start it in the foreground, without &.",
             );
         }
-        requests.record(&Response {
-            exit: ended.exit,
-            time: sent..begun.elapsed(),
-            calls: before..self.recorded_bytes(),
-            server_exit: if let ServerState::Ended(exit) = state { Some(exit) } else { None },
-            has_fault_fired: requests.awaits_fault() && self.has_happened()?,
-        });
-        Ok(ended)
+
+        let response = Response {
+            exit: request.exit,
+            time: sent_at..state.started_at.elapsed(),
+            calls: first_byte..self.recording_len(),
+            server_exit: if let ServerState::Exited(exit) = server_state { Some(exit) } else { None },
+            has_fault_fired: state.requests.awaits_fault() && self.has_fault_fired()?,
+        };
+        state.requests.record(&response);
+        Ok(request)
     }
 
     fn stop_server(&mut self, is_stuck: bool) -> Result<ProgramResult, RunnerError> {
-        let ignores = &self.context.server_ignores_sigterm;
-        let grace = if ignores.load(Ordering::Relaxed) {
+        let ignores_sigterm = &self.context.server_ignores_sigterm;
+        let timeout = if ignores_sigterm.load(Ordering::Relaxed) {
             Duration::ZERO
         } else if is_stuck {
-            SHORT_GRACE
+            STUCK_SHUTDOWN_TIMEOUT
         } else {
-            GRACE
+            SHUTDOWN_TIMEOUT
         };
-        let stopped: ProgramResult = self.job.ask(&Request::StopServer(grace))?;
-        self.context.stop.check()?;
-        if self.trial.plan.is_none() && !stopped.survivors.is_empty() {
-            ignores.store(true, Ordering::Relaxed);
-            self.context.note(
+
+        let server: ProgramResult = self.job.request(&Request::StopServer(timeout))?;
+        self.context.cancellation.check()?;
+
+        if self.trial.plan.is_none() && !server.survivors.is_empty() {
+            ignores_sigterm.store(true, Ordering::Relaxed);
+            self.context.add_note(
                 "The server doesn't end within 3 s after SIGTERM, so each run ends with SIGKILL. Make it handle that \
                  signal if it must clean up outside its working directory and TMPDIR.",
             );
         }
-        Ok(stopped)
+        Ok(server)
     }
 }
 
-/// Reports whether a process exists and isn't a zombie (proc_pid_stat(5)).
-pub(super) fn is_running(process: u64) -> bool {
-    let status = fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
-    status.rsplit_once(") ").is_some_and(|(_, fields)| !fields.starts_with('Z'))
+/// Appends the output of the last request, if any, to the server's output.
+fn join_output(server: &str, request: &str) -> String {
+    let heading = if request.is_empty() { "" } else { REQUEST_HEADING };
+    format!("{server}{heading}{request}")
 }
 
-/// Reports whether a socket listens on a port (proc_net(5)).
-fn is_bound(port: u16) -> bool {
+/// Reports whether a process exists and isn't a zombie (proc_pid_stat(5)).
+pub(super) fn is_running(pid: u64) -> bool {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    stat.rsplit_once(") ").is_some_and(|(_, fields)| !fields.starts_with('Z'))
+}
+
+/// Reports whether any TCP or UDP socket is bound to a port and has no peer (proc_net(5)).
+fn is_port_bound(port: u16) -> bool {
     let port = format!(":{port:04X}");
+
     ["tcp", "udp", "tcp6", "udp6"].iter().any(|protocol| {
-        fs::read_to_string(format!("/proc/net/{protocol}")).unwrap_or_default().lines().any(|line| {
+        let table = fs::read_to_string(format!("/proc/net/{protocol}")).unwrap_or_default();
+        table.lines().any(|line| {
             let addresses: Vec<_> = line.split_whitespace().skip(1).take(2).collect();
             matches!(addresses[..], [local, peer] if local.ends_with(&port) && peer.ends_with(":0000"))
         })

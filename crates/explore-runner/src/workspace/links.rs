@@ -1,43 +1,62 @@
-//! Decides where the copy of a symbolic link points. One that led into the original would let runs change
-//! that.
+//! Chooses the targets of symbolic links in the copy of the working directory. A link that still pointed into
+//! the original directory would let a run modify the user's files.
 
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-/// Returns the target for the copy of the link at `path` in the folder `source`, whose own path has no links.
-pub(crate) fn target_in_copy(source: &Path, path: &Path, target: PathBuf) -> PathBuf {
-    if target.is_relative() && !leaves(&path.with_file_name(&target)) {
+/// Returns the target for the copy of a link. A target inside `source` is redirected into the copy.
+///
+/// `source` is the canonical path of the original directory, `link` is the link's path relative to `source`,
+/// and `target` is the link's original target.
+pub(crate) fn target_in_copy(source: &Path, link: &Path, target: PathBuf) -> PathBuf {
+    if target.is_relative() && !escapes(&link.with_file_name(&target)) {
         return target;
     }
-    let absolute = source.join(path).with_file_name(target);
-    // A target that is itself a link in the folder stays the target, because a run may replace it.
-    let named = absolute.parent().zip(absolute.file_name()).map(|(folder, name)| resolve(folder).join(name));
-    let inside = |real: PathBuf| real.strip_prefix(source).ok().map(Path::to_owned);
-    match named.and_then(inside).or_else(|| inside(resolve(&absolute))) {
-        Some(inside) => {
-            let up = path.components().skip(1).map(|_| Component::ParentDir);
-            [Component::CurDir].into_iter().chain(up).chain(inside.components()).collect()
-        }
-        // A link that leads out of the folder must still arrive.
-        None => absolute,
-    }
+
+    let absolute = source.join(link).with_file_name(target);
+    let Some(inside) = path_inside(source, &absolute) else {
+        // A target outside `source` is made absolute, so that it also resolves from the copy.
+        return absolute;
+    };
+
+    let to_root = link.components().skip(1).map(|_| Component::ParentDir);
+    [Component::CurDir].into_iter().chain(to_root).chain(inside.components()).collect()
 }
 
-/// Resolves the links in a path, as far as it exists.
-fn resolve(path: &Path) -> PathBuf {
-    let real = |start: &Path| Some(fs::canonicalize(start).ok()?.join(path.strip_prefix(start).ok()?));
-    path.ancestors().find_map(real).unwrap_or_else(|| path.to_owned())
-}
-
-/// Reports whether a relative path leads out of the folder where it begins.
-pub(crate) fn leaves(path: &Path) -> bool {
-    let mut components = path.components();
-    let depth = components.try_fold(0_usize, |depth, component| match component {
+/// Reports whether a relative path leaves its starting directory through `..` components.
+pub(crate) fn escapes(path: &Path) -> bool {
+    let depth = path.components().try_fold(0_usize, |depth, component| match component {
         Component::ParentDir => depth.checked_sub(1),
         Component::Normal(_) => Some(depth + 1),
         _ => Some(depth),
     });
     path.is_relative() && depth.is_none()
+}
+
+/// Returns the location of `target` relative to `source`, or `None` if it lies outside of `source`.
+fn path_inside(source: &Path, target: &Path) -> Option<PathBuf> {
+    // The last component is left unresolved if possible. If it's another link inside `source`, a run may
+    // replace that link, and the first link must then follow the replacement.
+    if let Some(parent) = target.parent()
+        && let Some(name) = target.file_name()
+        && let Ok(inside) = resolve(parent).join(name).strip_prefix(source)
+    {
+        return Some(inside.to_owned());
+    }
+
+    resolve(target).strip_prefix(source).ok().map(Path::to_owned)
+}
+
+/// Resolves the symbolic links in the longest prefix of a path that exists.
+fn resolve(path: &Path) -> PathBuf {
+    for ancestor in path.ancestors() {
+        if let Ok(canonical) = fs::canonicalize(ancestor)
+            && let Ok(rest) = path.strip_prefix(ancestor)
+        {
+            return canonical.join(rest);
+        }
+    }
+    path.to_owned()
 }
 
 #[cfg(test)]
@@ -48,8 +67,8 @@ mod tests {
 
     #[test]
     fn links_into_the_original_point_into_the_copy() {
-        let folder = tempfile::tempdir().unwrap();
-        let outside = folder.path().canonicalize().unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let outside = directory.path().canonicalize().unwrap();
         let source = outside.join("app");
         fs::create_dir_all(source.join("a/b")).unwrap();
         symlink(&source, outside.join("alias")).unwrap();

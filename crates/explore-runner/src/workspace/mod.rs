@@ -7,3 +7,10 @@ pub(crate) mod links;
 pub(crate) mod template;
 pub(crate) mod tree;
 pub(crate) mod workdir;
+
+/// The subdirectory of a job's directory that is the daemon's home directory.
+pub(crate) const HOME_DIRECTORY: &str = "home";
+/// The subdirectory of a job's directory that has the copy of the user's working directory.
+pub(crate) const WORK_DIRECTORY: &str = "work";
+/// The subdirectory of a job's directory that programs get as `TMPDIR`.
+pub(crate) const TEMP_DIRECTORY: &str = "tmp";

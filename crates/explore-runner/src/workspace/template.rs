@@ -1,4 +1,5 @@
-//! The cluster and the files with which all runs begin. So handles, keys and PINs are the same in each.
+//! The cluster and the files that every run starts from. Because each run gets a copy, handles, keys and PINs
+//! are the same in all runs.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,82 +8,101 @@ use strongroom_daemon_control::Status;
 use strongroom_explore::Object;
 use strongroom_os::files::remove_in_parallel;
 
-use crate::cancellation::Stop;
+use super::tree;
+use super::workdir::Snapshot;
+use crate::cancellation::Cancellation;
 use crate::error::RunnerError;
 use crate::exploration::diagnosis;
 use crate::job::{self, Job};
 use crate::supervisor::Request;
-use crate::workspace::{tree, workdir};
-use crate::{Context, file_failure, trial};
+use crate::{Context, file_error, trial};
 
-/// A stopped home directory and a working directory, in the folder of the first job.
+/// The home directory of a stopped daemon and a snapshot of the working directory, both as `--setup` left
+/// them. They are stored in the directory of the first job.
 #[derive(Debug)]
 pub(crate) struct Template {
     home: PathBuf,
     /// `None` with `--in-place`.
-    work: Option<workdir::Template>,
-    /// The bytes in the working directory.
+    workdir: Option<Snapshot>,
+    /// The size of the working directory, in bytes.
     pub(crate) size: u64,
     /// The token objects and AWS resources.
     pub(crate) objects: Vec<Object>,
-    /// Whether `--check` succeeds before the command. Then it must also succeed after a failed one.
+    /// Whether `--check` passes before the command has run. If so, it must also pass after the command fails.
     pub(crate) passes_check: bool,
 }
 
 impl Template {
-    /// Creates the cluster and runs `--setup`.
+    /// Creates the cluster, runs `--setup`, and saves the resulting files.
     pub(crate) fn create(context: &Context, job: &mut Job) -> Result<Self, RunnerError> {
         let options = &context.options;
-        context.progress.begin(job.number, "setup");
+        context.progress.set_activity(job.number, "setup");
+
         if !options.in_place {
-            job.workdir.fill(&context.options.directory, &context.out.reports(), &context.stop)?;
+            job.workdir.copy_from(
+                &options.directory,
+                &context.output.written_paths(),
+                &context.cancellation,
+            )?;
         }
-        empty_temporary(job)?;
-        mark_temporary(job)?;
+        clear_temp_directory(job)?;
+        mark_home_temporary(job)?;
+
         context.host.prepare_home(&job.home)?;
-        let status: Status = job.ask(&Request::StartDaemon { aws: options.aws, keeps_home: true })?;
-        let environment = context.host.create_cluster(&job.home, &job.folder, status)?;
+        let status: Status = job.request(&Request::StartDaemon { aws: options.aws, keeps_home: true })?;
+        let environment = context.host.create_cluster(&job.home, &job.directory, status)?;
+
         if let Some(line) = &options.setup {
             job.set_environment(context, environment)?;
             let size = tree::size(&job.workdir.path);
-            let ended = job.run(job.program(context, &job::shell(line), context.time_left() / 2, size))?;
-            diagnosis::check_setup(context, &ended)?;
+            let setup = job.program(context, &job::shell_argv(line), context.time_left() / 2, size);
+            diagnosis::check_setup(context, &job.run(setup)?)?;
         }
-        let work =
-            (!options.in_place).then(|| job.workdir.save(job.folder.join("template-work"))).transpose()?;
-        // `--setup` may have stopped all nodes.
-        let objects = trial::objects(context, job).unwrap_or_default();
-        context.host.stop_daemon(&job.home)?;
-        job.ask::<()>(&Request::KillDaemon)?;
 
-        let home = job.folder.join("template-home");
-        fs::rename(job.home.path(), &home).map_err(file_failure("moved", job.home.path()))?;
-        Ok(Self {
-            home,
-            size: work.as_ref().map_or(0, workdir::Template::size),
-            work,
-            objects,
-            passes_check: false,
-        })
+        Self::save(context, job)
     }
 
-    /// Makes a job's folder ready for a run.
-    pub(crate) fn copy_to(&self, job: &mut Job, stop: &Stop) -> Result<(), RunnerError> {
+    /// Stops the job's daemon, and turns the job's current files into the template.
+    fn save(context: &Context, job: &mut Job) -> Result<Self, RunnerError> {
+        let workdir = if context.options.in_place {
+            None
+        } else {
+            Some(job.workdir.snapshot(job.directory.join("template-work"))?)
+        };
+        // Listing the objects fails if `--setup` has stopped all nodes.
+        let objects = trial::list_objects(context, job).unwrap_or_default();
+
+        context.host.stop_daemon(&job.home)?;
+        job.request::<()>(&Request::KillDaemon)?;
+        let home = job.directory.join("template-home");
+        fs::rename(job.home.path(), &home).map_err(file_error("moved", job.home.path()))?;
+
+        let size = workdir.as_ref().map_or(0, Snapshot::size);
+        Ok(Self { home, workdir, size, objects, passes_check: false })
+    }
+
+    /// Resets a job's home directory, temporary directory and working directory for a new run.
+    pub(crate) fn copy_to(&self, job: &mut Job, cancellation: &Cancellation) -> Result<(), RunnerError> {
         let home = job.home.path();
         remove_in_parallel(home, tree::remove)
             .and_then(|()| tree::copy_all(&self.home, home))
-            .map_err(file_failure("copied", &self.home))?;
-        mark_temporary(job)?;
-        empty_temporary(job)?;
-        self.work.as_ref().map_or(Ok(()), |work| job.workdir.restore(work, stop))
+            .map_err(file_error("copied", &self.home))?;
+        mark_home_temporary(job)?;
+        clear_temp_directory(job)?;
+
+        if let Some(snapshot) = &self.workdir {
+            job.workdir.restore(snapshot, cancellation)?;
+        }
+        Ok(())
     }
 }
 
-fn mark_temporary(job: &Job) -> Result<(), RunnerError> {
+/// Marks the job's home directory as temporary, so that its files aren't flushed to disk.
+fn mark_home_temporary(job: &Job) -> Result<(), RunnerError> {
     job.home.prepare_temporary().map_err(|error| RunnerError::File(error.to_string()))
 }
 
-fn empty_temporary(job: &Job) -> Result<(), RunnerError> {
-    let folder = job.temporary();
-    tree::remove(&folder).and_then(|()| fs::create_dir(&folder)).map_err(file_failure("made", &folder))
+fn clear_temp_directory(job: &Job) -> Result<(), RunnerError> {
+    let directory = job.temp_directory();
+    tree::recreate_directory(&directory).map_err(file_error("made", &directory))
 }

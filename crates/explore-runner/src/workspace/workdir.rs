@@ -1,4 +1,5 @@
-//! The copies of the working directory. A job copies it once, and after each run restores only what has changed.
+//! A job's copy of the user's working directory. The job copies the directory once, and before each run
+//! restores only the entries that the previous run changed.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -9,104 +10,110 @@ use std::{fs, io};
 
 use strongroom_explore::{FileState, State};
 
-use crate::cancellation::Stop;
+use super::tree::{self, Kind, Listing, Stamp};
+use super::{WORK_DIRECTORY, links};
+use crate::cancellation::Cancellation;
 use crate::error::RunnerError;
-use crate::supervisor::{self, MAX_WRITTEN};
-use crate::workspace::links;
-use crate::workspace::tree::{self, Kind, Listing, Stamp};
-use crate::{file_failure, output_directory, softhsm};
+use crate::output_directory::is_output_directory;
+use crate::supervisor::{DIRECTORY_PREFIX, MAX_WRITTEN_BYTES};
+use crate::{file_error, softhsm};
 
-/// The most entries in a working directory.
+/// The maximum number of entries in a working directory that is copied.
 const MAX_ENTRIES: usize = 100_000;
-/// The longest file whose content is compared, or searched for a path.
-const MAX_READ: u64 = 4 << 20;
-/// Folders that tools fill by themselves.
-const CACHES: [&str; 2] = ["__pycache__", ".pytest_cache"];
+/// The maximum size of a file whose content is compared between runs, or searched for the job's path.
+const MAX_READ_SIZE: u64 = 4 << 20;
+/// The names of directories that tools fill automatically. Changes in them aren't results of the command.
+const CACHE_DIRECTORIES: [&str; 2] = ["__pycache__", ".pytest_cache"];
 
-/// The working directory after `--setup`, with which all runs begin.
+/// A saved copy of the working directory after `--setup`, from which every run starts.
 #[derive(Debug)]
-pub(crate) struct Template {
-    folder: PathBuf,
+pub(crate) struct Snapshot {
+    path: PathBuf,
     listing: Listing,
-    /// The folder of the job that ran `--setup`.
-    origin: PathBuf,
-    /// The files and links into which `--setup` wrote that path. Each job puts its own there.
-    with_path: BTreeSet<PathBuf>,
+    /// The directory of the job that ran `--setup`.
+    setup_job_directory: PathBuf,
+    /// The files and links into which `--setup` wrote `setup_job_directory`. When a job restores one of them,
+    /// it substitutes its own directory.
+    with_job_path: BTreeSet<PathBuf>,
 }
 
 /// The working directory of one job.
 #[derive(Debug)]
 pub(crate) struct Workdir {
-    job: PathBuf,
+    job_directory: PathBuf,
     pub(crate) path: PathBuf,
-    /// Its entries when it was last equal to the template.
+    /// The entries as they were after the last copy or restore, before any program ran.
     clean: Listing,
 }
 
-impl Template {
-    /// Returns the bytes in it.
+impl Snapshot {
+    /// Returns the total size of the files, in bytes.
     pub(crate) fn size(&self) -> u64 {
         self.listing.values().map(|stamp| stamp.size).sum()
     }
 }
 
 impl Workdir {
-    pub(crate) fn new(job: &Path) -> Self {
-        Self { job: job.to_owned(), path: job.join("work"), clean: Listing::new() }
+    pub(crate) fn new(job_directory: &Path) -> Self {
+        let path = job_directory.join(WORK_DIRECTORY);
+        Self { job_directory: job_directory.to_owned(), path, clean: Listing::new() }
     }
 
-    /// Copies the user's directory, without the results of explorations.
-    pub(crate) fn fill(
+    /// Copies the user's directory, without `output_paths` and without other files that explorations created.
+    pub(crate) fn copy_from(
         &mut self,
         source: &Path,
-        reports: &[PathBuf],
-        stop: &Stop,
+        output_paths: &[PathBuf],
+        cancellation: &Cancellation,
     ) -> Result<(), RunnerError> {
-        let (mut entries, mut bytes) = (0, 0);
+        let mut entries = 0;
+        let mut bytes = 0;
         let listing = tree::list(source, |path, stamp| {
-            let path = source.join(path);
-            let is_ours = reports.contains(&path)
-                || (stamp.kind == Kind::Folder && output_directory::is_result(&path))
-                || path
-                    .file_name()
-                    .is_some_and(|name| name.as_bytes().starts_with(supervisor::PREFIX.as_bytes()));
-            if !is_ours {
-                (entries, bytes) = (entries + 1, bytes + stamp.size);
+            if is_from_exploration(&source.join(path), stamp, output_paths) {
+                return false;
             }
-            !is_ours && entries <= MAX_ENTRIES && bytes <= MAX_WRITTEN
+            entries += 1;
+            bytes += stamp.size;
+            entries <= MAX_ENTRIES && bytes <= MAX_WRITTEN_BYTES
         });
-        if entries > MAX_ENTRIES || bytes > MAX_WRITTEN {
-            let message = format!(
+
+        if entries > MAX_ENTRIES || bytes > MAX_WRITTEN_BYTES {
+            return Err(RunnerError::rejected(format!(
                 "each job needs a copy of {}, but it has more than 1 GiB or 100,000 files: start in a directory with only what \
                  the command needs, or add --in-place",
                 source.display()
-            );
-            return Err(RunnerError::refused(message));
+            )));
         }
 
-        self.copy_listed(source, listing, stop)
+        self.copy_listed(source, listing, cancellation)
     }
 
-    /// Copies the listed entries of the user's directory, as far as they still exist.
-    fn copy_listed(&mut self, source: &Path, listing: Listing, stop: &Stop) -> Result<(), RunnerError> {
-        let real = fs::canonicalize(source).map_err(file_failure("read", source))?;
-        tree::create_as_private_as(&real, &self.path).map_err(file_failure("made", &self.path))?;
+    /// Copies the listed entries of the user's directory, and skips entries that no longer exist.
+    fn copy_listed(
+        &mut self,
+        source: &Path,
+        listing: Listing,
+        cancellation: &Cancellation,
+    ) -> Result<(), RunnerError> {
+        let canonical = fs::canonicalize(source).map_err(file_error("read", source))?;
+        tree::create_as_private_as(&canonical, &self.path).map_err(file_error("made", &self.path))?;
 
         for (path, stamp) in listing {
-            stop.check()?;
-            let (from, to) = (source.join(&path), self.path.join(&path));
-            let copied = match fs::read_link(&from) {
-                Ok(target) => symlink(links::target_in_copy(&real, &path, target), &to),
-                _ => tree::copy(&from, &to, stamp),
+            cancellation.check()?;
+            let from = source.join(&path);
+            let to = self.path.join(&path);
+            let result = match fs::read_link(&from) {
+                Ok(target) => symlink(links::target_in_copy(&canonical, &path, target), &to),
+                Err(_) => tree::copy(&from, &to, stamp),
             };
 
-            // Editors and daemons delete their temporary files at any time.
-            if let Err(error) = copied
+            // Editors and daemons can delete their temporary files between the listing and the copy.
+            if let Err(error) = result
                 && !is_deleted(&from)
             {
-                let failure = file_failure("copied", &from)(error);
+                let error = file_error("copied", &from)(error);
                 return Err(RunnerError::File(format!(
-                    "{failure}. Start in another directory, or add --in-place"
+                    "{error}. Start in another directory, or add --in-place"
                 )));
             }
         }
@@ -115,137 +122,192 @@ impl Workdir {
         Ok(())
     }
 
-    /// Makes the template from the present content.
-    pub(crate) fn save(&mut self, folder: PathBuf) -> Result<Template, RunnerError> {
-        let names_job = |path: &PathBuf| {
-            content(&self.path.join(path))
-                .is_some_and(|content| place(&content, self.job.as_os_str().as_bytes()).is_some())
-        };
-        let with_path = self.changed().into_keys().filter(names_job).collect();
-        tree::copy_all(&self.path, &folder).map_err(file_failure("copied", &self.path))?;
+    /// Saves the current content as a snapshot in the new directory `path`.
+    pub(crate) fn snapshot(&mut self, path: PathBuf) -> Result<Snapshot, RunnerError> {
+        let (changed, _) = self.changes();
+        let with_job_path = changed.into_keys().filter(|entry| self.contains_job_path(entry)).collect();
+
+        tree::copy_all(&self.path, &path).map_err(file_error("copied", &self.path))?;
         self.clean = tree::list_all(&self.path);
-        Ok(Template { listing: tree::list_all(&folder), folder, origin: self.job.clone(), with_path })
+
+        let listing = tree::list_all(&path);
+        Ok(Snapshot { path, listing, setup_job_directory: self.job_directory.clone(), with_job_path })
     }
 
-    /// Makes the directory equal to the template.
-    pub(crate) fn restore(&mut self, template: &Template, stop: &Stop) -> Result<(), RunnerError> {
+    /// Reports whether a file's content or a link's target contains the path of the job's directory.
+    fn contains_job_path(&self, entry: &Path) -> bool {
+        let job_path = self.job_directory.as_os_str().as_bytes();
+        read_content(&self.path.join(entry)).is_some_and(|content| find_bytes(&content, job_path).is_some())
+    }
+
+    /// Makes the directory equal to the snapshot.
+    pub(crate) fn restore(
+        &mut self,
+        snapshot: &Snapshot,
+        cancellation: &Cancellation,
+    ) -> Result<(), RunnerError> {
         if !self.path.is_dir() {
-            let folder = fs::metadata(&template.folder).map(|found| Stamp::of(&found));
-            let made = folder.and_then(|stamp| tree::copy(&template.folder, &self.path, stamp));
-            made.map_err(file_failure("made", &self.path))?;
+            fs::metadata(&snapshot.path)
+                .and_then(|metadata| tree::copy(&snapshot.path, &self.path, Stamp::new(&metadata)))
+                .map_err(file_error("made", &self.path))?;
         }
-        let mut present = tree::list_all(&self.path);
-        let mut removed: Option<PathBuf> = None;
-        for (path, stamp) in std::mem::take(&mut present) {
-            if removed.as_ref().is_some_and(|folder| path.starts_with(folder)) {
+
+        let mut present = self.remove_changed_entries()?;
+        for (path, stamp) in &snapshot.listing {
+            if present.contains_key(path) {
                 continue;
             }
-            if self.clean.get(&path) == Some(&stamp) {
-                present.insert(path, stamp);
-            } else {
-                tree::remove(&self.path.join(&path))
-                    .map_err(file_failure("deleted", &self.path.join(&path)))?;
-                removed = Some(path);
-            }
+            cancellation.check()?;
+            let restored = self
+                .restore_entry(snapshot, path, *stamp)
+                .map_err(file_error("copied", &snapshot.path.join(path)))?;
+            present.insert(path.clone(), restored);
         }
-        for (path, stamp) in &template.listing {
-            if !present.contains_key(path) {
-                stop.check()?;
-                let copied = self
-                    .copy(template, path, *stamp)
-                    .map_err(file_failure("copied", &template.folder.join(path)))?;
-                present.insert(path.clone(), copied);
-            }
-        }
+
         self.clean = present;
         Ok(())
     }
 
-    fn copy(&self, template: &Template, path: &Path, stamp: Stamp) -> io::Result<Stamp> {
-        let (from, to) = (template.folder.join(path), self.path.join(path));
-        match template.with_path.contains(path).then(|| content(&from)).flatten() {
-            None => tree::copy(&from, &to, stamp)?,
-            Some(mut content) => {
-                // The folders of all jobs have paths of the same length, so this also works in binary files.
-                let (old, new) = (template.origin.as_os_str().as_bytes(), self.job.as_os_str().as_bytes());
-                while let Some(at) = place(&content, old).filter(|_| old != new) {
-                    content[at..at + old.len()].copy_from_slice(new);
-                }
-                if stamp.kind == Kind::Link {
-                    symlink(OsStr::from_bytes(&content), &to)?;
-                } else {
-                    fs::write(&to, content)?;
-                    fs::set_permissions(&to, fs::metadata(&from)?.permissions())?;
-                }
+    /// Deletes all entries that are new or have changed, and returns the entries that remain.
+    fn remove_changed_entries(&self) -> Result<Listing, RunnerError> {
+        let mut unchanged = Listing::new();
+        let mut last_removed: Option<PathBuf> = None;
+
+        for (path, stamp) in tree::list_all(&self.path) {
+            // The content of a directory follows it in the listing, and was deleted together with it.
+            if last_removed.as_ref().is_some_and(|removed| path.starts_with(removed)) {
+                continue;
+            }
+
+            if self.clean.get(&path) == Some(&stamp) {
+                unchanged.insert(path, stamp);
+            } else {
+                let absolute = self.path.join(&path);
+                tree::remove(&absolute).map_err(file_error("deleted", &absolute))?;
+                last_removed = Some(path);
             }
         }
-        Ok(Stamp::of(&fs::symlink_metadata(to)?))
+        Ok(unchanged)
     }
 
-    /// Returns the SoftHSM tokens with which each run begins.
-    pub(crate) fn tokens(&self) -> Vec<PathBuf> {
-        softhsm::among(&self.clean)
+    /// Copies one entry from the snapshot, and returns the stamp of the copy.
+    fn restore_entry(&self, snapshot: &Snapshot, path: &Path, stamp: Stamp) -> io::Result<Stamp> {
+        let from = snapshot.path.join(path);
+        let to = self.path.join(path);
+
+        if snapshot.with_job_path.contains(path)
+            && let Some(mut content) = read_content(&from)
+        {
+            replace_job_path(&mut content, &snapshot.setup_job_directory, &self.job_directory);
+            if stamp.kind == Kind::Link {
+                symlink(OsStr::from_bytes(&content), &to)?;
+            } else {
+                fs::write(&to, content)?;
+                fs::set_permissions(&to, fs::metadata(&from)?.permissions())?;
+            }
+        } else {
+            tree::copy(&from, &to, stamp)?;
+        }
+
+        Ok(Stamp::new(&fs::symlink_metadata(to)?))
     }
 
-    /// Returns the entries that are new or have changed.
-    fn changed(&self) -> Listing {
-        self.compare().0
+    /// Returns the directories of the SoftHSM tokens that exist at the start of every run.
+    pub(crate) fn initial_tokens(&self) -> Vec<PathBuf> {
+        softhsm::token_directories(&self.clean)
     }
 
-    /// Returns the entries that are new or have changed, and those that were deleted.
-    fn compare(&self) -> (Listing, Vec<&PathBuf>) {
+    /// Returns the entries that are new or have changed since the last restore, and the deleted entries.
+    fn changes(&self) -> (Listing, Vec<&PathBuf>) {
         let mut present = tree::list_all(&self.path);
         let deleted = self.clean.keys().filter(|path| !present.contains_key(*path)).collect();
         present.retain(|path, stamp| self.clean.get(path) != Some(stamp));
         (present, deleted)
     }
 
-    /// Returns what runs have done to the files since the last restore, and whether anything has changed.
-    pub(crate) fn written(&self) -> (State, bool) {
-        let (mut changed, mut deleted) = self.compare();
-        // Tokens have random names, and their stores have random bytes. Their objects are compared
-        // instead.
-        let known = self.tokens();
-        let used = softhsm::among(&changed);
-        let has_new_token = used.iter().any(|token| !known.contains(token));
-        let is_of_token = |path: &Path| used.iter().chain(&known).any(|token| path.starts_with(token));
-        changed.retain(|path, _| !is_of_token(path));
-        deleted.retain(|path| !is_of_token(path));
-        changed.retain(|path, _| !path.iter().any(|name| CACHES.iter().any(|cache| name == *cache)));
-        let files = changed.iter().filter(|(_, stamp)| stamp.kind == Kind::File).map(|(path, stamp)| {
-            (
-                path.to_string_lossy().into_owned(),
-                FileState::new(stamp.size, content(&self.path.join(path)).as_deref()),
-            )
-        });
-        let emptied = changed.iter().filter(|(_, stamp)| stamp.kind == Kind::File && stamp.size == 0);
-        let lost = emptied.map(|(path, _)| path).chain(deleted.iter().copied()).filter(|path| {
-            self.clean.get(*path).is_some_and(|stamp| stamp.kind == Kind::File && stamp.size > 0)
-        });
-        let lost_files = lost.map(|path| path.to_string_lossy().into_owned()).collect();
-        (
-            State { files: files.collect(), lost_files, ..State::default() },
-            has_new_token || !deleted.is_empty() || !changed.is_empty(),
-        )
+    /// Returns the files that were written or lost since the last restore, and whether anything has changed.
+    pub(crate) fn written_files(&self) -> (State, bool) {
+        let (mut changed, mut deleted) = self.changes();
+
+        // The files of SoftHSM tokens are ignored, because their names and contents are random. The objects
+        // in the tokens are compared instead.
+        let mut tokens = self.initial_tokens();
+        let changed_tokens = softhsm::token_directories(&changed);
+        let has_new_token = changed_tokens.iter().any(|token| !tokens.contains(token));
+        tokens.extend(changed_tokens);
+
+        changed.retain(|path, _| !is_in_any(path, &tokens) && !is_in_cache(path));
+        deleted.retain(|path| !is_in_any(path, &tokens));
+        let has_changes = has_new_token || !deleted.is_empty() || !changed.is_empty();
+
+        let mut state = State::default();
+        for (path, stamp) in changed.iter().filter(|(_, stamp)| stamp.kind == Kind::File) {
+            let name = path.to_string_lossy().into_owned();
+            if stamp.size == 0 && self.had_content(path) {
+                state.lost_files.insert(name.clone());
+            }
+            state
+                .files
+                .insert(name, FileState::new(stamp.size, read_content(&self.path.join(path)).as_deref()));
+        }
+        for path in deleted.into_iter().filter(|path| self.had_content(path)) {
+            state.lost_files.insert(path.to_string_lossy().into_owned());
+        }
+
+        (state, has_changes)
     }
+
+    /// Reports whether an entry was a nonempty file before the run.
+    fn had_content(&self, path: &Path) -> bool {
+        self.clean.get(path).is_some_and(|stamp| stamp.kind == Kind::File && stamp.size > 0)
+    }
+}
+
+/// Reports whether an entry is the output of this or another exploration, or the directory of a job.
+fn is_from_exploration(path: &Path, stamp: Stamp, output_paths: &[PathBuf]) -> bool {
+    output_paths.iter().any(|output| output == path)
+        || (stamp.kind == Kind::Directory && is_output_directory(path))
+        || path.file_name().is_some_and(|name| name.as_bytes().starts_with(DIRECTORY_PREFIX.as_bytes()))
+}
+
+fn is_in_any(path: &Path, directories: &[PathBuf]) -> bool {
+    directories.iter().any(|directory| path.starts_with(directory))
+}
+
+fn is_in_cache(path: &Path) -> bool {
+    path.iter().any(|name| CACHE_DIRECTORIES.iter().any(|cache| name == *cache))
 }
 
 fn is_deleted(path: &Path) -> bool {
     fs::symlink_metadata(path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
 }
 
-/// Returns the content of a short file, or the target of a link.
-fn content(path: &Path) -> Option<Vec<u8>> {
-    let stamp = Stamp::of(&fs::symlink_metadata(path).ok()?);
+/// Returns the content of a file of up to [`MAX_READ_SIZE`] bytes, or the target of a link.
+fn read_content(path: &Path) -> Option<Vec<u8>> {
+    let stamp = Stamp::new(&fs::symlink_metadata(path).ok()?);
     match stamp.kind {
-        Kind::File if stamp.size <= MAX_READ => fs::read(path).ok(),
+        Kind::File if stamp.size <= MAX_READ_SIZE => fs::read(path).ok(),
         Kind::Link => Some(fs::read_link(path).ok()?.as_os_str().as_bytes().to_vec()),
         _ => None,
     }
 }
 
-fn place(content: &[u8], part: &[u8]) -> Option<usize> {
-    content.windows(part.len()).position(|window| window == part)
+/// Replaces each occurrence of one job's directory with another's. All job directories have paths of the same
+/// length, so the replacement shifts no offsets and also works in binary files.
+fn replace_job_path(content: &mut [u8], old: &Path, new: &Path) {
+    let old = old.as_os_str().as_bytes();
+    let new = new.as_os_str().as_bytes();
+    if old == new {
+        return;
+    }
+
+    while let Some(start) = find_bytes(content, old) {
+        content[start..start + old.len()].copy_from_slice(new);
+    }
+}
+
+fn find_bytes(haystack: &[u8], needle: &[u8]) -> Option<usize> {
+    haystack.windows(needle.len()).position(|window| window == needle)
 }
 
 #[cfg(test)]
@@ -263,7 +325,7 @@ mod tests {
 
         let job = tempfile::tempdir().unwrap();
         let mut workdir = Workdir::new(job.path());
-        workdir.copy_listed(source.path(), listing, &Stop::default()).unwrap();
+        workdir.copy_listed(source.path(), listing, &Cancellation::default()).unwrap();
 
         assert_eq!(Vec::from_iter(workdir.clean.keys()), [Path::new("b.py")]);
     }

@@ -1,4 +1,4 @@
-//! The requests of the plans `repeated` and `parallel`.
+//! The part of the request state machine that handles the load plans `repeated` and `parallel`.
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -7,82 +7,95 @@ use strongroom_explore::Load;
 
 use super::{Phase, Requests, Response, Step};
 
-/// The requests of `repeated`.
-const REPEATS: usize = 30;
-/// While the server holds more and more, their number triples: once, and again if that takes less than
-/// [`MAX_LAST_STAGE`]. So a large pool can level off.
-const MAX_REPEATS: usize = 9 * REPEATS;
-const MAX_LAST_STAGE: Duration = Duration::from_secs(30);
-/// The number of requests that overlap, and how often they do.
-const AT_ONCE: usize = 4;
+/// The initial number of requests under `repeated`.
+const INITIAL_REPEATS: usize = 30;
+/// While the server keeps accumulating resources, the number of requests is tripled up to this maximum. That
+/// gives a large pool the chance to level off, which a leak never does.
+const MAX_REPEATS: usize = 9 * INITIAL_REPEATS;
+/// The number of requests is only tripled a second time if the additional requests take less than this time.
+const MAX_LAST_STAGE_TIME: Duration = Duration::from_secs(30);
+/// The number of requests in each batch under `parallel`.
+const CONCURRENT_REQUESTS: usize = 4;
+/// The number of batches under `parallel`.
 const BATCHES: usize = 5;
-/// More than the delays of `parallel` add to a request.
-const DELAYS: Duration = Duration::from_millis(500);
+/// An upper bound on the time that the injected delays of `parallel` add to one request.
+const MAX_INJECTED_DELAY: Duration = Duration::from_millis(500);
 
-/// Returns the usual number of a load's requests.
-pub(crate) const fn requests_of(load: Load) -> usize {
+/// Returns the number of requests that a load plan sends to a correct server.
+pub(crate) const fn load_request_count(load: Load) -> usize {
     match load {
-        Load::Repeated => REPEATS,
-        Load::Parallel => AT_ONCE * BATCHES,
+        Load::Repeated => INITIAL_REPEATS,
+        Load::Parallel => CONCURRENT_REQUESTS * BATCHES,
     }
 }
 
-/// Returns the words that run a command [`AT_ONCE`] times at once, and fail if any of these does.
-pub(in crate::trial) fn together(words: &[OsString]) -> Vec<OsString> {
-    let start = "\"$@\" & all=\"$all $!\"; ".repeat(AT_ONCE);
+/// Returns the arguments of a shell that runs [`CONCURRENT_REQUESTS`] copies of a command at once, and fails
+/// if any copy fails.
+pub(in crate::trial) fn concurrent_argv(argv: &[OsString]) -> Vec<OsString> {
+    let start_all = "\"$@\" & all=\"$all $!\"; ".repeat(CONCURRENT_REQUESTS);
     let script =
-        format!("all= code=; {start}for one in $all; do wait $one || code=1; done; exit ${{code:-0}}");
+        format!("all= code=; {start_all}for one in $all; do wait $one || code=1; done; exit ${{code:-0}}");
+
     let shell = ["/bin/sh", "-c", &script, "sh"].map(OsString::from);
-    [&shell, words].concat()
+    [&shell, argv].concat()
 }
 
 pub(super) const fn first_phase(load: Load) -> Phase {
     match load {
-        Load::Repeated => Phase::Repeating { total: REPEATS },
+        Load::Repeated => Phase::Repeating { total: INITIAL_REPEATS },
         Load::Parallel => Phase::Overlapping { batches_left: BATCHES },
     }
 }
 
 impl Requests {
-    /// Sends more requests after [`Step::LookForLeak`], if there is time. The requests so far took until
-    /// `now`.
-    pub(in crate::trial) fn go_on(&mut self, now: Duration) {
-        let sent = self.successes - 1;
-        let took = now.saturating_sub(Duration::from_secs_f64(self.server.ready_after.unwrap_or_default()));
+    /// Triples the number of requests after [`Step::LookForLeak`] found a leak, unless that would take too
+    /// long.
+    pub(in crate::trial) fn extend_load(&mut self, now: Duration) {
+        // The first success only showed that the server is ready, and isn't part of the load.
+        let sent = self.consecutive_successes - 1;
+        let elapsed =
+            now.saturating_sub(Duration::from_secs_f64(self.server.ready_after.unwrap_or_default()));
 
-        if self.server.exit.is_none() && (sent == REPEATS || 2 * took < MAX_LAST_STAGE) {
+        let is_affordable = sent == INITIAL_REPEATS || 2 * elapsed < MAX_LAST_STAGE_TIME;
+        if self.server.exit.is_none() && is_affordable {
             self.phase = Phase::Repeating { total: 3 * sent };
         }
     }
 
-    /// Returns the time limit of overlapping requests, which a server may answer one after the other.
-    pub(super) fn timeout_together(&self) -> Duration {
-        self.times.timeout + AT_ONCE as u32 * (3 * self.times.usual_request + DELAYS)
+    /// Returns the timeout for a batch of concurrent requests, which a server may handle one after the other.
+    pub(super) fn batch_timeout(&self) -> Duration {
+        self.times.timeout
+            + CONCURRENT_REQUESTS as u32 * (3 * self.times.baseline_request + MAX_INJECTED_DELAY)
     }
 
-    pub(super) fn repeating(&mut self, total: usize, response: &Response) -> Phase {
-        if self.successes == 0 {
+    pub(super) fn advance_repeating(&mut self, total: usize, response: &Response) -> Phase {
+        if self.consecutive_successes == 0 {
             return self.end_load(response);
         }
-        if self.successes <= total {
+        if self.consecutive_successes <= total {
             return Phase::Repeating { total };
         }
 
-        self.due = (total < MAX_REPEATS).then_some(Step::LookForLeak);
+        if total < MAX_REPEATS {
+            self.pending_step = Some(Step::LookForLeak);
+        }
         Phase::Done
     }
 
-    pub(super) const fn overlapping(&self, batches_left: usize) -> Phase {
-        match (self.successes, batches_left) {
-            (0, _) => Phase::AfterOverlap,
-            (_, 0) => Phase::Done,
-            _ => Phase::Overlapping { batches_left },
+    pub(super) const fn advance_overlapping(&self, batches_left: usize) -> Phase {
+        if self.consecutive_successes == 0 {
+            Phase::AfterOverlap
+        } else if batches_left == 0 {
+            Phase::Done
+        } else {
+            Phase::Overlapping { batches_left }
         }
     }
 
+    /// Ends a load plan. If its last request failed, that request is recorded for the evaluator.
     pub(super) fn end_load(&mut self, response: &Response) -> Phase {
-        if self.successes == 0 {
-            self.server.latest_failures.push(response.as_failure());
+        if self.consecutive_successes == 0 {
+            self.server.latest_failures.push(response.to_failed_request());
         }
         Phase::Done
     }

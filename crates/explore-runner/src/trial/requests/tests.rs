@@ -1,3 +1,5 @@
+use strongroom_explore::Limit;
+
 use super::*;
 
 const OK: Exit = Exit::Code(0);
@@ -5,8 +7,8 @@ const FAILED: Exit = Exit::Code(1);
 const TIMES: Times = Times {
     timeout: Duration::from_secs(15),
     recovery: Duration::from_secs(10),
-    usual_start: Duration::from_secs(1),
-    usual_request: Duration::from_millis(10),
+    baseline_startup: Duration::from_secs(1),
+    baseline_request: Duration::from_millis(10),
 };
 
 /// What a run has done.
@@ -25,16 +27,16 @@ fn play(failure: Option<FailureKind>, server: impl Fn(u64, f64) -> (Exit, f64)) 
     while !matches!(steps.last(), Some((Step::Stop, _))) {
         assert!(now.as_secs() < 600, "the run has no end");
         let step = match requests.next(now) {
-            Step::SendTogether { timeout } => {
-                steps.push((Step::SendTogether { timeout }, now.as_secs_f64()));
-                Step::Send { pause: Duration::ZERO, timeout }
+            Step::SendConcurrently { timeout } => {
+                steps.push((Step::SendConcurrently { timeout }, now.as_secs_f64()));
+                Step::Send { delay: Duration::ZERO, timeout }
             }
             step => step,
         };
         match step {
-            Step::Send { pause, timeout } => {
+            Step::Send { delay, timeout } => {
                 let number = requests.server.requests as u64 + 1;
-                let sent = now + pause;
+                let sent = now + delay;
                 let (exit, seconds) = server(number, sent.as_secs_f64());
                 now = sent + Duration::from_secs_f64(seconds).min(timeout);
                 requests.record(&Response {
@@ -46,7 +48,7 @@ fn play(failure: Option<FailureKind>, server: impl Fn(u64, f64) -> (Exit, f64)) 
                 });
             }
             // As for a server that leaks.
-            Step::LookForLeak => requests.go_on(now),
+            Step::LookForLeak => requests.extend_load(now),
             step => steps.push((step, now.as_secs_f64())),
         }
     }
@@ -155,7 +157,7 @@ fn failed_overlap_is_followed_by_one_single_request() {
         let played = play(Some(FailureKind::Parallel), |number, _| {
             (if number == failing { FAILED } else { OK }, 0.01)
         });
-        let together = played.steps.iter().filter(|(step, _)| matches!(step, Step::SendTogether { .. }));
+        let together = played.steps.iter().filter(|(step, _)| matches!(step, Step::SendConcurrently { .. }));
         (together.count(), played.server.requests)
     };
     assert_eq!([0, 3].map(sent), [(5, 6), (2, 4)]);

@@ -53,14 +53,14 @@ impl Server {
         // The children are listed before they are reaped. A process that exits in between then still counts
         // as running, and its exit status isn't missed.
         let was_running = self.exit.is_none();
-        let has_no_processes = !was_running && children::running(daemon).is_empty();
+        let has_processes = was_running || !children::running(daemon).is_empty();
         self.update(children::reap().iter());
 
         match self.exit {
             None => ServerState::Running,
             // The first process has only just exited, so the remaining processes haven't been listed yet.
             Some(Exit::Code(0)) if was_running => self.state(daemon),
-            Some(Exit::Code(0)) if !has_no_processes => ServerState::Daemonized,
+            Some(Exit::Code(0)) if has_processes => ServerState::Daemonized,
             Some(exit) => ServerState::Exited(exit),
         }
     }

@@ -205,8 +205,8 @@ impl Evaluator<'_> {
             Some(last) if !self.took_effect(last) && !is_negative_verification(last) => true,
             // A lower count proves nothing if the count also varies between the baselines.
             Some(_) if self.baseline.varying_results.contains(result) => false,
-            Some(_) if needs_hsm => calls.iter().any(|call| self.is_thwarted(call)),
-            Some(_) => attempts.iter().any(|call| self.is_thwarted(call)),
+            Some(_) if needs_hsm => calls.iter().any(|call| self.failed_due_to_fault(call)),
+            Some(_) => attempts.iter().any(|call| self.failed_due_to_fault(call)),
         };
         if !is_missing {
             return None;
@@ -221,7 +221,7 @@ impl Evaluator<'_> {
     }
 
     /// Reports whether the fault, directly or indirectly, kept a call from doing its work.
-    fn is_thwarted(&self, call: &RecordedCall) -> bool {
+    fn failed_due_to_fault(&self, call: &RecordedCall) -> bool {
         call.has_failed()
             && !self.took_effect(call)
             && !call.is_cleanup()

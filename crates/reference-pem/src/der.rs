@@ -1,4 +1,4 @@
-//! Writes the few elements of DER that key files and signatures have (ITU-T X.690).
+//! Encodes the few DER elements that key files and signatures need (ITU-T X.690).
 
 use strongroom_model::without_leading_zeros;
 
@@ -10,10 +10,10 @@ pub(crate) const OCTET_STRING: u8 = 0x04;
 const OBJECT_IDENTIFIER: u8 = 0x06;
 /// The tag of a SEQUENCE.
 pub const SEQUENCE: u8 = 0x30;
-/// The element NULL.
+/// A complete NULL element.
 pub(crate) const NULL: &[u8] = &[0x05, 0];
 
-/// Encodes an element.
+/// Encodes an element from its tag and content, with the length in its shortest form.
 pub fn element(tag: u8, content: &[u8]) -> Vec<u8> {
     let length = content.len().to_be_bytes();
     match without_leading_zeros(&length) {
@@ -23,23 +23,26 @@ pub fn element(tag: u8, content: &[u8]) -> Vec<u8> {
     }
 }
 
-/// Encodes a SEQUENCE of elements.
+/// Encodes a SEQUENCE of elements that are already encoded.
 pub fn sequence(elements: &[&[u8]]) -> Vec<u8> {
     element(SEQUENCE, &elements.concat())
 }
 
-/// Encodes a number that isn't negative, highest byte first, as an INTEGER.
+/// Encodes an unsigned big-endian number as an INTEGER.
 pub fn unsigned(number: &[u8]) -> Vec<u8> {
     match without_leading_zeros(number) {
         digits @ [0..128, ..] => element(INTEGER, digits),
+        // A leading zero keeps the number from being read as negative.
         digits => element(INTEGER, &[&[0], digits].concat()),
     }
 }
 
+/// Encodes whole bytes as a BIT STRING without unused bits.
 pub(crate) fn bit_string(bytes: &[u8]) -> Vec<u8> {
     element(BIT_STRING, &[&[0], bytes].concat())
 }
 
+/// Adds the tag and length to the content of an OBJECT IDENTIFIER.
 pub(crate) fn oid(content: &[u8]) -> Vec<u8> {
     element(OBJECT_IDENTIFIER, content)
 }

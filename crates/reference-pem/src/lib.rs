@@ -1,8 +1,12 @@
-//! The reference PEM of AWS CloudHSM, which it also calls "fake PEM": a private key file with a real public part. Its private number has
-//! the key's handle between filler words, so every program can parse the file. `docs/guides/openssl.md` describes the bytes.
+//! Reference PEMs: private key files that refer to a key in a cluster. AWS CloudHSM also calls them "fake
+//! PEM".
 //!
-//! AWS hasn't published a form for Ed25519 and ML-DSA. Their files have a form of Strongroom's own ([`with_public_key`]),
-//! which RSA and EC keys can have, too.
+//! A reference PEM has a real public key, so every program can parse the file. Its private number is a
+//! placeholder that contains the key's handle between fixed marker words. `docs/guides/openssl.md` describes
+//! the bytes.
+//!
+//! AWS hasn't published a format for Ed25519 and ML-DSA keys. Their files use Strongroom's own format
+//! ([`with_public_key`]), which is also available for RSA and EC keys.
 
 #![forbid(unsafe_code)]
 
@@ -15,41 +19,47 @@ use self::der::{INTEGER, OCTET_STRING, bit_string, element, sequence, unsigned};
 pub use self::number::{Layout, has_filler};
 pub use self::public_key::{Algorithm, PublicKey};
 
-/// The tags of the curve and the point in an `ECPrivateKey`.
+/// The context-specific tags of the curve and the public point in an `ECPrivateKey`.
 const EC_PARAMETERS: u8 = 0xa0;
 const EC_POINT: u8 = 0xa1;
 
-/// The content of a key file.
+/// A reference PEM before Base64 encoding.
 #[derive(Debug)]
 pub struct Encoded {
-    /// The label of the PEM block.
+    /// The label of the PEM block, such as `RSA PRIVATE KEY`.
     pub label: &'static str,
-    /// The bytes of the block.
+    /// The DER content of the PEM block.
     pub der: Vec<u8>,
 }
 
-/// Encodes the file that refers to a private key. Returns `None` for a type of key that has no such file.
+/// Encodes the reference PEM for the private key with the given `SubjectPublicKeyInfo` and handle. Returns
+/// `None` if the key's type has no reference PEM.
 pub fn encode(public_key_info: &[u8], handle: u64) -> Option<Encoded> {
-    Some(match PublicKey::from_info(public_key_info)? {
-        PublicKey::Rsa { modulus, exponent } => {
-            // RFC 8017, appendix A.1.2. The version, the primes and the numbers that follow from them are 0.
-            let zero = element(INTEGER, &[0]);
-            let private = unsigned(&Layout::RSA.number(handle, modulus.len())?);
-            let der = sequence(&[&zero, &unsigned(modulus), &unsigned(exponent), &private, &zero.repeat(5)]);
-            Encoded { label: "RSA PRIVATE KEY", der }
-        }
-        PublicKey::Ec { curve, point } => {
-            // RFC 5915, section 3.
-            let private = element(OCTET_STRING, &Layout::EC.number(handle, point.len() / 2)?);
-            let (curve, point) =
-                (element(EC_PARAMETERS, &der::oid(curve)), element(EC_POINT, &bit_string(point)));
-            Encoded {
-                label: "EC PRIVATE KEY",
-                der: sequence(&[&element(INTEGER, &[1]), &private, &curve, &point]),
-            }
-        }
-        PublicKey::Bytes { .. } => with_public_key::encode(public_key_info, handle)?,
-    })
+    match PublicKey::from_info(public_key_info)? {
+        PublicKey::Rsa { modulus, exponent } => encode_rsa(modulus, exponent, handle),
+        PublicKey::Ec { curve, point } => encode_ec(curve, point, handle),
+        PublicKey::Bytes { .. } => with_public_key::encode(public_key_info, handle),
+    }
+}
+
+/// Encodes an `RSAPrivateKey` (RFC 8017, appendix A.1.2). The version, both primes and the three CRT values
+/// are 0.
+fn encode_rsa(modulus: &[u8], exponent: &[u8], handle: u64) -> Option<Encoded> {
+    let zero = element(INTEGER, &[0]);
+    let private = unsigned(&Layout::RSA.number(handle, modulus.len())?);
+
+    let der = sequence(&[&zero, &unsigned(modulus), &unsigned(exponent), &private, &zero.repeat(5)]);
+    Some(Encoded { label: "RSA PRIVATE KEY", der })
+}
+
+/// Encodes an `ECPrivateKey` (RFC 5915, section 3).
+fn encode_ec(curve: &[u8], point: &[u8], handle: u64) -> Option<Encoded> {
+    let version = element(INTEGER, &[1]);
+    let private = element(OCTET_STRING, &Layout::EC.number(handle, point.len() / 2)?);
+    let curve = element(EC_PARAMETERS, &der::oid(curve));
+    let point = element(EC_POINT, &bit_string(point));
+
+    Some(Encoded { label: "EC PRIVATE KEY", der: sequence(&[&version, &private, &curve, &point]) })
 }
 
 #[cfg(test)]

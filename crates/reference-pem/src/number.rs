@@ -1,53 +1,64 @@
-//! The private number of a key file: filler words, the handle, and filler words to the end.
+//! The placeholder that a reference PEM has instead of a private number: marker words, the key's handle, and
+//! more marker words up to the length of a real private number.
 
 use strongroom_model::without_leading_zeros;
 
-const FILLER: [u8; 4] = [0xea, 0xfc, 0xfc, 0xee];
-/// The bytes of a handle, which has its lowest byte first.
+/// The word that is repeated around the handle, and that distinguishes a placeholder from a real private
+/// number.
+const MARKER: [u8; 4] = [0xea, 0xfc, 0xfc, 0xee];
+/// The length of a handle in bytes. The handle is stored in little-endian order.
 const HANDLE_LEN: usize = 8;
 
-/// The place of the handle in a private number.
+/// The position of the handle in a placeholder, which depends on the type of key.
 #[derive(Clone, Copy, Debug)]
 pub struct Layout {
-    /// The bytes of filler before the handle.
-    before: usize,
+    /// The number of marker bytes before the handle.
+    handle_offset: usize,
 }
 
 impl Layout {
     /// The layout of an RSA key's private exponent.
-    pub const RSA: Self = Self { before: 2 * FILLER.len() };
-    /// The layout of an EC key's private number.
-    pub const EC: Self = Self { before: FILLER.len() };
+    pub const RSA: Self = Self { handle_offset: 2 * MARKER.len() };
+    /// The layout of an EC key's private scalar.
+    pub const EC: Self = Self { handle_offset: MARKER.len() };
 
-    /// Returns the number with `len` bytes for a handle, or `None` if they leave no room for a filler word after the handle.
+    /// Builds a placeholder of `len` bytes that contains `handle`. Returns `None` if `len` is too short for
+    /// at least one marker word after the handle.
     pub fn number(self, handle: u64, len: usize) -> Option<Vec<u8>> {
-        if len < self.before + HANDLE_LEN + FILLER.len() {
+        if len < self.handle_offset + HANDLE_LEN + MARKER.len() {
             return None;
         }
-        let mut number: Vec<u8> = FILLER.into_iter().cycle().take(len).collect();
-        number[self.before..][..HANDLE_LEN].copy_from_slice(&handle.to_le_bytes());
+
+        let mut number: Vec<u8> = MARKER.into_iter().cycle().take(len).collect();
+        number[self.handle_offset..][..HANDLE_LEN].copy_from_slice(&handle.to_le_bytes());
         Some(number)
     }
 
-    /// Returns the handle in a number, or `None` if the number belongs to a software key. The time depends only on the number's
-    /// length and on that result, since a software key's number is secret.
+    /// Extracts the handle from a placeholder, or returns `None` if `number` is a real private number.
+    ///
+    /// A real private number is secret, so the running time depends only on the number's length and on the
+    /// result.
     pub fn handle(self, number: &[u8]) -> Option<u64> {
-        let (before, rest) = without_leading_zeros(number).split_at_checked(self.before)?;
+        let (before, rest) = without_leading_zeros(number).split_at_checked(self.handle_offset)?;
         let (handle, after) = rest.split_first_chunk::<HANDLE_LEN>()?;
-        let filler = before.iter().chain(after).zip(FILLER.iter().cycle());
-        let difference = filler.fold(0, |difference, (byte, filler)| difference | (byte ^ filler));
-        (std::hint::black_box(difference) == 0 && after.len() >= FILLER.len())
-            .then(|| u64::from_le_bytes(*handle))
+
+        let pairs = before.iter().chain(after).zip(MARKER.iter().cycle());
+        let difference = pairs.fold(0, |difference, (byte, expected)| difference | (byte ^ expected));
+        if std::hint::black_box(difference) != 0 || after.len() < MARKER.len() {
+            return None;
+        }
+        Some(u64::from_le_bytes(*handle))
     }
 }
 
-/// Reports whether bytes contain a filler word. A file without one is no reference PEM.
+/// Returns whether `bytes` contain the marker word. This is a quick test: a file without the marker can't be
+/// a reference PEM.
 pub fn has_filler(bytes: &[u8]) -> bool {
-    let filler = u32::from_ne_bytes(FILLER);
+    let marker = u32::from_ne_bytes(MARKER);
     bytes
-        .windows(FILLER.len())
+        .windows(MARKER.len())
         .filter_map(|word| word.try_into().ok())
-        .any(|word| u32::from_ne_bytes(word) == filler)
+        .any(|word| u32::from_ne_bytes(word) == marker)
 }
 
 #[cfg(test)]
@@ -70,10 +81,10 @@ mod tests {
             for at in 0..len {
                 let mut changed = number.clone();
                 changed[at] ^= 1;
-                let is_in_handle = (layout.before..layout.before + HANDLE_LEN).contains(&at);
+                let is_in_handle = (layout.handle_offset..layout.handle_offset + HANDLE_LEN).contains(&at);
                 assert_eq!(layout.handle(&changed).is_some(), is_in_handle, "byte {at} of {len}");
             }
-            assert_eq!(layout.handle(&number[..layout.before + HANDLE_LEN]), None);
+            assert_eq!(layout.handle(&number[..layout.handle_offset + HANDLE_LEN]), None);
         }
         assert_eq!(Layout::RSA.number(1, 16), None);
     }

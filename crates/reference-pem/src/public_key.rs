@@ -1,4 +1,5 @@
-//! The public part of a key file, and its `SubjectPublicKeyInfo` (RFC 5280, section 4.1.2.7), by which a node finds the private key.
+//! The public key in a reference PEM, and its encoding as a `SubjectPublicKeyInfo` (RFC 5280, section
+//! 4.1.2.7). A node finds the private key by that encoding.
 
 use x509_cert::der::Decode;
 use x509_cert::der::asn1::{ObjectIdentifier, UintRef};
@@ -9,22 +10,22 @@ use crate::der::{NULL, bit_string, oid, sequence, unsigned};
 /// The algorithms whose keys have a reference PEM.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Algorithm {
-    /// RSA.
+    /// RSA (RFC 8017).
     Rsa,
     /// ECDSA, on any named curve.
     Ec,
-    /// Ed25519.
+    /// Ed25519 (RFC 8032).
     Ed25519,
-    /// ML-DSA-44.
+    /// ML-DSA-44 (FIPS 204).
     MlDsa44,
-    /// ML-DSA-65.
+    /// ML-DSA-65 (FIPS 204).
     MlDsa65,
-    /// ML-DSA-87.
+    /// ML-DSA-87 (FIPS 204).
     MlDsa87,
 }
 
 impl Algorithm {
-    /// All of them, in the order of their numbers.
+    /// All algorithms in the order of their discriminants, so that `ALL[algorithm as usize] == algorithm`.
     pub const ALL: [Self; 6] =
         [Self::Rsa, Self::Ec, Self::Ed25519, Self::MlDsa44, Self::MlDsa65, Self::MlDsa87];
 
@@ -39,22 +40,22 @@ impl Algorithm {
         }
     }
 
-    /// Encodes an `AlgorithmIdentifier`.
+    /// Encodes the `AlgorithmIdentifier` of this algorithm. `parameters` is a DER element, or empty.
     fn identifier(self, parameters: &[u8]) -> Vec<u8> {
         sequence(&[&oid(self.oid().as_bytes()), parameters])
     }
 
-    fn of(oid: ObjectIdentifier) -> Option<Self> {
+    fn from_oid(oid: ObjectIdentifier) -> Option<Self> {
         Self::ALL.into_iter().find(|algorithm| algorithm.oid() == oid)
     }
 }
 
-/// A public key. Numbers have their highest byte first.
+/// A public key that borrows its components. All numbers are big-endian.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PublicKey<'a> {
     /// An RSA key.
     Rsa {
-        /// The modulus.
+        /// The public modulus.
         modulus: &'a [u8],
         /// The public exponent.
         exponent: &'a [u8],
@@ -63,28 +64,29 @@ pub enum PublicKey<'a> {
     Ec {
         /// The curve's object identifier, without tag and length.
         curve: &'a [u8],
-        /// The uncompressed point.
+        /// The public point, in the uncompressed form of SEC 1.
         point: &'a [u8],
     },
-    /// An Ed25519 or ML-DSA key.
+    /// An Ed25519 or ML-DSA key, which is a plain string of bytes.
     Bytes {
-        /// The algorithm.
+        /// The algorithm that the key belongs to.
         algorithm: Algorithm,
-        /// The key.
+        /// The raw public key, as it appears in a `SubjectPublicKeyInfo`.
         key: &'a [u8],
     },
 }
 
 impl<'a> PublicKey<'a> {
-    /// Reads a `SubjectPublicKeyInfo`. Returns `None` if it's malformed, or if its algorithm has no reference PEM.
+    /// Parses a `SubjectPublicKeyInfo`. Returns `None` if `info` is malformed, or if its algorithm has no
+    /// reference PEM.
     pub fn from_info(info: &'a [u8]) -> Option<Self> {
         let SubjectPublicKeyInfoRef { algorithm, subject_public_key } = Decode::from_der(info).ok()?;
         Self::from_fields(algorithm, subject_public_key.as_bytes()?)
     }
 
-    /// Reads the two fields of a `SubjectPublicKeyInfo`.
+    /// Parses a key from the two fields of its `SubjectPublicKeyInfo`.
     pub(crate) fn from_fields(algorithm: AlgorithmIdentifierRef<'a>, key: &'a [u8]) -> Option<Self> {
-        match Algorithm::of(algorithm.oid)? {
+        match Algorithm::from_oid(algorithm.oid)? {
             Algorithm::Rsa => {
                 let [modulus, exponent] = Vec::<UintRef<'_>>::from_der(key).ok()?.try_into().ok()?;
                 Some(Self::Rsa { modulus: modulus.as_bytes(), exponent: exponent.as_bytes() })
@@ -109,7 +111,8 @@ impl<'a> PublicKey<'a> {
         sequence(&[&algorithm, &bit_string(&key)])
     }
 
-    /// Returns the encoded `AlgorithmIdentifier`, and the bytes of the key.
+    /// Returns the two fields of the key's `SubjectPublicKeyInfo`: the encoded `AlgorithmIdentifier`, and the
+    /// content of the bit string.
     pub(crate) fn to_fields(self) -> (Vec<u8>, Vec<u8>) {
         let (parameters, key) = match self {
             Self::Rsa { modulus, exponent } => {

@@ -1,8 +1,10 @@
-//! The key files that only the provider reads: a `PrivateKeyInfo` (RFC 5208) whose private key is an OCTET
-//! STRING with a number as in an EC file, followed by the public key.
+//! Strongroom's own format for reference PEMs, which only its OpenSSL provider can load.
 //!
-//! A real RSA or EC key has a SEQUENCE there, and a real Ed25519 or ML-DSA key has another length. So OpenSSL
-//! refuses the file without the provider, and never signs with the filler.
+//! The file is a `PrivateKeyInfo` (RFC 5208). Its private key is an OCTET STRING that contains a placeholder
+//! in the [`Layout::EC`] layout, followed by the public key.
+//!
+//! A real RSA or EC key has a SEQUENCE in that place, and a real Ed25519 or ML-DSA key has a different
+//! length. Without the provider, OpenSSL therefore rejects the file instead of signing with the placeholder.
 
 use x509_cert::der::asn1::{AnyRef, OctetStringRef};
 use x509_cert::der::{self, Decode, Reader};
@@ -11,27 +13,40 @@ use x509_cert::spki::AlgorithmIdentifierRef;
 use crate::der::{INTEGER, OCTET_STRING, element, sequence};
 use crate::{Encoded, Layout, PublicKey};
 
-const NUMBER_LEN: usize = 32;
+const PLACEHOLDER_LEN: usize = 32;
 
-/// Encodes the file that refers to a private key. Returns `None` for a type of key that has no such file.
+/// Encodes the reference PEM for the private key with the given `SubjectPublicKeyInfo` and handle. Returns
+/// `None` if the key's type has no reference PEM.
 pub fn encode(public_key_info: &[u8], handle: u64) -> Option<Encoded> {
-    let (algorithm, key) = PublicKey::from_info(public_key_info)?.to_fields();
-    let private = element(OCTET_STRING, &[Layout::EC.number(handle, NUMBER_LEN)?, key].concat());
+    let (algorithm, public_key) = PublicKey::from_info(public_key_info)?.to_fields();
+    let placeholder = Layout::EC.number(handle, PLACEHOLDER_LEN)?;
+    let private = element(OCTET_STRING, &[placeholder, public_key].concat());
+
     let der = sequence(&[&element(INTEGER, &[0]), &algorithm, &element(OCTET_STRING, &private)]);
     Some(Encoded { label: "PRIVATE KEY", der })
 }
 
-/// Returns the public key and the handle in a file, or `None` if the file has another form.
+/// Extracts the public key and the handle from the DER of a file. Returns `None` if the file isn't in this
+/// format.
 pub fn decode(file: &[u8]) -> Option<(PublicKey<'_>, u64)> {
-    let fields = AnyRef::from_der(file).ok()?.sequence(|reader| {
+    let (algorithm, private) = decode_private_key_info(file).ok()?;
+
+    let (placeholder, public_key) = private.split_at_checked(PLACEHOLDER_LEN)?;
+    if public_key.is_empty() {
+        return None;
+    }
+    Some((PublicKey::from_fields(algorithm, public_key)?, Layout::EC.handle(placeholder)?))
+}
+
+/// Returns the algorithm of a `PrivateKeyInfo`, and the content of the OCTET STRING inside its private key.
+fn decode_private_key_info(file: &[u8]) -> der::Result<(AlgorithmIdentifierRef<'_>, &[u8])> {
+    AnyRef::from_der(file)?.sequence(|reader| {
         let _version: u8 = reader.decode()?;
-        let algorithm: AlgorithmIdentifierRef<'_> = reader.decode()?;
+        let algorithm = reader.decode()?;
         let private: &OctetStringRef = reader.decode()?;
-        Ok::<_, der::Error>((algorithm, <&OctetStringRef>::from_der(private.as_bytes())?))
-    });
-    let (algorithm, private) = fields.ok()?;
-    let (number, key) = private.as_bytes().split_at_checked(NUMBER_LEN).filter(|(_, key)| !key.is_empty())?;
-    Some((PublicKey::from_fields(algorithm, key)?, Layout::EC.handle(number)?))
+        let inner = <&OctetStringRef>::from_der(private.as_bytes())?;
+        Ok((algorithm, inner.as_bytes()))
+    })
 }
 
 #[cfg(test)]

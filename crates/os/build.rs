@@ -1,4 +1,5 @@
-//! Tells `src/unload.rs` whether Zig is the linker, as it is for the packages.
+//! Sets `cfg(linked_by_zig)` if Zig is the linker, as it is for the packages. `src/unload.rs` then supplies a
+//! destructor that Zig's C runtime omits.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");

@@ -1,17 +1,20 @@
-//! What a library needs from the process of an application, which may fork, close descriptors, or run setuid.
+//! Helpers for a library that runs inside an application's process. The application may fork, close
+//! descriptors, or run setuid, so the library can't rely on everything in the standard library.
 
 use std::io;
 use std::path::Path;
 
-/// Reports whether the process runs a program that is setuid or setgid, or has file capabilities. Such a
-/// program must ignore the environment, which its caller controls.
+/// Returns whether the process runs a program that is setuid or setgid, or has file capabilities. Such a
+/// program must ignore its environment variables, because a less privileged caller controls them.
 #[allow(unsafe_code)]
 pub fn is_privileged() -> bool {
     #[cfg(target_os = "linux")]
-    // SAFETY: the function only reads the auxiliary vector, and returns 0 for an unknown entry.
+    // SAFETY: `getauxval` has no preconditions. It only reads the auxiliary vector, and returns 0 for an
+    // unknown entry.
     if unsafe { libc::getauxval(libc::AT_SECURE) } != 0 {
         return true;
     }
+
     #[cfg(unix)]
     {
         use rustix::process::{getegid, geteuid, getgid, getuid};
@@ -21,7 +24,7 @@ pub fn is_privileged() -> bool {
     false
 }
 
-/// Returns the name of this program. Forked children often take other names.
+/// Returns the current name of this process. A forked child often renames itself, so don't cache the result.
 pub fn name() -> Option<String> {
     if crate::is_portable() {
         return Some(std::env::current_exe().ok()?.file_name()?.to_string_lossy().into_owned());
@@ -29,14 +32,15 @@ pub fn name() -> Option<String> {
     name_of("self").map(|name| String::from_utf8_lossy(&name).into_owned())
 }
 
-/// Returns the name that a process on Linux has chosen for itself, so it can have any bytes.
+/// Returns the name of a Linux process, given its ID or `self`. A process can choose its own name, so the
+/// bytes aren't necessarily UTF-8.
 pub fn name_of(process: impl std::fmt::Display) -> Option<Vec<u8>> {
     let mut name = std::fs::read(format!("/proc/{process}/comm")).ok()?;
     name.pop_if(|last| *last == b'\n');
     Some(name)
 }
 
-/// Returns the seconds of a clock that never goes back, and that forked children share.
+/// Returns the time in seconds on a monotonic clock that a process shares with its forked children.
 pub fn monotonic_seconds() -> u64 {
     #[cfg(unix)]
     return rustix::time::clock_gettime(rustix::time::ClockId::Monotonic).tv_sec.unsigned_abs();
@@ -47,11 +51,12 @@ pub fn monotonic_seconds() -> u64 {
     }
 }
 
-/// Writes to standard error without the lock of the standard library, which may stay locked after a fork.
+/// Writes to standard error without taking the standard library's lock, which a forked child may have
+/// inherited in the locked state.
 ///
 /// # Errors
 ///
-/// Those of `write(2)`.
+/// Returns the errors of `write(2)`.
 pub fn write_to_standard_error(text: &str) -> io::Result<()> {
     #[cfg(unix)]
     return Ok(rustix::io::write(io::stderr(), text.as_bytes()).map(drop)?);
@@ -59,7 +64,7 @@ pub fn write_to_standard_error(text: &str) -> io::Result<()> {
     return io::Write::write_all(&mut io::stderr(), text.as_bytes());
 }
 
-/// Reads a path from a C string. On Windows it must be UTF-8.
+/// Converts the bytes of a C string to a path. Returns `None` on Windows if the bytes aren't UTF-8.
 pub fn path_from_bytes(bytes: &[u8]) -> Option<&Path> {
     #[cfg(unix)]
     return Some(Path::new(<std::ffi::OsStr as std::os::unix::ffi::OsStrExt>::from_bytes(bytes)));
@@ -67,8 +72,8 @@ pub fn path_from_bytes(bytes: &[u8]) -> Option<&Path> {
     return str::from_utf8(bytes).ok().map(Path::new);
 }
 
-/// Reads a number from an address that may be invalid. The kernel does that and returns an error instead of a
-/// signal. Only Linux can.
+/// Reads a `u64` from an address that may be invalid. The kernel does the reading, so an invalid address
+/// yields `None` instead of a segmentation fault. Always returns `None` on systems other than Linux.
 #[allow(unsafe_code)]
 pub fn read_if_readable(address: u64) -> Option<u64> {
     #[cfg(target_os = "linux")]
@@ -77,10 +82,12 @@ pub fn read_if_readable(address: u64) -> Option<u64> {
         let len = size_of_val(&number);
         let local = libc::iovec { iov_base: (&raw mut number).cast(), iov_len: len };
         let remote = libc::iovec { iov_base: address as *mut libc::c_void, iov_len: len };
-        // SAFETY: `number` has this length.
+
+        // SAFETY: the kernel writes at most `len` bytes through `local`, which points to the `len` bytes of
+        // `number`. The kernel validates the address in `remote` itself.
         let read =
             unsafe { libc::process_vm_readv(libc::getpid(), &raw const local, 1, &raw const remote, 1, 0) };
-        (usize::try_from(read) == Ok(len)).then_some(number)
+        if usize::try_from(read) == Ok(len) { Some(number) } else { None }
     }
     #[cfg(not(target_os = "linux"))]
     {

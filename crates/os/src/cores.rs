@@ -3,11 +3,12 @@
 use std::num::NonZero;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Returns the number of cores that this process can keep busy, which a CPU quota can lower. The first result
-/// is kept, because finding it reads several files.
+/// Returns the number of cores that this process can keep busy, which a CPU quota can lower. The result is
+/// cached, because computing it reads several files.
 pub fn available() -> usize {
-    // A lock could be held by a thread that a forked child doesn't have.
+    // Not a `OnceLock`, which would hang in a child that was forked while another thread initialized it.
     static CORES: AtomicUsize = AtomicUsize::new(0);
+
     if CORES.load(Ordering::Relaxed) == 0 {
         CORES.store(std::thread::available_parallelism().map_or(1, NonZero::get), Ordering::Relaxed);
     }
@@ -17,14 +18,15 @@ pub fn available() -> usize {
 /// The demand for cores at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Load {
-    /// The cores on which the calling thread may run, whatever the quota is.
+    /// The number of cores on which the calling thread may run, regardless of any CPU quota.
     pub cores: usize,
-    /// The threads of the whole machine that run or wait for a core, including the caller.
+    /// The number of threads on the whole machine that are running or waiting for a core, including the
+    /// caller.
     pub runnable: usize,
 }
 
 impl Load {
-    /// Returns the current load. Only Linux reports it.
+    /// Returns the current load, or `None` if the system doesn't report it. Only Linux does.
     pub fn now() -> Option<Self> {
         #[cfg(target_os = "linux")]
         if !crate::is_portable() {
@@ -37,7 +39,7 @@ impl Load {
         None
     }
 
-    /// Returns whether another thread would have a core to itself.
+    /// Returns whether an additional thread would have a core to itself.
     pub const fn has_idle_core(self) -> bool {
         self.runnable < self.cores
     }
@@ -48,11 +50,13 @@ impl Load {
     }
 }
 
-/// Gives the calling thread idle priority for the rest of its life. Returns false if the system can't.
+/// Lowers the calling thread to idle priority for the rest of its life. Returns whether that succeeded; only
+/// Linux supports it.
 #[allow(unsafe_code)]
 pub fn set_idle_priority() -> bool {
     #[cfg(target_os = "linux")]
-    // SAFETY: Zeros are a valid `sched_param`, which the call only reads, and the thread is this one.
+    // SAFETY: `sched_param` consists of integers, so all zeros are a valid value, and `pthread_self` returns
+    // the handle of a running thread.
     unsafe {
         libc::pthread_setschedparam(libc::pthread_self(), libc::SCHED_IDLE, &std::mem::zeroed()) == 0
     }

@@ -1,4 +1,7 @@
-//! Open files and sockets in a process that belongs to an application, which may close or replace them.
+//! Descriptors that a library keeps open inside an application's process.
+//!
+//! The application may close such a descriptor, and then open something else that gets the same number. The
+//! library detects that by comparing the descriptor's [`Identity`] with the one that it recorded earlier.
 
 use std::fs::File;
 #[cfg(unix)]
@@ -14,13 +17,14 @@ use rustix::fs::{Mode, OFlags};
 
 use crate::files::{Identity, status_of};
 
-/// Something with a descriptor.
+/// An open file or socket whose descriptor can be identified.
 pub trait Identify {
-    /// Returns what the descriptor refers to now. Takes one or two system calls.
+    /// Returns the identity of the file or socket that the descriptor currently refers to. Costs one or two
+    /// system calls.
     ///
     /// # Errors
     ///
-    /// The descriptor is closed, or is known to be the application's.
+    /// Fails if the descriptor is closed, or if the application has evidently reused its number.
     fn identity(&self) -> io::Result<Identity>;
 }
 
@@ -30,7 +34,7 @@ impl Identify for File {
     }
 }
 
-/// A regular file that stays open for appending, so that a process can still write to it after it has changed
+/// A regular file that stays open for appending, so that a process can still write to the file after changing
 /// its user or its root directory.
 #[derive(Debug)]
 pub struct HeldFile(File);
@@ -41,29 +45,31 @@ impl HeldFile {
     #[cfg(unix)]
     const FLAGS: OFlags = OFlags::WRONLY.union(OFlags::APPEND).union(OFlags::NONBLOCK);
 
-    /// Opens a file, or creates a private one.
+    /// Opens a file for appending. A missing file is created with mode 0600.
     ///
     /// # Errors
     ///
-    /// Those of `open(2)`. `Unsupported` on Windows, where an open file would hinder its deletion, and for a
-    /// pipe or a device, whose reader would wait for the end of the process.
+    /// Returns the errors of `open(2)`, and `Unsupported` where keeping the file open would do harm: on
+    /// Windows, an open file is hard to delete, and the reader of a pipe or a device would wait until this
+    /// process exits.
     pub fn open(path: &Path) -> io::Result<Self> {
         #[cfg(unix)]
         if path.is_file() || !path.exists() {
             let flags = Self::FLAGS | OFlags::CREATE | OFlags::CLOEXEC;
             let file = rustix::fs::open(path, flags, Mode::RUSR | Mode::WUSR)?;
-            return apart_from_standard(File::from(file)).map(Self);
+            return move_above_stdio(File::from(file)).map(Self);
         }
 
         let _ = path;
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// Appends bytes.
+    /// Writes all of `bytes` to the end of the file.
     ///
     /// # Errors
     ///
-    /// Those of `write(2)`, and `NotFound` if the file was deleted, since no one could read the bytes.
+    /// Returns the errors of `write(2)`, and `NotFound` if the file was deleted, because the bytes could
+    /// never be read.
     pub fn append(&self, bytes: &[u8]) -> io::Result<()> {
         if status_of(&self.0)?.is_deleted {
             return Err(io::ErrorKind::NotFound.into());
@@ -82,52 +88,63 @@ impl Identify for HeldFile {
     }
 }
 
-/// Identifies a socket. `peer` is the address that it was connected to, if it was opened for TCP.
+/// Returns the identity of a socket. For a TCP socket, `peer` is the address that it was connected to.
 #[cfg(unix)]
 #[allow(clippy::unnecessary_cast, reason = "macOS has a signed number for the device")]
-pub(crate) fn identity_of(socket: impl AsFd, peer: Option<SocketAddr>) -> io::Result<Identity> {
+pub(crate) fn socket_identity(socket: impl AsFd, peer: Option<SocketAddr>) -> io::Result<Identity> {
     // On macOS, all TCP sockets have the same device and inode.
-    if let Some(peer) = peer.filter(|_| crate::is_portable()) {
+    if let Some(peer) = peer
+        && crate::is_portable()
+    {
         return identity_by_addresses(socket, peer);
     }
-    let found = rustix::fs::fstat(socket)?;
-    Ok(Identity { device: found.st_dev as u64, inode: found.st_ino })
+
+    let stat = rustix::fs::fstat(socket)?;
+    Ok(Identity { device: stat.st_dev as u64, inode: stat.st_ino })
 }
 
-/// Identifies a TCP socket by the hashes of both its addresses.
+/// Identifies a TCP socket by the hashes of its local and remote addresses.
 #[cfg(unix)]
-fn identity_by_addresses(socket: impl AsFd, first_peer: SocketAddr) -> io::Result<Identity> {
+fn identity_by_addresses(socket: impl AsFd, original_peer: SocketAddr) -> io::Result<Identity> {
     let local = SocketAddr::try_from(rustix::net::getsockname(&socket)?)?;
-    // A socket has no peer after a reset. It must keep its identity, or its owner would never close it.
+
+    // A socket has no peer after a reset. Its identity must stay the same, or the library would treat the
+    // descriptor as the application's and never close it.
     let peer = match rustix::net::getpeername(&socket) {
         Ok(Some(peer)) => SocketAddr::try_from(peer)?,
-        _ => first_peer,
+        _ => original_peer,
     };
-    let hash = |address: SocketAddr| {
-        BuildHasherDefault::<DefaultHasher>::new().hash_one((address.ip(), address.port()))
-    };
-    Ok(Identity { device: hash(peer), inode: hash(local) })
+    Ok(Identity { device: hash_address(peer), inode: hash_address(local) })
 }
 
-/// Returns a constant, because applications for Windows don't close handles that they haven't opened.
+#[cfg(unix)]
+fn hash_address(address: SocketAddr) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one((address.ip(), address.port()))
+}
+
+/// Returns the same identity for every socket, because Windows applications don't close handles that they
+/// haven't opened.
 #[cfg(windows)]
-pub(crate) fn identity_of<T>(_socket: T, _peer: Option<SocketAddr>) -> io::Result<Identity> {
+pub(crate) fn socket_identity<T>(_socket: T, _peer: Option<SocketAddr>) -> io::Result<Identity> {
     Ok(Identity::default())
 }
 
-/// Moves a descriptor away from the numbers of standard input, output and error. A process that has closed
-/// those gets their numbers for its next descriptors. Everything that it prints would then go to a node.
+/// Moves a descriptor to a number above those of standard input, output and error.
+///
+/// If an application has closed its standard streams, the next descriptors get their numbers. Everything that
+/// the application prints would then go to the library's socket or file.
 #[cfg(unix)]
-pub(crate) fn apart_from_standard<T: AsFd + From<OwnedFd>>(open: T) -> io::Result<T> {
-    const FIRST: i32 = 3;
-    if open.as_fd().as_raw_fd() >= FIRST {
-        return Ok(open);
+pub(crate) fn move_above_stdio<T: AsFd + From<OwnedFd>>(descriptor: T) -> io::Result<T> {
+    const MIN_DESCRIPTOR: i32 = 3;
+
+    if descriptor.as_fd().as_raw_fd() >= MIN_DESCRIPTOR {
+        return Ok(descriptor);
     }
-    Ok(rustix::io::fcntl_dupfd_cloexec(&open, FIRST)?.into())
+    Ok(rustix::io::fcntl_dupfd_cloexec(&descriptor, MIN_DESCRIPTOR)?.into())
 }
 
-/// Does nothing, since the standard streams of Windows have no fixed numbers.
+/// Returns the handle unchanged, because the standard streams have no fixed numbers on Windows.
 #[cfg(windows)]
-pub(crate) const fn apart_from_standard<T>(open: T) -> io::Result<T> {
-    Ok(open)
+pub(crate) const fn move_above_stdio<T>(handle: T) -> io::Result<T> {
+    Ok(handle)
 }

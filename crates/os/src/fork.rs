@@ -7,30 +7,32 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 /// Detects that this process is a forked child of the one that created the detector.
 ///
-/// It has a page of memory that the kernel fills with zeros in children (`MADV_WIPEONFORK`, Linux 4.14). So a check
-/// costs a read instead of a system call, and works after any kind of fork. (A child of `vfork` shares the page, as
-/// it shares all memory.) On older kernels, under emulators that ignore all advice, and in portable mode, it
-/// compares process ids.
+/// The detector maps a page that the kernel fills with zeros in a child (`MADV_WIPEONFORK`, Linux 4.14). A
+/// check therefore costs a memory read instead of a system call, and works after any kind of fork. (A child
+/// of `vfork` shares the page, as it shares all memory.) On older kernels, under emulators that ignore
+/// `madvise`, and in portable mode, the detector compares process IDs instead.
 pub struct ForkDetector {
+    /// A byte in the wiped page, which is 1 in the original process and 0 in a child.
     mark: Option<&'static AtomicU8>,
     pid: u32,
 }
 
 impl ForkDetector {
-    /// Creates the detector for this process. Its page is never unmapped.
-    #[expect(clippy::new_without_default, reason = "each detector takes a page for good")]
+    /// Creates a detector for this process. The detector's page is never unmapped.
+    #[expect(clippy::new_without_default, reason = "each detector leaks a page")]
     pub fn new() -> Self {
         #[cfg(target_os = "linux")]
-        let mark = if crate::is_portable() { None } else { wiped_page() };
+        let mark = if crate::is_portable() { None } else { map_wipe_on_fork_page() };
         #[cfg(not(target_os = "linux"))]
         let mark: Option<&AtomicU8> = None;
+
         if let Some(mark) = mark {
             mark.store(1, Ordering::Relaxed);
         }
         Self { mark, pid: process_id() }
     }
 
-    /// Reports whether this process is a forked child of the one that created the detector.
+    /// Returns whether this process is a forked child of the process that created the detector.
     #[inline]
     pub fn is_forked_child(&self) -> bool {
         match self.mark {
@@ -39,10 +41,13 @@ impl ForkDetector {
         }
     }
 
-    /// Clears the mark in a child of `fork`, in case the system accepted the advice and didn't follow it.
+    /// Records a fork; call this from the child's fork handler. It covers systems that accept
+    /// `MADV_WIPEONFORK` but don't wipe the page.
     pub fn note_fork(&self) {
-        // An earlier fork handler may have called the module. Then this is already the child's own detector.
-        if let Some(mark) = self.mark.filter(|_| process_id() != self.pid) {
+        // An earlier fork handler may have called the library, which then created this detector in the child.
+        if let Some(mark) = self.mark
+            && process_id() != self.pid
+        {
             mark.store(0, Ordering::Relaxed);
         }
     }
@@ -52,14 +57,15 @@ impl ForkDetector {
 ///
 /// # Errors
 ///
-/// Those of `pthread_atfork(3)`.
+/// Returns the errors of `pthread_atfork(3)`.
 ///
 /// # Safety
 ///
-/// The library is never unloaded, or has called one of the functions in [`crate::unload`].
+/// The handlers' code must stay loaded while they are registered: either the library is never unloaded, or it
+/// has called one of the functions in [`crate::unload`].
 pub unsafe fn register_handlers(before: Handler, in_parent: Handler, in_child: Handler) -> io::Result<()> {
     #[cfg(unix)]
-    // SAFETY: by the contract, the functions stay loaded as long as they are registered.
+    // SAFETY: the caller guarantees that the three handlers stay loaded as long as they are registered.
     match unsafe { crate::unload::pthread_atfork(Some(before), Some(in_parent), Some(in_child)) } {
         0 => {}
         error => return Err(io::Error::from_raw_os_error(error)),
@@ -68,25 +74,28 @@ pub unsafe fn register_handlers(before: Handler, in_parent: Handler, in_child: H
     Ok(())
 }
 
-/// A function for [`register_handlers`].
+/// A fork handler, as [`register_handlers`] takes it.
 pub type Handler = extern "C" fn();
 
-/// Asks the kernel for the id of this process. A C library may cache it, and `clone` doesn't clear such a cache.
+/// Returns the ID of this process directly from the kernel. A C library may cache the ID, and a raw `clone`
+/// doesn't clear that cache.
 fn process_id() -> u32 {
     #[cfg(target_os = "linux")]
-    // SAFETY: this call has no arguments and no effect.
+    // SAFETY: the system call `getpid` has no arguments and no side effects.
     return unsafe { libc::syscall(libc::SYS_getpid) } as u32;
     #[cfg(not(target_os = "linux"))]
     return std::process::id();
 }
 
-/// Maps a page that children see as zeros.
+/// Maps a page that the kernel fills with zeros in a forked child, and returns its first byte. Returns `None`
+/// if the system doesn't support that.
 #[cfg(target_os = "linux")]
-fn wiped_page() -> Option<&'static AtomicU8> {
-    // The kernel rounds this up to a page.
+fn map_wipe_on_fork_page() -> Option<&'static AtomicU8> {
+    // The kernel rounds the length up to a whole page.
     const LEN: usize = 1;
     const UNKNOWN_ADVICE: libc::c_int = -1;
-    // SAFETY: asks for fresh memory; nothing that exists is touched.
+
+    // SAFETY: without `MAP_FIXED`, the kernel chooses an unused address, so no existing memory is affected.
     let page = unsafe {
         libc::mmap(
             std::ptr::null_mut(),
@@ -100,15 +109,17 @@ fn wiped_page() -> Option<&'static AtomicU8> {
     if page == libc::MAP_FAILED {
         return None;
     }
-    // SAFETY: the page was just mapped.
+
+    // SAFETY: `page` is the private mapping from above, and nothing refers to its content yet.
     let accepts = |advice| unsafe { libc::madvise(page, LEN, advice) } == 0;
-    // Some emulators accept any advice and follow none.
+    // Some emulators report success for any advice without following it. An invalid advice exposes them.
     if accepts(UNKNOWN_ADVICE) || !accepts(libc::MADV_WIPEONFORK) {
-        // SAFETY: the page was just mapped, and there are no references to it.
+        // SAFETY: `page` is the mapping from above, and no reference to it exists.
         unsafe { libc::munmap(page, LEN) };
         return None;
     }
-    // SAFETY: the page is zeroed, readable, writable and never unmapped; every byte is an AtomicU8.
+
+    // SAFETY: the page is readable, writable and never unmapped, and a zero byte is a valid `AtomicU8`.
     Some(unsafe { &*page.cast::<AtomicU8>() })
 }
 
@@ -118,14 +129,14 @@ mod tests {
 
     /// Runs `check` in a forked child and returns its result.
     fn in_child(check: impl FnOnce() -> bool) -> bool {
-        // SAFETY: the child only reads memory and exits.
+        // SAFETY: the child only reads memory and exits, so it needs no lock that another thread may hold.
         let child = unsafe { libc::fork() };
         if child == 0 {
-            // SAFETY: exits at once, without the test harness's exit handlers.
+            // SAFETY: `_exit` has no preconditions. It skips the exit handlers of the test harness.
             unsafe { libc::_exit(i32::from(!check())) };
         }
         let mut status = 0;
-        // SAFETY: waits for the child that was created above.
+        // SAFETY: `status` is valid for the write of the child's exit status.
         assert_eq!(unsafe { libc::waitpid(child, &mut status, 0) }, child);
         libc::WIFEXITED(status) && libc::WEXITSTATUS(status) == 0
     }

@@ -1,8 +1,9 @@
 //! Everything that differs between operating systems. Functions are named for their purpose, not for a system
 //! call.
 //!
-//! Where Linux has a faster or more exact way, a function tries that first, unless [`is_portable`]. The rest
-//! of the function is what the other systems run.
+//! Many functions start with a Linux-specific branch that is faster or more exact, followed by the code for
+//! macOS and Windows. In portable mode ([`is_portable`]), Linux skips its own branch, so that tests on Linux
+//! cover the code for the other systems.
 
 #![deny(unsafe_code)]
 
@@ -29,5 +30,5 @@ mod windows;
 
 pub use mode::{PORTABLE_VARIABLE, is_portable};
 
-/// Whether this is Linux, which some features need. That includes portable mode.
+/// Whether the target is Linux, which some features require. This is also true in portable mode.
 pub const IS_LINUX: bool = cfg!(target_os = "linux");

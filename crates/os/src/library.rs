@@ -1,22 +1,35 @@
-//! The file of the shared library that contains this code.
+//! Finds the file of the shared library that contains this code.
 
 #![allow(unsafe_code)]
 
 use std::path::PathBuf;
 
-/// Returns the path by which the application loaded this library. It reads no file, so the path can be
-/// relative, or a symbolic link.
+/// Returns the path by which the application loaded this library. The path isn't resolved, so it can be
+/// relative or a symbolic link.
 #[cfg(unix)]
 pub fn loaded_path() -> Option<PathBuf> {
+    loaded_path_and_base().map(|(path, _)| path.to_owned())
+}
+
+/// Returns the path by which the application loaded this library, and the address at which the library is
+/// mapped.
+#[cfg(unix)]
+pub(crate) fn loaded_path_and_base() -> Option<(&'static std::path::Path, usize)> {
     let mut info = std::mem::MaybeUninit::<libc::Dl_info>::uninit();
-    // SAFETY: `dladdr` fills the structure if it succeeds, and the name lives as long as this library.
-    let name = unsafe {
-        if libc::dladdr(loaded_path as *const libc::c_void, info.as_mut_ptr()) == 0 {
-            return None;
-        }
-        std::ffi::CStr::from_ptr(std::ptr::NonNull::new(info.assume_init().dli_fname.cast_mut())?.as_ptr())
-    };
-    crate::application::path_from_bytes(name.to_bytes()).map(PathBuf::from)
+    // SAFETY: `dladdr` doesn't dereference the address, and `info` is valid for the write of a `Dl_info`.
+    if unsafe { libc::dladdr(loaded_path as *const libc::c_void, info.as_mut_ptr()) } == 0 {
+        return None;
+    }
+    // SAFETY: `dladdr` has succeeded, so it has initialized `info`.
+    let info = unsafe { info.assume_init() };
+    if info.dli_fname.is_null() {
+        return None;
+    }
+
+    // SAFETY: `dli_fname` is a C string that the dynamic loader keeps as long as this library is loaded.
+    let name = unsafe { std::ffi::CStr::from_ptr(info.dli_fname) };
+    let path = crate::application::path_from_bytes(name.to_bytes())?;
+    Some((path, info.dli_fbase.addr()))
 }
 
 /// Returns the path from which the application loaded this library.
@@ -29,19 +42,26 @@ pub fn loaded_path() -> Option<PathBuf> {
         GetModuleFileNameW, GetModuleHandleExW,
     };
 
-    /// The longest path of Windows in UTF-16 units, with the terminator.
+    /// The maximum length of a Windows path in UTF-16 code units, including the terminator.
     const MAX_PATH_LEN: u32 = 32_768;
 
     let flags = GET_MODULE_HANDLE_EX_FLAG_FROM_ADDRESS | GET_MODULE_HANDLE_EX_FLAG_UNCHANGED_REFCOUNT;
     let mut module = std::ptr::null_mut();
-    // SAFETY: with these flags, the second argument is any address in the library, and isn't read.
+    // SAFETY: with `GET_MODULE_HANDLE_EX_FLAG_FROM_ADDRESS`, Windows treats the second argument as an address
+    // inside a library, and doesn't dereference it. `module` is valid for the write of the handle.
     if unsafe { GetModuleHandleExW(flags, loaded_path as *const u16, &raw mut module) } == 0 {
         return None;
     }
+
     let mut path = vec![0; MAX_PATH_LEN as usize];
-    // SAFETY: the buffer has this length, and the library stays loaded while its code runs.
+    // SAFETY: `path` has `MAX_PATH_LEN` elements, and `module` is valid because it's the library whose code
+    // is running.
     let len = unsafe { GetModuleFileNameW(module, path.as_mut_ptr(), MAX_PATH_LEN) };
-    (1..MAX_PATH_LEN).contains(&len).then(|| std::ffi::OsString::from_wide(&path[..len as usize]).into())
+    // A length of 0 means failure, and the full length means that the path was truncated.
+    if !(1..MAX_PATH_LEN).contains(&len) {
+        return None;
+    }
+    Some(std::ffi::OsString::from_wide(&path[..len as usize]).into())
 }
 
 #[cfg(test)]

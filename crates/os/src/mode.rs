@@ -1,23 +1,26 @@
-//! Portable mode, in which Linux runs the code of the other systems, so that its tests cover that code.
+//! Portable mode, in which Linux runs the code for macOS and Windows, so that tests on Linux cover that code.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// The variable that selects portable mode on Linux. It's meant for Strongroom's own tests.
+/// The environment variable that selects portable mode on Linux. It's meant for Strongroom's own tests.
 pub const PORTABLE_VARIABLE: &str = "STRONGROOM_TEST_PORTABLE";
 
 const UNKNOWN: u8 = 0;
 const NATIVE: u8 = 1;
 const PORTABLE: u8 = 2;
 
-/// Reports whether this process does without what only Linux has: shared memory between client and node,
-/// futexes, process descriptors, `/proc`, loopback addresses beside `127.0.0.1`, and handles of 64 bits.
+/// Returns whether this process avoids Linux-specific features: shared memory between client and node,
+/// futexes, pidfds, `/proc`, loopback addresses other than `127.0.0.1`, and 64-bit handles. Always true on
+/// macOS and Windows.
 #[inline]
 pub fn is_portable() -> bool {
     // A `OnceLock` would hang in a child that was forked while another thread initialized it.
     static MODE: AtomicU8 = AtomicU8::new(UNKNOWN);
+
     if cfg!(not(target_os = "linux")) {
         return true;
     }
+
     let mut mode = MODE.load(Ordering::Relaxed);
     if mode == UNKNOWN {
         let is_set = std::env::var_os(PORTABLE_VARIABLE).is_some_and(|value| !value.is_empty());

@@ -1,4 +1,4 @@
-//! Memory that processes share: the pages of a file on every system, and anonymous memory with futexes on
+//! Memory that processes share: a memory-mapped file on every system, and anonymous memory with futexes on
 //! Linux.
 
 use std::fs::File;
@@ -17,14 +17,18 @@ use rustix::{
 use crate::descriptor::Identify;
 use crate::files::{self, Identity, IfExists};
 
-/// The size of the file of [`SharedWords`].
-const PAGE: usize = 4096;
+/// The size of the file behind [`SharedWords`], in bytes.
+const PAGE_SIZE: usize = 4096;
+/// The mode of the file behind [`SharedWords`], which all users can read.
+const WORLD_READABLE: u32 = 0o644;
 
-/// The words of a short file, which this process writes and others read without a system call.
+/// An array of 32-bit words in a memory-mapped file. This process writes the words, and other processes read
+/// them without a system call.
 #[derive(Debug)]
 pub struct SharedWords(SharedWordsReader);
 
-/// Such words in a read-only mapping, where a store would end the process.
+/// A read-only mapping of the file that another process writes through [`SharedWords`]. It offers only loads,
+/// because a store would crash the process.
 #[derive(Debug)]
 pub struct SharedWordsReader {
     page: MmapRaw,
@@ -32,75 +36,80 @@ pub struct SharedWordsReader {
 }
 
 impl SharedWords {
-    /// Opens or creates the file. Other users can read it.
+    /// Opens or creates the file, makes it readable for all users, and maps it.
     ///
     /// # Errors
     ///
-    /// Those of `open(2)`, `ftruncate(2)` and `mmap(2)`.
+    /// Returns the errors of `open(2)`, `ftruncate(2)` and `mmap(2)`.
     pub fn create(path: &Path) -> io::Result<Self> {
-        // Never shorter than before, since readers may have it mapped.
-        let file = files::create_readable(path, 0o644, IfExists::Keep)?;
-        // The daemon's umask has cut that mode.
+        // An existing file must never be truncated, because readers may still have it mapped.
+        let file = files::create_readable(path, WORLD_READABLE, IfExists::Keep)?;
+        // The daemon's umask has removed the permissions of other users.
         #[cfg(unix)]
-        files::set_mode(path, 0o644)?;
-        if file.metadata()?.len() < PAGE as u64 {
-            file.set_len(PAGE as u64)?;
+        files::set_mode(path, WORLD_READABLE)?;
+
+        if file.metadata()?.len() < PAGE_SIZE as u64 {
+            file.set_len(PAGE_SIZE as u64)?;
         }
-        let page = MmapOptions::new().len(PAGE).map_raw(&file)?;
+
+        let page = MmapOptions::new().len(PAGE_SIZE).map_raw(&file)?;
         Ok(Self(SharedWordsReader { page, file: file.identity()? }))
     }
 
-    /// Returns the word with this index.
+    /// Returns the word at `index`. Panics if the index is beyond the page.
     pub fn get(&self, index: usize) -> &AtomicU32 {
         &self.0.words()[index]
     }
 }
 
 impl SharedWordsReader {
-    /// Opens the file. It keeps no descriptor.
+    /// Maps the file for reading, and closes its descriptor again.
     ///
     /// # Errors
     ///
-    /// Those of `open(2)` and `mmap(2)`; `InvalidData` if it's too short.
+    /// Returns the errors of `open(2)` and `mmap(2)`, and `InvalidData` if the file is shorter than a page.
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
-        if file.metadata()?.len() < PAGE as u64 {
+        if file.metadata()?.len() < PAGE_SIZE as u64 {
             return Err(io::ErrorKind::InvalidData.into());
         }
-        Ok(Self { page: MmapOptions::new().len(PAGE).map_raw_read_only(&file)?, file: file.identity()? })
+
+        let page = MmapOptions::new().len(PAGE_SIZE).map_raw_read_only(&file)?;
+        Ok(Self { page, file: file.identity()? })
     }
 
-    /// Returns the value of a word. A relaxed load is the only access that read-only memory allows.
+    /// Returns the value of the word at `index`. The load is relaxed, which is the only atomic access that
+    /// read-only memory allows.
     #[inline]
     pub fn load(&self, index: usize) -> u32 {
         self.words()[index].load(Ordering::Relaxed)
     }
 
-    /// Identifies the file, whatever its path.
+    /// Returns the identity of the mapped file, which doesn't depend on the path that it was opened by.
     pub const fn file(&self) -> Identity {
         self.file
     }
 
     #[inline]
     #[allow(unsafe_code)]
-    fn words(&self) -> &[AtomicU32; PAGE / size_of::<AtomicU32>()] {
-        // SAFETY: a page is aligned and lives as long as `self`, and all processes access the words
-        // atomically.
+    fn words(&self) -> &[AtomicU32; PAGE_SIZE / size_of::<AtomicU32>()] {
+        // SAFETY: the mapping is page-aligned, has `PAGE_SIZE` bytes, and lives as long as `self`. All
+        // processes access the words atomically.
         unsafe { &*self.page.as_ptr().cast() }
     }
 }
 
-/// Creates memory whose size can't change, to pass over a Unix socket.
+/// Creates anonymous memory of a fixed size, whose descriptor can be passed over a Unix socket.
 ///
 /// # Errors
 ///
-/// Those of `memfd_create(2)` and `ftruncate(2)`; `Unsupported` on other systems than Linux.
+/// Returns the errors of `memfd_create(2)` and `ftruncate(2)`, and `Unsupported` on systems other than Linux.
 pub fn create(size: usize) -> io::Result<File> {
     #[cfg(target_os = "linux")]
     {
         let file = memfd_create(c"strongroom", MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING)?;
         ftruncate(&file, size as u64)?;
-        // If a client could shrink it, the daemon would be killed by SIGBUS at its next access.
+        // If a client could shrink the memory, SIGBUS would kill the daemon at its next access.
         fcntl_add_seals(&file, SealFlags::SHRINK | SealFlags::GROW)?;
         Ok(file.into())
     }
@@ -111,24 +120,27 @@ pub fn create(size: usize) -> io::Result<File> {
     }
 }
 
-/// Prevents writing through the descriptor of such memory, and further mappings for writing. An application
-/// may have closed a descriptor with the same number and go on writing to it; it then gets an error.
+/// Prevents `write(2)` on memory from [`create`], and new writable mappings of it. Existing mappings stay
+/// writable.
+///
+/// An application may keep writing to a descriptor that it has closed, and whose number the memory has
+/// reused. With the seal, such a write fails instead of corrupting messages.
 pub fn seal(memory: &File) {
-    // Linux before 5.1 doesn't support that.
+    // The error is ignored, because Linux before 5.1 doesn't support `F_SEAL_FUTURE_WRITE`.
     #[cfg(target_os = "linux")]
     let _ = fcntl_add_seals(memory, SealFlags::FUTURE_WRITE | SealFlags::SEAL);
     let _ = memory;
 }
 
-/// Sleeps until the thread is woken or `limit` passes. Returns at once if the word isn't `expected`, and may
-/// return too early.
-pub fn sleep_on(word: &AtomicU32, expected: u32, limit: Duration) {
+/// Sleeps until [`wake`] is called for `word`, or until `timeout` has passed. Returns at once if `word`
+/// doesn't hold `expected`, and may wake up spuriously. Does nothing on systems other than Linux.
+pub fn sleep_on(word: &AtomicU32, expected: u32, timeout: Duration) {
     #[cfg(target_os = "linux")]
-    let _ = futex::wait(word, futex::Flags::empty(), expected, Some(&limit.try_into().unwrap_or_default()));
-    let _ = (word, expected, limit);
+    let _ = futex::wait(word, futex::Flags::empty(), expected, Some(&timeout.try_into().unwrap_or_default()));
+    let _ = (word, expected, timeout);
 }
 
-/// Wakes a thread of any process that sleeps on the word.
+/// Wakes one thread, in any process, that waits for `word` in [`sleep_on`].
 pub fn wake(word: &AtomicU32) {
     #[cfg(target_os = "linux")]
     let _ = futex::wake(word, futex::Flags::empty(), 1);

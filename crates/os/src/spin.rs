@@ -1,70 +1,80 @@
-//! The pauses of a thread that busy-waits.
+//! Busy-waiting: how a thread pauses between two polls, and whether it has lost its core meanwhile.
 
 use std::time::{Duration, Instant};
 
-/// The time between two yields. A yield can take 2 µs, during which the thread notices nothing, and it takes
-/// execution units from the other hardware thread of its core.
+/// The time between two yields. Yields are rare because each can take 2 µs, during which the thread can't
+/// poll, and because a yield takes execution units from the other hardware thread of the core.
 const YIELD_INTERVAL: Duration = Duration::from_micros(8);
 /// The number of pause instructions between two polls.
-const PAUSES: usize = 2;
+const PAUSES_PER_POLL: usize = 2;
 
-/// One busy-wait.
+/// The state of one busy-wait. The caller polls in a loop, and calls [`Spinner::pause`] after each failed
+/// poll.
 #[derive(Debug)]
 pub struct Spinner {
-    begun: Instant,
+    start: Instant,
+    /// The time from `start` to the end of the last pause.
     elapsed: Duration,
+    /// The value of `elapsed` from which the next pause yields.
     next_yield: Duration,
 }
 
 impl Spinner {
-    /// Begins a busy-wait.
-    pub const fn new(begun: Instant) -> Self {
-        Self { begun, elapsed: Duration::ZERO, next_yield: Duration::ZERO }
+    /// Creates the state for a busy-wait that started at `start`.
+    pub const fn new(start: Instant) -> Self {
+        Self { start, elapsed: Duration::ZERO, next_yield: Duration::ZERO }
     }
 
-    /// Pauses between two polls, and returns the time since the last pause. The first one yields, because the
-    /// awaited thread may need this core.
+    /// Pauses between two polls, and returns the time since the end of the previous pause. The first pause
+    /// yields, because the awaited thread may need this core.
     pub fn pause(&mut self) -> Duration {
         if self.elapsed >= self.next_yield {
             self.next_yield = self.elapsed + YIELD_INTERVAL;
             std::thread::yield_now();
         } else {
-            for _ in 0..PAUSES {
+            for _ in 0..PAUSES_PER_POLL {
                 std::hint::spin_loop();
             }
         }
-        let before = std::mem::replace(&mut self.elapsed, self.begun.elapsed());
-        self.elapsed.saturating_sub(before)
+
+        let previous = std::mem::replace(&mut self.elapsed, self.start.elapsed());
+        self.elapsed.saturating_sub(previous)
     }
 
-    /// Leaves the time since the last pause out of the next one's result.
+    /// Restarts the measurement of [`Self::pause`], so that its next result excludes the time spent since the
+    /// last pause.
     pub fn resume(&mut self) {
-        self.elapsed = self.begun.elapsed();
+        self.elapsed = self.start.elapsed();
     }
 
-    /// Returns the time from the beginning to the end of the last pause.
+    /// Returns the time from the start of the busy-wait to the end of the last pause.
     pub const fn elapsed(&self) -> Duration {
         self.elapsed
     }
 }
 
-/// Returns whether another thread may have taken this one's core since it last asked. If not, a long pause
-/// came from an interrupt, a slow system call or the host of a virtual machine. Only Linux can rule it out.
+/// Returns whether the calling thread may have been preempted since its last call of this function.
+///
+/// If the result is false, a long pause was caused by an interrupt, a slow system call or a hypervisor, not
+/// by another thread that needs the core. Only Linux counts preemptions; other systems always return true.
 #[allow(unsafe_code)]
 pub fn was_preempted() -> bool {
     #[cfg(target_os = "linux")]
     if !crate::is_portable() {
-        // It has no destructor, so it works until the thread ends.
-        thread_local!(static SWITCHES: std::cell::Cell<libc::c_long> = const { std::cell::Cell::new(0) });
-        // SAFETY: Zeros are a valid `rusage`, and the call writes only to it.
+        // A `Cell` has no destructor, so the value stays accessible while the thread exits.
+        thread_local!(static PREEMPTIONS: std::cell::Cell<libc::c_long> = const { std::cell::Cell::new(0) });
+
+        // SAFETY: `rusage` consists of integers, so all zeros are a valid value, and `getrusage` writes only
+        // to `usage`.
         let usage = unsafe {
             let mut usage: libc::rusage = std::mem::zeroed();
             libc::getrusage(libc::RUSAGE_THREAD, &raw mut usage);
             usage
         };
-        // The counts stay 0 if the call fails, and in sandboxes that don't keep them.
+
+        // Both counts stay 0 if `getrusage` fails, and in sandboxes that don't count context switches.
         let is_counted = usage.ru_nvcsw > 0 || usage.ru_nivcsw > 0;
-        return !is_counted || SWITCHES.replace(usage.ru_nivcsw) != usage.ru_nivcsw;
+        return !is_counted || PREEMPTIONS.replace(usage.ru_nivcsw) != usage.ru_nivcsw;
     }
     true
 }

@@ -1,25 +1,28 @@
-//! The calling thread and its core.
+//! Identifies the calling thread and the core on which it runs.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Returns the number of this thread: the kernel's, or in portable mode one that is unique in the process.
+/// Returns the ID of the calling thread. On Linux this is the kernel's thread ID. In portable mode it's a
+/// number that is unique within the process.
 pub fn id() -> u32 {
     #[cfg(target_os = "linux")]
     if !crate::is_portable() {
         return u32::try_from(rustix::thread::gettid().as_raw_nonzero().get()).unwrap_or(0);
     }
-    // It has no destructor, so it works until the thread ends.
+
+    // A `Cell` has no destructor, so the ID stays accessible while the thread exits.
     thread_local!(static ID: Cell<u32> = const { Cell::new(0) });
-    static NEXT: AtomicU32 = AtomicU32::new(1);
+    static NEXT_ID: AtomicU32 = AtomicU32::new(1);
+
     if ID.get() == 0 {
-        ID.set(NEXT.fetch_add(1, Ordering::Relaxed));
+        ID.set(NEXT_ID.fetch_add(1, Ordering::Relaxed));
     }
     ID.get()
 }
 
-/// Returns the core on which this thread runs. Portable mode spreads the threads evenly over the cores'
-/// numbers instead.
+/// Returns the index of the core on which the calling thread runs. Portable mode doesn't query the system,
+/// and assigns the indexes to threads in a round robin instead.
 #[inline]
 pub fn core() -> usize {
     #[cfg(target_os = "linux")]

@@ -1,6 +1,7 @@
-//! What happens when an application unloads the library that contains this code.
+//! Controls what happens when an application unloads the library that contains this code.
 //!
-//! Only glibc needs this. Windows has no fork handlers, and neither macOS nor musl unloads such a library.
+//! The functions have an effect only with glibc. Windows has no fork handlers that could outlive the library,
+//! and neither macOS nor musl unloads such a library.
 
 #![allow(unsafe_code)]
 
@@ -9,14 +10,14 @@ pub(crate) use glibc::pthread_atfork;
 #[cfg(all(unix, not(all(target_os = "linux", target_env = "gnu"))))]
 pub(crate) use libc::pthread_atfork;
 
-/// Keeps the library loaded until the process ends.
+/// Keeps the library loaded until the process exits, even if the application calls `dlclose`.
 pub fn prevent() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     glibc::prevent();
 }
 
-/// Calls a function before the library is unloaded, but not when the process exits. Only the first call
-/// counts.
+/// Registers a function that runs before the library is unloaded, but not when the process exits. Only the
+/// first registration has an effect.
 pub fn register_handler(handler: fn()) {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     glibc::register_handler(handler);
@@ -32,7 +33,7 @@ mod glibc {
 
     type ForkHandler = Option<unsafe extern "C" fn()>;
 
-    // The Linux Standard Base specifies these.
+    // The Linux Standard Base specifies these symbols.
     unsafe extern "C" {
         fn __register_atfork(
             before: ForkHandler,
@@ -52,14 +53,16 @@ mod glibc {
     static HANDLER: OnceLock<fn()> = OnceLock::new();
     static IS_EXITING: AtomicBool = AtomicBool::new(false);
 
-    /// The C runtime's destructor, which Zig doesn't link. Without it, handlers would outlive their code.
+    /// Replaces the C runtime's destructor, which Zig doesn't link. Without a destructor, the library's exit
+    /// and fork handlers would stay registered after their code is unmapped.
     #[cfg(linked_by_zig)]
     #[used]
     #[unsafe(link_section = ".fini_array")]
     static DESTRUCTOR: extern "C" fn() = {
         extern "C" fn finalize() {
-            // SAFETY: this runs and removes the library's own handlers.
-            unsafe { __cxa_finalize(library()) };
+            // SAFETY: the library is being unloaded, and `__cxa_finalize` runs and removes only the handlers
+            // that were registered under the library's own handle.
+            unsafe { __cxa_finalize(library_handle()) };
         }
         finalize
     };
@@ -68,51 +71,66 @@ mod glibc {
         let path = crate::library::loaded_path().unwrap_or_default();
         let Ok(name) = CString::new(path.into_os_string().into_encoded_bytes()) else { return };
 
-        // SAFETY: with `RTLD_NOLOAD`, this only changes the flags of a library that is loaded.
+        // SAFETY: `name` is a C string. With `RTLD_NOLOAD`, `dlopen` runs no initializers, and only changes
+        // the flags of a library that is already loaded.
         unsafe { libc::dlopen(name.as_ptr(), libc::RTLD_LAZY | libc::RTLD_NOLOAD | libc::RTLD_NODELETE) };
     }
 
     pub(super) fn register_handler(handler: fn()) {
-        // `exit` runs both functions, the later one first. `dlclose` only runs that of the library.
-        if HANDLER.set(handler).is_ok() {
-            // SAFETY: the C runtime removes the first before its code is unmapped, and that the other.
-            unsafe {
-                __cxa_atexit(end, ptr::null_mut(), library());
-                __cxa_atexit(note_exit, ptr::null_mut(), owner_of_note());
-            }
+        if HANDLER.set(handler).is_err() {
+            return;
+        }
+
+        // `exit` runs both functions in reverse order, so `record_exit` comes first. `dlclose` runs only
+        // `run_unload_handler`, because only that function is registered under the library's handle.
+        // SAFETY: neither function stays registered after the library is unmapped. The C runtime removes
+        // `run_unload_handler` during `dlclose`, and `run_unload_handler` removes `record_exit`.
+        unsafe {
+            __cxa_atexit(run_unload_handler, ptr::null_mut(), library_handle());
+            __cxa_atexit(record_exit, ptr::null_mut(), record_exit_handle());
         }
     }
 
-    /// Registers fork handlers that end with the library. The C library's function takes the value of
-    /// `__dso_handle`, which only GCC's startup files set.
+    /// Registers fork handlers that glibc removes when the library is unloaded. The C library's own
+    /// `pthread_atfork` passes the value of `__dso_handle` as their owner, which only GCC's startup files
+    /// set.
+    ///
+    /// # Safety
+    ///
+    /// The handlers must be safe to call around a fork as long as this library is loaded.
     pub(crate) unsafe fn pthread_atfork(
         before: ForkHandler,
         parent: ForkHandler,
         child: ForkHandler,
     ) -> c_int {
-        // SAFETY: the caller guarantees the functions.
-        unsafe { __register_atfork(before, parent, child, library()) }
+        // SAFETY: the caller guarantees that the handlers can be called while this library is loaded, and
+        // glibc removes them when it finalizes the library's handle.
+        unsafe { __register_atfork(before, parent, child, library_handle()) }
     }
 
-    extern "C" fn note_exit(_: *mut c_void) {
+    extern "C" fn record_exit(_: *mut c_void) {
         IS_EXITING.store(true, Ordering::Relaxed);
     }
 
-    extern "C" fn end(_: *mut c_void) {
+    extern "C" fn run_unload_handler(_: *mut c_void) {
         if let Some(handler) = HANDLER.get()
             && !IS_EXITING.load(Ordering::Relaxed)
         {
             handler();
-            // SAFETY: this only runs and removes `note_exit`.
-            unsafe { __cxa_finalize(owner_of_note()) };
+            // SAFETY: only `record_exit` is registered under this handle, so no other handler runs or is
+            // removed.
+            unsafe { __cxa_finalize(record_exit_handle()) };
         }
     }
 
-    fn library() -> *const c_void {
+    /// Returns the handle under which glibc keeps the handlers that belong to this library.
+    fn library_handle() -> *const c_void {
         (&raw const __dso_handle).cast()
     }
 
-    fn owner_of_note() -> *const c_void {
+    /// Returns a unique address that serves as the handle for `record_exit`, so that `dlclose` doesn't run
+    /// it.
+    fn record_exit_handle() -> *const c_void {
         (&raw const IS_EXITING).cast()
     }
 }

@@ -1,5 +1,5 @@
-//! Wakes several waiting callers by one system call. They then run one after another, without the waking
-//! thread in between.
+//! Wakes several waiting threads with one system call. The woken threads then run one after another, without
+//! a switch back to the waking thread in between.
 
 use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -8,19 +8,21 @@ use std::sync::{Condvar, Mutex, PoisonError};
 #[cfg(target_os = "linux")]
 use rustix::thread::futex;
 
-/// Wakes the callers in the queue of one core.
+/// Wakes selected threads among those that wait in the client's request queue of one core.
 #[derive(Debug, Default)]
 pub struct GroupWaker {
-    /// How often callers were woken; the futex.
+    /// The number of wake-ups so far. On Linux, this is the futex word.
     count: AtomicU32,
+    /// The number of waiters so far, which selects the bit for the next waiter.
     waiters: AtomicU32,
-    /// Portable mode wakes all callers through these.
+    /// The mutex for `woken`.
     lock: Mutex<()>,
+    /// The replacement for the futex in portable mode, where every wake-up reaches all waiters.
     woken: Condvar,
 }
 
-/// Callers to wake: a set of 32 bits. Two callers that wait at the same time may share a bit; then one of
-/// them wakes up needlessly.
+/// A set of waiting threads, as a 32-bit mask. Two threads that wait at the same time may share a bit, in
+/// which case one of them wakes up spuriously.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct WaiterSet(u32);
 
@@ -35,41 +37,46 @@ impl GroupWaker {
         }
     }
 
-    /// Returns the set with a caller that is about to wait.
+    /// Assigns a bit to a thread that is about to wait, and returns the set that contains only that thread.
     pub fn new_waiter(&self) -> WaiterSet {
         WaiterSet(1 << (self.waiters.fetch_add(1, Ordering::Relaxed) % u32::BITS))
     }
 
-    /// Returns how often callers were woken.
+    /// Returns the number of wake-ups so far, which the caller passes to [`Self::wait`].
     pub fn count(&self) -> u32 {
         self.count.load(Ordering::Acquire)
     }
 
-    /// Waits until one of `waiters` is woken. Returns at once if any caller was woken since `count` was read.
-    /// May return too early.
+    /// Waits until [`Self::wake`] is called for one of `waiters`. Returns at once if there was any wake-up
+    /// since the caller read `count`. May wake up spuriously.
     pub fn wait(&self, count: u32, waiters: WaiterSet) {
         let Some(waiters) = waiters.bits() else { return };
+
         #[cfg(target_os = "linux")]
         if !crate::is_portable() {
             let _ = futex::wait_bitset(&self.count, futex::Flags::PRIVATE, count, None, waiters);
             return;
         }
+
         let _ = waiters;
         let guard = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
         drop(self.woken.wait_while(guard, |()| self.count() == count));
     }
 
-    /// Wakes callers.
+    /// Wakes the threads in `waiters`. Does nothing if the set is empty.
     pub fn wake(&self, waiters: WaiterSet) {
         let Some(waiters) = waiters.bits() else { return };
         self.count.fetch_add(1, Ordering::Release);
+
         #[cfg(target_os = "linux")]
         if !crate::is_portable() {
             let _ = futex::wake_bitset(&self.count, futex::Flags::PRIVATE, i32::MAX.unsigned_abs(), waiters);
             return;
         }
+
         let _ = waiters;
-        // A caller that has read the old count holds the lock until it sleeps.
+        // A waiter that has read the old count holds the lock until it sleeps. Taking the lock here ensures
+        // that the waiter doesn't miss the notification.
         drop(self.lock.lock());
         self.woken.notify_all();
     }

@@ -1,4 +1,4 @@
-//! Owners and permissions, and the commands by which people correct them.
+//! The owners and permissions of files, and the shell commands that error messages suggest to correct them.
 
 use std::fs::File;
 use std::path::Path;
@@ -8,35 +8,36 @@ use super::system;
 
 /// The mode of a file that only its owner can use.
 pub const PRIVATE: u32 = 0o600;
-/// The mode of a folder that only its owner can use.
+/// The mode of a directory that only its owner can use.
 pub const PRIVATE_FOLDER: u32 = 0o700;
 
-/// A user of this machine. It's displayed as the part of a sentence, such as `the user with id 1000`.
+/// A user account on this machine. It's displayed as a noun phrase, such as `the user with id 1000`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct User(pub(super) system::UserId);
 
-/// Who may use a file or folder.
+/// The owner and permissions of a file or directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Access {
-    /// Its owner.
+    /// The user who owns the file.
     pub owner: User,
-    /// Its mode. On Windows, the bits for the group and for others both tell what any other user may do.
+    /// The Unix permission bits. On Windows, the bits for the group and those for others are the same, and
+    /// combine the rights of all other users.
     pub mode: u32,
 }
 
 impl User {
-    /// Returns the user as whom this process acts.
+    /// Returns the effective user of this process.
     pub fn current() -> Self {
         Self(system::current_user())
     }
 
-    /// Returns whether this process acts as this user. On Windows that includes the group of administrators,
-    /// if the process has its rights: the group owns what such a process creates.
+    /// Returns whether this is the effective user of this process. On Windows, the Administrators group also
+    /// counts if the process is elevated, because that group owns the files that an elevated process creates.
     pub fn is_current(&self) -> bool {
         system::is_current_user(&self.0)
     }
 
-    /// Returns the user ID. Windows has none.
+    /// Returns the numeric user ID, or `None` on Windows.
     pub const fn id(&self) -> Option<u32> {
         #[cfg(unix)]
         return Some(self.0);
@@ -44,7 +45,7 @@ impl User {
         None
     }
 
-    /// Returns the number or name by which the system's commands know the user.
+    /// Returns the user in the form that system commands accept: the user ID, or on Windows the account name.
     pub fn name(&self) -> String {
         system::user_name(&self.0)
     }
@@ -52,7 +53,7 @@ impl User {
 
 impl fmt::Display for User {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", system::BEFORE_USER_NAME, self.name())
+        write!(f, "{} {}", system::USER_NAME_PREFIX, self.name())
     }
 }
 
@@ -63,44 +64,47 @@ impl Access {
     }
 }
 
-/// Returns who may use what a path leads to.
+/// Returns the owner and permissions of the file or directory at `path`, following symbolic links.
 pub fn access(path: &Path) -> io::Result<Access> {
     system::access(path)
 }
 
-/// Gives a file or folder exactly this mode.
+/// Sets the permissions of a file or directory to exactly `mode`, regardless of the umask.
 pub fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     system::set_mode(path, mode)
 }
 
-/// Gives a new file the read and write permissions, the group and the owner of another file or folder.
-/// The owner can always write. Returns false if this user can't give it that group or owner.
-/// On Windows it keeps what it has inherited.
+/// Copies the owner, the group, and the read and write permissions of `source` to a new file. The owner can
+/// always read and write the new file.
+///
+/// Returns false if this user isn't allowed to set that owner or group. On Windows, the file keeps the
+/// permissions that it has inherited.
 #[cfg_attr(windows, allow(unused_variables))]
-pub fn copy_access(model: &Path, file: &File) -> io::Result<bool> {
+pub fn copy_access(source: &Path, file: &File) -> io::Result<bool> {
     #[cfg(unix)]
-    return system::copy_access(model, file);
+    return system::copy_access(source, file);
     #[cfg(windows)]
     Ok(true)
 }
 
-/// Returns whether this user may create entries in a folder.
-pub fn is_writable(folder: &Path) -> bool {
-    system::is_writable(folder)
+/// Returns whether this user may create entries in a directory.
+pub fn is_writable(directory: &Path) -> bool {
+    system::is_writable(directory)
 }
 
-/// Returns a clause that tells why other users have access, such as `its mode is 644`.
+/// Returns a clause for an error message that explains why other users have access, such as
+/// `its mode is 644`.
 pub fn describe_mode(mode: u32) -> String {
     system::describe_mode(mode)
 }
 
-/// Returns the command line that limits files or folders to a mode by which others can neither read nor
-/// write.
+/// Returns a shell command that restricts files or directories to `mode`. The mode must allow other users
+/// neither to read nor to write.
 pub fn command_to_restrict(paths: &[impl AsRef<Path>], mode: u32) -> String {
     system::command_to_restrict(&paths.iter().map(AsRef::as_ref).collect::<Vec<_>>(), mode)
 }
 
-/// Returns the command line that makes files private ones of the current user.
+/// Returns a shell command that makes the current user the owner of files, and makes the files private.
 pub fn command_to_take(paths: &[impl AsRef<Path>]) -> String {
     system::command_to_take(&paths.iter().map(AsRef::as_ref).collect::<Vec<_>>())
 }

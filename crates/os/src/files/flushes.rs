@@ -1,7 +1,7 @@
 //! Makes files durable, unless they are temporary.
 //!
-//! Each function takes the file's path, which decides that. So a process that works in a temporary folder
-//! still flushes what it writes elsewhere.
+//! Each function takes the file's path, which determines whether the flush is skipped. A process that works
+//! in a temporary directory therefore still flushes the files that it writes elsewhere.
 
 use std::fs::File;
 use std::io;
@@ -10,31 +10,38 @@ use std::sync::{PoisonError, RwLock};
 
 use super::system;
 
-/// The folders in which nothing is flushed. The empty path stands for all.
-static UNFLUSHED: RwLock<Vec<PathBuf>> = RwLock::new(Vec::new());
+/// The directories in which nothing is flushed. The empty path matches every file.
+static UNFLUSHED_DIRECTORIES: RwLock<Vec<PathBuf>> = RwLock::new(Vec::new());
 
-/// Turns all flushes of this process off.
+/// Turns off all flushes in this process.
 pub fn skip_flushes() {
     skip_flushes_in(Path::new(""));
 }
 
-/// Turns this process's flushes off for a folder and all that is in it. What is written there still survives
-/// the end of the process, but not a power failure.
+/// Turns off this process's flushes for a directory and everything in it. Data written there still survives a
+/// crash of the process, but not a power failure.
 ///
-/// Paths are compared by their names, without following links.
-pub fn skip_flushes_in(folder: &Path) {
-    let mut folders = UNFLUSHED.write().unwrap_or_else(PoisonError::into_inner);
-    if !folders.iter().any(|known| known == folder) {
-        folders.push(folder.to_owned());
+/// Paths are compared lexically, without following symbolic links.
+pub fn skip_flushes_in(directory: &Path) {
+    let mut directories = UNFLUSHED_DIRECTORIES.write().unwrap_or_else(PoisonError::into_inner);
+    if !directories.iter().any(|known| known == directory) {
+        directories.push(directory.to_owned());
     }
 }
 
-/// Returns whether this process flushes a file or folder.
+/// Returns whether this process flushes the file or directory at `path`.
 pub fn is_flushed(path: &Path) -> bool {
-    let stays_inside = |rest: &Path| rest.components().all(|part| part != Component::ParentDir);
-    let covers =
-        |folder: &PathBuf| folder.as_os_str().is_empty() || path.strip_prefix(folder).is_ok_and(stays_inside);
-    !UNFLUSHED.read().unwrap_or_else(PoisonError::into_inner).iter().any(covers)
+    let directories = UNFLUSHED_DIRECTORIES.read().unwrap_or_else(PoisonError::into_inner);
+    !directories.iter().any(|directory| contains(directory, path))
+}
+
+/// Returns whether `path` is lexically inside `directory`, with no `..` that could lead out of it.
+fn contains(directory: &Path, path: &Path) -> bool {
+    if directory.as_os_str().is_empty() {
+        return true;
+    }
+    let Ok(relative) = path.strip_prefix(directory) else { return false };
+    relative.components().all(|component| component != Component::ParentDir)
 }
 
 /// Makes the content of the open file at `path` durable.
@@ -42,24 +49,25 @@ pub fn flush(file: &File, path: &Path) -> io::Result<()> {
     if is_flushed(path) { file.sync_all() } else { Ok(()) }
 }
 
-/// Does what [`flush`] does, but leaves out metadata that reading doesn't need.
+/// Like [`flush`], but skips metadata that isn't needed to read the content back.
 pub fn flush_data(file: &File, path: &Path) -> io::Result<()> {
     if is_flushed(path) { file.sync_data() } else { Ok(()) }
 }
 
-/// Makes the content of a file durable that isn't open.
+/// Opens the file at `path`, and makes its content durable.
 pub fn flush_file(path: &Path) -> io::Result<()> {
     if is_flushed(path) { system::flush_file(path) } else { Ok(()) }
 }
 
-/// Makes the entries of a folder durable.
+/// Makes the entries of a directory durable.
 pub fn flush_folder(path: &Path) -> io::Result<()> {
     if is_flushed(path) { system::flush_folder(path) } else { Ok(()) }
 }
 
-/// Makes it durable that a file or folder exists, or that it doesn't.
+/// Makes the creation, renaming or deletion of `path` durable, by flushing its parent directory.
 pub fn flush_parent(path: &Path) -> io::Result<()> {
-    flush_folder(path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new(".")))
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    flush_folder(parent.unwrap_or(Path::new(".")))
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
-//! Whether the group of a file gives strangers access to it.
+//! Determines whether the group permissions of a file give other users access to it.
 
 use std::path::Path;
 
-/// Returns whether this process is in the group of a file, and no other user of the machine is: the group is
-/// that of a container, or the user's private one. It's false in case of doubt, and outside Linux.
+/// Returns whether this process is a member of the file's group, and no other user of the machine is. That
+/// holds for a container's group and for a user's private group. Returns false in case of doubt, and on
+/// systems other than Linux.
 #[cfg_attr(not(target_os = "linux"), allow(unused_variables, clippy::missing_const_for_fn))]
 pub fn has_private_group(path: &Path) -> bool {
     #[cfg(target_os = "linux")]
@@ -21,24 +22,29 @@ mod linux {
     use nix::unistd::{Gid, Group, User, getegid, geteuid, getgroups};
 
     pub(super) fn has_private_group(path: &Path) -> io::Result<bool> {
-        let id = Gid::from_raw(path.metadata()?.gid());
-        if id != getegid() && !getgroups()?.contains(&id) {
+        let gid = Gid::from_raw(path.metadata()?.gid());
+        if gid != getegid() && !getgroups()?.contains(&gid) {
             return Ok(false);
         }
-        // The kubelet sets this in each container. A pod's groups have nothing to do with the image's names.
+
+        // The kubelet sets this variable in every container. A pod's group IDs are unrelated to the group
+        // names in the container image, so the names can't be checked.
         if env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
             return Ok(true);
         }
-        // These calls also know the accounts of a directory service, which /etc/group lacks.
+
+        // Unlike `/etc/passwd` and `/etc/group`, these lookups include the accounts of a directory service.
         let user = User::from_uid(geteuid())?;
-        Ok(match Group::from_gid(id)? {
+        Ok(match Group::from_gid(gid)? {
             Some(group) => user.is_some_and(|user| is_private_to(&user.name, &group.name, &group.mem)),
-            // A container runtime adds groups without a name, but accounts can share such a primary group.
-            None => user.is_none_or(|user| user.gid != id),
+            // A container runtime adds groups without a name, which are private. As the user's primary group,
+            // though, a nameless group could be shared with other accounts.
+            None => user.is_none_or(|user| user.gid != gid),
         })
     }
 
-    /// A group doesn't list the users whose primary group it is, so its name must show that it's one user's.
+    /// Returns whether a group belongs to one user only. A group's member list omits the users whose primary
+    /// group it is, so the group must also be named after the user.
     fn is_private_to(user: &str, group: &str, members: &[String]) -> bool {
         group == user && members.iter().all(|member| member == user)
     }

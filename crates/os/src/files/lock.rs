@@ -1,5 +1,5 @@
-//! Advisory locks, which end when their file is closed. Unlike [`File::lock`] on Windows, they keep nobody
-//! from reading or writing the file.
+//! Advisory file locks, which are released when the file is closed. Unlike [`File::lock`] on Windows, these
+//! locks don't prevent other processes from reading or writing the file.
 
 use std::fs::{self, File};
 use std::io;
@@ -7,42 +7,51 @@ use std::path::Path;
 
 use super::system;
 
-/// How a lock is taken.
+/// The kind of lock to take, and whether to wait for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Locking {
+pub(super) enum LockMode {
     Exclusive,
-    ExclusiveIfFree,
-    SharedIfFree,
+    TryExclusive,
+    TryShared,
 }
 
-/// Locks a file exclusively, and waits for that as long as it takes.
+/// Locks a file exclusively, blocking until the lock is available.
 pub fn lock(file: &File) -> io::Result<()> {
-    system::lock(file, Locking::Exclusive).map(drop)
+    system::lock(file, LockMode::Exclusive).map(drop)
 }
 
-/// Locks a file exclusively. Returns false if somebody else has locked it.
+/// Locks a file exclusively without blocking. Returns false if the file is already locked through another
+/// handle.
 pub fn try_lock(file: &File) -> io::Result<bool> {
-    system::lock(file, Locking::ExclusiveIfFree)
+    system::lock(file, LockMode::TryExclusive)
 }
 
-/// Returns whether somebody has locked a file exclusively. This takes a shared lock for a moment.
+/// Returns whether a file is locked exclusively. The check briefly takes a shared lock.
 pub fn is_locked(path: &Path) -> bool {
-    File::open(path).is_ok_and(|file| matches!(system::lock(&file, Locking::SharedIfFree), Ok(false)))
+    File::open(path).is_ok_and(|file| matches!(system::lock(&file, LockMode::TryShared), Ok(false)))
 }
 
-/// Returns the id of the process that has locked a file exclusively, or `None` if there is none, or if it's
-/// in another container. Linux knows that process. Elsewhere the file must have its id as the only line.
+/// Returns the ID of the process that holds the exclusive lock on a file. Returns `None` if the file isn't
+/// locked, or if the holder is in another container.
+///
+/// Linux reports the holder itself. On other systems, the holder must have written its ID to the file as the
+/// only line.
 pub fn lock_holder(path: &Path) -> Option<u32> {
     #[cfg(target_os = "linux")]
     if !crate::is_portable() {
         return system::linux::lock_holder(path);
     }
-    // An id without its line feed may be incomplete.
-    is_locked(path).then(|| fs::read_to_string(path).ok()?.strip_suffix('\n')?.parse().ok())?
+
+    if !is_locked(path) {
+        return None;
+    }
+    let content = fs::read_to_string(path).ok()?;
+    // Without the line feed, the holder may not have finished writing its ID.
+    content.strip_suffix('\n')?.parse().ok()
 }
 
-/// Takes a shared lock of the kind that other programs use for the content of a file: that of `fcntl` or
-/// `LockFileEx`. Returns false if one of them has locked it for writing.
+/// Takes a shared record lock (`fcntl` or `LockFileEx`), the kind with which other programs protect a file's
+/// content. Returns false if another program has locked the file for writing.
 pub fn try_lock_records_shared(file: &File) -> io::Result<bool> {
     system::try_lock_records_shared(file)
 }

@@ -1,7 +1,7 @@
-//! Files and folders: who may use them, how they become durable, and how they are told apart.
+//! Files and directories: their permissions, durability and identity.
 //!
-//! Permissions are written as modes of Unix on all systems. Windows gets an access control list with the same
-//! effect, in which the system and the administrators have the place of root.
+//! Permissions are expressed as Unix modes on all systems. On Windows, a mode is translated to an access
+//! control list with the same effect, in which `SYSTEM` and the administrators take the place of root.
 
 mod access;
 mod flushes;
@@ -36,46 +36,45 @@ use self::unix as system;
 #[cfg(windows)]
 use self::windows as system;
 
-/// The number of files that a file system must still have room for, if it limits them, to have any free
-/// space.
-const SPARE_FILES: u64 = 16;
+/// The minimum number of free inodes for a file system to count as having free space.
+const MIN_FREE_FILES: u64 = 16;
 
-/// What [`create`] does with a file that exists. Such a file keeps its mode.
+/// What [`create`] does if the file already exists. An existing file always keeps its mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IfExists {
-    /// It fails with [`io::ErrorKind::AlreadyExists`], also for a symbolic link.
+    /// Fails with [`io::ErrorKind::AlreadyExists`], even if the path is a symbolic link.
     Fail,
-    /// It empties the file.
+    /// Empties the file.
     Truncate,
-    /// It keeps the content, and writes from the beginning.
+    /// Keeps the content, and starts writing at offset 0.
     Keep,
-    /// It keeps the content. Each write goes to the end, also in a new file; only [`truncate`] can shorten
-    /// it.
+    /// Keeps the content. Every write goes to the end of the file, whether the file is new or not, and only
+    /// [`truncate`] can shorten the file.
     Append,
 }
 
-/// What distinguishes a file from all others that exist on this machine.
+/// The pair of numbers that distinguishes a file from all other existing files on this machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Identity {
-    /// The file system.
+    /// The ID of the file system.
     pub device: u64,
-    /// The number of the file in it.
+    /// The ID of the file within its file system.
     pub inode: u64,
 }
 
-/// The state of a file or folder.
+/// The metadata of a file or directory that all systems report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// Which file it is.
+    /// The file's device and inode.
     pub identity: Identity,
-    /// Its length in bytes.
+    /// The file's length in bytes.
     pub len: u64,
-    /// Whether it's only open, and has no name any more.
+    /// Whether the file has been unlinked, and exists only because it's still open.
     pub is_deleted: bool,
 }
 
-/// A value that changes when the content or the attributes of a file do, even if its time of modification is
-/// set back.
+/// A value that changes whenever the content or the attributes of a file change, even if the file's
+/// modification time is set back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
     len: u64,
@@ -83,53 +82,67 @@ pub struct Stamp {
     pub changed: i128,
 }
 
-/// The space of a file system, in bytes.
+/// The capacity and free space of a file system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Space {
-    /// Its whole size.
+    /// The total size in bytes.
     pub size: u64,
-    /// What this user can still write.
+    /// The number of bytes that this user can still write.
     pub free: u64,
-    /// The number of files that this user can still create, if the file system limits it.
+    /// The number of files that this user can still create, if the file system has a limit.
     free_files: Option<u64>,
 }
 
 impl Space {
-    /// Returns the free space, or 0 if hardly any more files can be created.
+    /// Returns the free space in bytes, or 0 if the file system has almost run out of inodes.
     pub fn free_for_new_files(self) -> u64 {
-        if self.free_files.is_none_or(|files| files >= SPARE_FILES) { self.free } else { 0 }
+        if self.free_files.is_none_or(|files| files >= MIN_FREE_FILES) { self.free } else { 0 }
     }
 }
 
-/// Opens a file for writing. A new one has at most this mode from its first moment: the umask limits it, and
-/// on Windows a file that isn't private inherits from its folder.
+/// Opens a file for writing, and creates it if necessary.
+///
+/// A new file never has more permissions than `mode`, not even briefly. The umask can remove permissions. On
+/// Windows, a file that other users may read inherits its directory's access control list instead.
 pub fn create(path: &Path, mode: u32, if_exists: IfExists) -> io::Result<File> {
     system::create(path, mode, if_exists, false)
 }
 
-/// Does what [`create`] does, and opens the file for reading, too.
+/// Like [`create`], but opens the file for reading as well.
 pub fn create_readable(path: &Path, mode: u32, if_exists: IfExists) -> io::Result<File> {
     system::create(path, mode, if_exists, true)
 }
 
-/// Reads a whole file. A longer one than `limit`, which is in MiB, is refused before any of it is read. So is
-/// a pipe or a device, as soon as it has yielded that much.
+/// Reads a whole file of at most `limit_mib` MiB.
+///
+/// A longer regular file is rejected before any of it is read. A pipe or a device is rejected as soon as it
+/// has yielded more than the limit.
 pub fn read_at_most(path: &Path, limit_mib: u64) -> io::Result<Vec<u8>> {
     let limit = limit_mib << 20;
-    let too_long = || {
-        let message = format!("it has more than {limit_mib} MiB, too much for such a file");
-        io::Error::new(io::ErrorKind::InvalidData, message)
-    };
     let file = File::open(path)?;
-    let len = Some(file.metadata()?.len()).filter(|len| *len <= limit).ok_or_else(too_long)?;
+    let len = file.metadata()?.len();
+    if len > limit {
+        return Err(too_long_error(limit_mib));
+    }
+
+    // With this capacity, the buffer for a regular file is never reallocated, which would leave a copy of a
+    // secret in freed memory.
     let mut content = Vec::new();
-    // The buffer of a regular file never grows, so no copy of a secret stays in memory.
     content.try_reserve_exact(usize::try_from(len + 1).unwrap_or(usize::MAX))?;
+
     file.take(limit + 1).read_to_end(&mut content)?;
-    if content.len() as u64 > limit { Err(too_long()) } else { Ok(content) }
+    if content.len() as u64 > limit {
+        return Err(too_long_error(limit_mib));
+    }
+    Ok(content)
 }
 
-/// Does what [`read_at_most`] does, but refuses a pipe, which could block the caller.
+fn too_long_error(limit_mib: u64) -> io::Error {
+    let message = format!("it has more than {limit_mib} MiB, too much for such a file");
+    io::Error::new(io::ErrorKind::InvalidData, message)
+}
+
+/// Like [`read_at_most`], but accepts only a regular file. Reading a pipe could block the caller.
 pub fn read_regular(path: &Path, limit_mib: u64) -> io::Result<Vec<u8>> {
     if !fs::metadata(path)?.is_file() {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "it isn't a regular file"));
@@ -137,50 +150,64 @@ pub fn read_regular(path: &Path, limit_mib: u64) -> io::Result<Vec<u8>> {
     read_at_most(path, limit_mib)
 }
 
-/// Creates a folder with at most this mode. Fails if it exists.
+/// Creates a directory with at most the permissions of `mode`. Fails if the path exists.
 pub fn create_folder(path: &Path, mode: u32) -> io::Result<()> {
     system::create_folder(path, mode)
 }
 
-/// Creates a folder and those above it that are missing, each with at most this mode.
+/// Creates a directory and its missing ancestors, each with at most the permissions of `mode`. Succeeds if
+/// the directory already exists.
 pub fn create_folders(path: &Path, mode: u32) -> io::Result<()> {
-    let created = create_folder(path, mode).or_else(|error| match path.parent() {
-        Some(parent) if error.kind() == io::ErrorKind::NotFound && parent != Path::new("") => {
-            create_folders(parent, mode).and_then(|()| create_folder(path, mode))
-        }
-        _ => Err(error),
-    });
-    created.or_else(|error| if path.is_dir() { Ok(()) } else { Err(error) })
+    let mut result = create_folder(path, mode);
+
+    if result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+        && let Some(parent) = path.parent()
+        && parent != Path::new("")
+    {
+        result = create_folders(parent, mode).and_then(|()| create_folder(path, mode));
+    }
+
+    match result {
+        Err(_) if path.is_dir() => Ok(()),
+        result => result,
+    }
 }
 
-/// Creates a symbolic link to a file. Windows allows that only to administrators and in its developer mode.
+/// Creates a symbolic link to a file. Windows allows symbolic links only for administrators and in Developer
+/// Mode.
 pub fn create_link(target: &Path, link: &Path) -> io::Result<()> {
     system::create_link(target, link)
 }
 
-/// Creates a file in memory, to which `link` leads as long as it's open. Returns `None` if the system can't.
+/// Creates an anonymous file in memory, and a symbolic link at `link` that leads to the file as long as it's
+/// open. Returns `None` if the system doesn't support that.
 pub fn create_in_memory(name: &str, link: &Path) -> Option<File> {
     system::create_in_memory(name, link)
 }
 
-/// Creates or replaces a file with exactly this mode, by renaming `draft`, which is a path in the same
-/// folder. Readers see the old or the new content, even after a power failure.
+/// Creates or replaces a file atomically, with exactly the permissions of `mode`.
+///
+/// The content is written to `draft`, which must be a path in the same directory, and then renamed. Readers
+/// see either the old or the new content, even after a power failure.
 pub fn replace(path: &Path, draft: &Path, content: &[u8], mode: u32) -> io::Result<()> {
-    let write = || {
-        let mut file = create(draft, PRIVATE, IfExists::Truncate)?;
-        system::set_mode_of(&file, draft, mode)?;
-        file.write_all(content)?;
-        flush(&file, path)
-    };
-    write().and_then(|()| move_draft(draft, path)).inspect_err(|_| {
+    if let Err(error) = write_draft(path, draft, content, mode).and_then(|()| move_draft(draft, path)) {
         // On a full disk the draft would take space that other files need.
         let _ = fs::remove_file(draft);
-    })?;
+        return Err(error);
+    }
     flush_parent(path)
 }
 
+fn write_draft(path: &Path, draft: &Path, content: &[u8], mode: u32) -> io::Result<()> {
+    let mut file = create(draft, PRIVATE, IfExists::Truncate)?;
+    system::set_mode_of(&file, draft, mode)?;
+    file.write_all(content)?;
+    flush(&file, path)
+}
+
 fn move_draft(draft: &Path, path: &Path) -> io::Result<()> {
-    // ext4 writes a file to the disk if a rename replaces another file with it. An exchange avoids that.
+    // ext4 writes a file to disk when the file is renamed over another one. Where flushes are turned off,
+    // exchanging the two names avoids that write.
     #[cfg(target_os = "linux")]
     if !is_flushed(path) && system::linux::exchange_files(draft, path) {
         return fs::remove_file(draft);
@@ -188,32 +215,37 @@ fn move_draft(draft: &Path, path: &Path) -> io::Result<()> {
     rename(draft, path)
 }
 
-/// Renames a file or folder, and replaces a file that has the new name. Windows refuses that while a file in
-/// the folder is open, so close them first. It waits a few seconds there for others, such as virus scanners.
+/// Renames a file or directory, replacing a file at `to`.
 ///
-/// A folder in a lower layer of overlayfs takes several steps. After a crash or an error, one of the two
-/// names has all files, and the old one may have some.
+/// Windows can't rename a directory while a file in it is open, so close such files first. On Windows, this
+/// function retries for a few seconds in case another program, such as a virus scanner, has a file open.
+///
+/// Moving a directory out of a lower layer of overlayfs isn't atomic. After a crash or an error, either
+/// `from` or `to` has all files, and `from` may be left with some of them.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     system::rename(from, to)
 }
 
-/// Deletes a folder with all that is in it. As for [`rename`], its files should be closed.
+/// Deletes a directory recursively. Close its files first, because Windows may not delete open files.
 pub fn remove_tree(path: &Path) -> io::Result<()> {
     system::remove_tree(path)
 }
 
-/// Deletes a folder of which this process has files open until it ends. Without the POSIX semantics that NTFS
-/// has since Windows 10, the files go with the process, and empty folders stay.
+/// Deletes a directory recursively, although this process keeps files in it open until it exits.
+///
+/// On Windows without POSIX delete semantics, which NTFS has since Windows 10, the files disappear only when
+/// the process exits, and the empty directories remain.
 pub fn remove_tree_in_use(path: &Path) -> io::Result<()> {
     system::remove_tree_in_use(path)
 }
 
-/// Opens a folder, for [`status_of`] and [`is_at`].
+/// Opens a directory, so that it can be passed to [`status_of`] and [`is_at`].
 pub fn open_folder(path: &Path) -> io::Result<File> {
     system::open_folder(path)
 }
 
-/// Opens a folder at a path where others could put a symbolic link or a pipe. Unix refuses both.
+/// Opens a directory at a path where another user could have put a symbolic link or a pipe. On Unix, both are
+/// rejected.
 pub fn open_real_folder(path: &Path) -> io::Result<File> {
     #[cfg(unix)]
     return system::open_real_folder(path);
@@ -221,67 +253,74 @@ pub fn open_real_folder(path: &Path) -> io::Result<File> {
     open_folder(path)
 }
 
-/// Removes a flushed file from the page cache, so that the next read returns the content of the disk. Only
-/// Linux needs that: it marks pages as written even if writing them has failed.
+/// Evicts a flushed file from the page cache, so that the next read returns what is on disk. Only Linux needs
+/// this, because it marks pages as clean even if writing them has failed.
 pub fn drop_cached_pages(file: &File) -> io::Result<()> {
     system::drop_cached_pages(file)
 }
 
-/// Fills a buffer from an offset. The position of the file is undefined afterwards.
+/// Fills `buffer` with the bytes at `offset`. The file's cursor is unspecified afterwards.
 pub fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<()> {
     system::read_at(file, buffer, offset)
 }
 
-/// Writes all bytes at an offset. The position of the file is undefined afterwards.
+/// Writes all of `bytes` at `offset`. The file's cursor is unspecified afterwards.
 pub fn write_at(file: &File, bytes: &[u8], offset: u64) -> io::Result<()> {
     system::write_at(file, bytes, offset)
 }
 
-/// Sets the length of a file, also of one that was opened with [`IfExists::Append`].
+/// Sets the length of a file, even if the file was opened with [`IfExists::Append`].
 pub fn truncate(file: &File, len: u64) -> io::Result<()> {
     system::truncate(file, len)
 }
 
-/// Reserves `len` bytes from `offset` on in the open file at `path`, without changing its length. Returns
-/// false if the file system can't promise space. Other systems than Linux only check that the space is free
-/// now.
+/// Reserves disk space for `len` bytes at `offset` of an open file, without changing the file's length.
+///
+/// Returns false if the file system doesn't support reservations. Systems other than Linux reserve nothing,
+/// and only check that the file system of `path` currently has enough free space.
 ///
 /// # Errors
 ///
-/// [`io::ErrorKind::StorageFull`] if the disk lacks the space.
+/// Returns [`io::ErrorKind::StorageFull`] if there isn't enough free space.
 pub fn reserve(file: &File, path: &Path, offset: u64, len: u64) -> io::Result<bool> {
-    system::allocate(file, offset, len).unwrap_or_else(|| {
-        if space(path)?.free < len { Err(io::ErrorKind::StorageFull.into()) } else { Ok(true) }
-    })
+    if let Some(result) = system::allocate(file, offset, len) {
+        return result;
+    }
+
+    if space(path)?.free < len {
+        return Err(io::ErrorKind::StorageFull.into());
+    }
+    Ok(true)
 }
 
-/// Returns the state of what a path leads to.
+/// Returns the status of the file or directory at `path`, following symbolic links.
 pub fn status(path: &Path) -> io::Result<Status> {
     system::status(path)
 }
 
-/// Returns the state of an open file or folder.
+/// Returns the status of an open file or directory.
 pub fn status_of(file: &File) -> io::Result<Status> {
     system::status_of(file)
 }
 
-/// Returns whether a path leads to an open file or folder.
+/// Returns whether `path` leads to the open file or directory `file`.
 pub fn is_at(file: &File, path: &Path) -> bool {
-    status(path).is_ok_and(|found| status_of(file).is_ok_and(|own| own.identity == found.identity))
+    let Ok(at_path) = status(path) else { return false };
+    status_of(file).is_ok_and(|open| open.identity == at_path.identity)
 }
 
-/// Returns the present stamp of a file.
+/// Returns the current stamp of a file. Comparing two stamps shows whether the file has changed.
 pub fn stamp(path: &Path) -> io::Result<Stamp> {
     system::stamp(path)
 }
 
-/// Returns the space of the file system that has a file or folder.
+/// Returns the capacity and free space of the file system that contains `path`.
 pub fn space(path: &Path) -> io::Result<Space> {
     system::space(path)
 }
 
-/// Returns the absolute path of an existing file without symbolic links, in a form that other programs
-/// accept: on Windows it begins with `\\?\` only if it needs to.
+/// Returns the absolute path of an existing file, with symbolic links resolved. On Windows, the result has
+/// the prefix `\\?\` only if necessary, because not all programs accept the prefix.
 ///
 /// The libraries must call this instead of [`fs::canonicalize`], which frees memory that the C library has
 /// allocated. If an application has its own `malloc` and loads a library with `RTLD_DEEPBIND`, the C library
@@ -290,18 +329,18 @@ pub fn canonical(path: &Path) -> io::Result<PathBuf> {
     system::canonical(path)
 }
 
-/// Returns whether the disk or a quota is full.
+/// Returns whether an error means that the disk is full, or that a quota or file size limit is reached.
 pub fn is_full(error: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
 }
 
-/// Returns whether the disk itself has failed, as with a bad sector.
+/// Returns whether an error means that the disk itself has failed, for example with a bad sector.
 pub fn is_device_error(error: &io::Error) -> bool {
     error.raw_os_error().is_some_and(|code| system::DEVICE_ERRORS.contains(&code))
 }
 
-/// Returns whether the permissions of a file or folder forbid an access.
+/// Returns whether an error means that the permissions of a file or directory forbid the access.
 pub fn is_access_denied(error: &io::Error) -> bool {
     error.raw_os_error() == Some(system::ACCESS_DENIED)
 }

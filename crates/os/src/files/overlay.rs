@@ -1,5 +1,5 @@
-//! Moves a folder that overlayfs refuses to rename, because it's in a lower layer, such as a container's
-//! image.
+//! Moves a directory that overlayfs can't rename because the directory is in a lower layer, such as a
+//! container image.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -7,14 +7,16 @@ use std::{fs, io};
 
 use super::{PRIVATE_FOLDER, create_folder, flush_folder, flush_parent};
 
-/// Builds the folder under its new name, and then deletes the old one. The new name appears only when all
-/// files are durable there, so a crash loses none, but it can leave some under both names.
-pub(super) fn move_folder(from: &Path, to: &Path) -> io::Result<()> {
+/// Rebuilds the directory `from` at `to`, and then deletes `from`.
+///
+/// `to` appears only after all its files are durable. A crash therefore loses no file, but can leave some
+/// files under both names.
+pub(super) fn move_directory(from: &Path, to: &Path) -> io::Result<()> {
     let mut name = OsString::from(".moving-");
     name.push(to.file_name().ok_or(io::ErrorKind::InvalidInput)?);
     let draft = to.with_file_name(name);
 
-    // A crash may have left one.
+    // A crash during an earlier move may have left a draft behind.
     let _ = fs::remove_dir_all(&draft);
     if let Err(error) = link_tree(from, &draft).and_then(|()| fs::rename(&draft, to)) {
         let _ = fs::remove_dir_all(&draft);
@@ -25,8 +27,10 @@ pub(super) fn move_folder(from: &Path, to: &Path) -> io::Result<()> {
     fs::remove_dir_all(from)
 }
 
-/// Unlike copies, hard links keep owners, times and open files. Like a rename, they fail between two file
-/// systems, so no key leaves its volume.
+/// Recreates the tree `from` at `to`, with a hard link for each file.
+///
+/// Unlike copies, hard links preserve owners and timestamps, and open descriptors keep referring to the same
+/// file. Like a rename, linking fails across file systems, so no key leaves its volume.
 fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
     create_folder(to, PRIVATE_FOLDER)?;
 
@@ -61,7 +65,7 @@ mod tests {
         symlink("inner", path("old/link")).unwrap();
         fs::create_dir_all(path(".moving-new/of-a-crash")).unwrap();
 
-        move_folder(&path("old"), &path("new")).unwrap();
+        move_directory(&path("old"), &path("new")).unwrap();
 
         assert_eq!(fs::read(path("new/inner/file")).unwrap(), b"key");
         assert_eq!(fs::metadata(path("new/inner")).unwrap().mode() & 0o777, 0o710);
@@ -78,7 +82,7 @@ mod tests {
             fs::write(dir.path().join(name).join("file"), name).unwrap();
         }
 
-        assert!(move_folder(&dir.path().join("old"), &dir.path().join("new")).is_err());
+        assert!(move_directory(&dir.path().join("old"), &dir.path().join("new")).is_err());
 
         for name in ["old", "new"] {
             assert_eq!(fs::read_to_string(dir.path().join(name).join("file")).unwrap(), name);

@@ -1,8 +1,9 @@
-//! Deletes a small tree without waiting for the disk once for each folder.
+//! Deletes a small directory tree without waiting for the disk once per directory.
 //!
-//! ext4 without a journal, mounted with `discard`, tells the disk about each block that it frees, and waits
-//! for the answer. Each folder has a block. An open one is freed only when it's closed, which several threads
-//! can do at once.
+//! ext4 without a journal, mounted with `discard`, sends the disk a discard request for each block that it
+//! frees, and waits for the response. Every directory occupies a block. The blocks of an open file or
+//! directory are freed only when it's closed, so this module opens the entries before they are deleted, and
+//! closes them in several threads afterwards.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -11,29 +12,31 @@ use std::thread;
 
 use super::system;
 
-/// The most files and folders that are kept open. The others are freed in turn.
+/// The maximum number of files and directories that are held open. The deletion frees the rest one by one.
 const MAX_HELD: usize = 128;
-/// The number of threads that close them, beside the caller. More gain nothing.
-const HELPERS: usize = 3;
+/// The number of threads that close files in addition to the caller. More threads aren't faster.
+const HELPER_THREADS: usize = 3;
 
-/// Calls `remove`, which deletes the folder at `path`, and frees the folder's space in several threads.
+/// Calls `remove`, which must delete the directory at `path`, and frees the directory's disk space in several
+/// threads.
 pub fn remove_in_parallel<T>(path: &Path, remove: impl FnOnce(&Path) -> T) -> T {
     let mut held = Vec::new();
     hold_tree(path, &mut held);
-    let removed = remove(path);
+    let result = remove(path);
 
     if !held.is_empty() {
         close_all(held);
     }
-    removed
+    result
 }
 
-/// Opens a file, or a folder with all that is in it. Follows no links.
+/// Opens a file, or a directory and everything in it, and adds the handles to `held`. Doesn't follow symbolic
+/// links.
 fn hold_tree(path: &Path, held: &mut Vec<File>) {
     let Some(file) = system::hold(path) else { return };
-    let is_folder = file.metadata().is_ok_and(|found| found.is_dir());
+    let is_directory = file.metadata().is_ok_and(|metadata| metadata.is_dir());
     held.push(file);
-    if !is_folder {
+    if !is_directory {
         return;
     }
 
@@ -47,20 +50,22 @@ fn hold_tree(path: &Path, held: &mut Vec<File>) {
 
 fn close_all(files: Vec<File>) {
     let files = Mutex::new(files);
-    let next = || files.lock().unwrap_or_else(PoisonError::into_inner).pop();
-    let close = || {
-        while let Some(file) = next() {
-            drop(file);
-        }
-    };
 
     thread::scope(|scope| {
-        for _ in 0..HELPERS {
-            // The caller does the work of a thread that can't be started.
-            let _ = thread::Builder::new().spawn_scoped(scope, close);
+        for _ in 0..HELPER_THREADS {
+            // If a thread can't be started, the calling thread closes its share of the files.
+            let _ = thread::Builder::new().spawn_scoped(scope, || close_until_empty(&files));
         }
-        close();
+        close_until_empty(&files);
     });
+}
+
+fn close_until_empty(files: &Mutex<Vec<File>>) {
+    loop {
+        // The lock is released at the end of this statement, so that the threads close files concurrently.
+        let Some(file) = files.lock().unwrap_or_else(PoisonError::into_inner).pop() else { return };
+        drop(file);
+    }
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -69,15 +74,15 @@ mod tests {
     use crate::files::{create_link, remove_tree};
 
     /// Returns how many files below a folder this process has open.
-    fn open_below(folder: &Path) -> usize {
+    fn open_below(directory: &Path) -> usize {
         let open = fs::read_dir("/proc/self/fd").unwrap().flatten();
-        open.filter(|entry| fs::read_link(entry.path()).is_ok_and(|path| path.starts_with(folder))).count()
+        open.filter(|entry| fs::read_link(entry.path()).is_ok_and(|path| path.starts_with(directory))).count()
     }
 
     #[test]
     fn tree_is_open_only_while_it_is_removed() {
-        let folder = tempfile::tempdir().unwrap();
-        let root = crate::files::canonical(folder.path()).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let root = crate::files::canonical(directory.path()).unwrap();
         let tree = root.join("tree");
         let outside = root.join("outside");
         fs::create_dir_all(outside.join("inner")).unwrap();

@@ -4,14 +4,14 @@ use super::*;
 
 /// Returns a private folder, and the path of a file in it that doesn't exist.
 fn place() -> (tempfile::TempDir, PathBuf) {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("K\u{e4}se und Brot");
-    (folder, path)
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("K\u{e4}se und Brot");
+    (directory, path)
 }
 
 #[test]
 fn existing_file_is_refused_emptied_kept_or_extended() {
-    let (_folder, path) = place();
+    let (_directory, path) = place();
     let after = |if_exists, text: &str| {
         create(&path, PRIVATE, if_exists)?.write_all(text.as_bytes())?;
         fs::read_to_string(&path)
@@ -25,9 +25,9 @@ fn existing_file_is_refused_emptied_kept_or_extended() {
 
 #[test]
 fn unflushed_replacement_leaves_no_draft_and_spares_a_directory() {
-    let (folder, path) = place();
-    skip_flushes_in(folder.path());
-    let draft = folder.path().join("draft");
+    let (directory, path) = place();
+    skip_flushes_in(directory.path());
+    let draft = directory.path().join("draft");
 
     for content in ["first", "second"] {
         replace(&path, &draft, content.as_bytes(), PRIVATE).unwrap();
@@ -43,7 +43,7 @@ fn unflushed_replacement_leaves_no_draft_and_spares_a_directory() {
 
 #[test]
 fn appended_file_can_be_truncated_and_read() {
-    let (_folder, path) = place();
+    let (_directory, path) = place();
     let mut file = create_readable(&path, PRIVATE, IfExists::Append).unwrap();
     file.write_all(b"whole torn").unwrap();
     truncate(&file, 5).unwrap();
@@ -57,7 +57,7 @@ fn appended_file_can_be_truncated_and_read() {
 
 #[test]
 fn private_file_is_ours_until_its_mode_opens_it() {
-    let (_folder, path) = place();
+    let (_directory, path) = place();
     create(&path, PRIVATE, IfExists::Fail).unwrap();
     let found = access(&path).unwrap();
     assert!(found.is_private() && found.owner.is_current(), "{found:?}");
@@ -69,7 +69,7 @@ fn private_file_is_ours_until_its_mode_opens_it() {
 
 #[test]
 fn paths_of_more_than_260_characters_work() {
-    let (_folder, path) = place();
+    let (_directory, path) = place();
     let deep = path.join("a".repeat(150)).join("b".repeat(150));
     create_folders(&deep, PRIVATE_FOLDER).unwrap();
     create_folders(&deep, PRIVATE_FOLDER).unwrap();
@@ -83,12 +83,12 @@ fn paths_of_more_than_260_characters_work() {
 
 #[test]
 fn replaced_file_has_another_identity_and_stamp() {
-    let (folder, path) = place();
+    let (directory, path) = place();
     let mut file = create(&path, PRIVATE, IfExists::Fail).unwrap();
     let before = stamp(&path).unwrap();
     file.write_all(b"more").unwrap();
     assert_ne!(stamp(&path).unwrap(), before);
-    assert!(is_at(&file, &path) && is_at(&open_folder(folder.path()).unwrap(), folder.path()));
+    assert!(is_at(&file, &path) && is_at(&open_folder(directory.path()).unwrap(), directory.path()));
     rename(&path, &path.with_extension("old")).unwrap();
     replace(&path, &path.with_extension("new"), b"more", PRIVATE).unwrap();
     assert!(!is_at(&file, &path));
@@ -97,7 +97,7 @@ fn replaced_file_has_another_identity_and_stamp() {
 
 #[test]
 fn locked_file_names_its_holder_and_stays_readable() {
-    let (_folder, path) = place();
+    let (_directory, path) = place();
     let [mut held, other] = [(); 2].map(|()| create(&path, PRIVATE, IfExists::Keep).unwrap());
     writeln!(held, "{}", std::process::id()).unwrap();
     assert_eq!((is_locked(&path), lock_holder(&path)), (false, None));
@@ -112,7 +112,7 @@ fn locked_file_names_its_holder_and_stays_readable() {
 
 #[test]
 fn reserved_space_leaves_the_length_unchanged() {
-    let (_folder, path) = place();
+    let (_directory, path) = place();
     let file = create(&path, PRIVATE, IfExists::Append).unwrap();
     reserve(&file, &path, 0, 4096).unwrap();
     assert_eq!(status(&path).unwrap().len, 0);
@@ -121,13 +121,13 @@ fn reserved_space_leaves_the_length_unchanged() {
 #[test]
 fn space_without_room_for_files_counts_as_full() {
     let with = |free_files| Space { size: 9, free: 7, free_files }.free_for_new_files();
-    assert_eq!([None, Some(SPARE_FILES), Some(SPARE_FILES - 1)].map(with), [7, 7, 0]);
+    assert_eq!([None, Some(MIN_FREE_FILES), Some(MIN_FREE_FILES - 1)].map(with), [7, 7, 0]);
 }
 
 #[test]
 fn file_past_its_limit_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("file");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("file");
     let file = File::create(&path).unwrap();
     file.set_len(1 << 20).unwrap();
     assert_eq!(read_at_most(&path, 1).unwrap().len(), 1 << 20);

@@ -1,4 +1,4 @@
-//! Files on Linux and macOS.
+//! The implementation of [`crate::files`] for Linux and macOS. The parent module documents each function.
 
 use std::ffi::{CStr, CString, OsStr};
 use std::fs::{self, DirBuilder, File, Metadata, Permissions};
@@ -13,13 +13,13 @@ use rustix::fs::{FlockOperation, fcntl_lock, flock, statvfs};
 use rustix::io::Errno;
 use rustix::process::geteuid;
 
-use super::lock::Locking;
+use super::lock::LockMode;
 use super::{Access, Identity, IfExists, PRIVATE, Space, Stamp, Status, User};
 use crate::terminal::quoted_path;
 
 pub(super) type UserId = u32;
 
-pub(super) const BEFORE_USER_NAME: &str = "the user with id";
+pub(super) const USER_NAME_PREFIX: &str = "the user with id";
 pub(super) const DEVICE_ERRORS: [i32; 1] = [Errno::IO.raw_os_error()];
 pub(super) const ACCESS_DENIED: i32 = Errno::ACCESS.raw_os_error();
 
@@ -54,12 +54,13 @@ pub(super) fn create_in_memory(name: &str, link: &Path) -> Option<File> {
 
 pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     match fs::rename(from, to) {
+        // overlayfs reports this error for a directory in a lower layer.
         Err(error)
             if error.kind() == io::ErrorKind::CrossesDevices && from.is_dir() && !from.is_symlink() =>
         {
-            super::overlay::move_folder(from, to)
+            super::overlay::move_directory(from, to)
         }
-        renamed => renamed,
+        result => result,
     }
 }
 
@@ -69,7 +70,8 @@ pub(super) fn remove_tree(path: &Path) -> io::Result<()> {
 
 pub(super) use remove_tree as remove_tree_in_use;
 
-/// Opens a file of any kind without touching it, so that its space isn't freed yet when it's deleted.
+/// Opens a file of any type with `O_PATH`, which has no side effects. Deleting the file doesn't free its disk
+/// space until the returned handle is closed.
 #[cfg(target_os = "linux")]
 pub(super) fn hold(path: &Path) -> Option<File> {
     use rustix::fs::{Mode, OFlags, open};
@@ -116,7 +118,7 @@ pub(super) fn truncate(file: &File, len: u64) -> io::Result<()> {
     file.set_len(len)
 }
 
-/// Returns `None` if the system has no such call.
+/// Reserves disk space with `fallocate`. Returns `None` on systems that have no such call.
 #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
 pub(super) fn allocate(file: &File, offset: u64, len: u64) -> Option<io::Result<bool>> {
     #[cfg(target_os = "linux")]
@@ -127,31 +129,33 @@ pub(super) fn allocate(file: &File, offset: u64, len: u64) -> Option<io::Result<
 }
 
 pub(super) fn status(path: &Path) -> io::Result<Status> {
-    fs::metadata(path).map(|found| to_status(&found))
+    fs::metadata(path).map(|metadata| to_status(&metadata))
 }
 
 pub(super) fn status_of(file: &File) -> io::Result<Status> {
-    file.metadata().map(|found| to_status(&found))
+    file.metadata().map(|metadata| to_status(&metadata))
 }
 
-fn to_status(found: &Metadata) -> Status {
-    let identity = Identity { device: found.dev(), inode: found.ino() };
-    Status { identity, len: found.len(), is_deleted: found.nlink() == 0 }
+fn to_status(metadata: &Metadata) -> Status {
+    let identity = Identity { device: metadata.dev(), inode: metadata.ino() };
+    Status { identity, len: metadata.len(), is_deleted: metadata.nlink() == 0 }
 }
 
 pub(super) fn stamp(path: &Path) -> io::Result<Stamp> {
-    let found = fs::metadata(path)?;
-    let changed = i128::from(found.ctime()) * 1_000_000_000 + i128::from(found.ctime_nsec());
-    Ok(Stamp { len: found.len(), changed })
+    let metadata = fs::metadata(path)?;
+    let changed = i128::from(metadata.ctime()) * 1_000_000_000 + i128::from(metadata.ctime_nsec());
+    Ok(Stamp { len: metadata.len(), changed })
 }
 
 pub(super) fn space(path: &Path) -> io::Result<Space> {
     let disk = statvfs(path)?;
+    // A file system without a fixed number of inodes reports 0 in total and 0 free.
+    let free_files = if disk.f_files == 0 { None } else { Some(disk.f_favail) };
+
     Ok(Space {
         size: disk.f_blocks.saturating_mul(disk.f_frsize),
         free: disk.f_bavail.saturating_mul(disk.f_frsize),
-        // File systems without a fixed number of files say 0 of 0.
-        free_files: (disk.f_files != 0).then_some(disk.f_favail),
+        free_files,
     })
 }
 
@@ -160,7 +164,8 @@ pub(super) fn canonical(path: &Path) -> io::Result<PathBuf> {
     let path = CString::new(path.as_os_str().as_bytes())?;
     let mut buffer = vec![0u8; libc::PATH_MAX as usize];
 
-    // SAFETY: `path` ends with a zero byte, and `realpath` writes at most `PATH_MAX` bytes to the buffer.
+    // SAFETY: `path` is a C string, and `buffer` has `PATH_MAX` bytes, which is the most that `realpath`
+    // writes.
     if unsafe { libc::realpath(path.as_ptr(), buffer.as_mut_ptr().cast()) }.is_null() {
         return Err(io::Error::last_os_error());
     }
@@ -169,12 +174,13 @@ pub(super) fn canonical(path: &Path) -> io::Result<PathBuf> {
     Ok(OsStr::from_bytes(resolved.to_bytes()).into())
 }
 
-pub(super) fn lock(file: &File, locking: Locking) -> io::Result<bool> {
-    let operation = match locking {
-        Locking::Exclusive => FlockOperation::LockExclusive,
-        Locking::ExclusiveIfFree => FlockOperation::NonBlockingLockExclusive,
-        Locking::SharedIfFree => FlockOperation::NonBlockingLockShared,
+pub(super) fn lock(file: &File, mode: LockMode) -> io::Result<bool> {
+    let operation = match mode {
+        LockMode::Exclusive => FlockOperation::LockExclusive,
+        LockMode::TryExclusive => FlockOperation::NonBlockingLockExclusive,
+        LockMode::TryShared => FlockOperation::NonBlockingLockShared,
     };
+
     match flock(file, operation) {
         Ok(()) => Ok(true),
         Err(Errno::WOULDBLOCK) => Ok(false),
@@ -203,7 +209,7 @@ pub(super) fn user_name(user: &UserId) -> String {
 }
 
 pub(super) fn access(path: &Path) -> io::Result<Access> {
-    fs::metadata(path).map(|found| Access { owner: User(found.uid()), mode: found.mode() & 0o7777 })
+    fs::metadata(path).map(|metadata| Access { owner: User(metadata.uid()), mode: metadata.mode() & 0o7777 })
 }
 
 pub(super) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
@@ -214,17 +220,22 @@ pub(super) fn set_mode_of(file: &File, _: &Path, mode: u32) -> io::Result<()> {
     file.set_permissions(Permissions::from_mode(mode))
 }
 
-pub(super) fn copy_access(model: &Path, file: &File) -> io::Result<bool> {
-    let model = fs::metadata(model)?;
-    let has_group = fchown(file, None, Some(model.gid())).is_ok();
-    // Another group gets only what everybody has.
-    let mode = if has_group { model.mode() } else { (model.mode() & 0o707) | ((model.mode() & 0o7) << 3) };
-    file.set_permissions(Permissions::from_mode((mode & 0o066) | 0o600))?;
-    Ok(has_group && fchown(file, Some(model.uid()), None).is_ok())
+pub(super) fn copy_access(source: &Path, file: &File) -> io::Result<bool> {
+    let source = fs::metadata(source)?;
+    let has_same_group = fchown(file, None, Some(source.gid())).is_ok();
+
+    let mut mode = source.mode();
+    if !has_same_group {
+        // A different group gets only the permissions that all other users have.
+        mode = (mode & 0o707) | ((mode & 0o7) << 3);
+    }
+    file.set_permissions(Permissions::from_mode((mode & 0o066) | PRIVATE))?;
+
+    Ok(has_same_group && fchown(file, Some(source.uid()), None).is_ok())
 }
 
-pub(super) fn is_writable(folder: &Path) -> bool {
-    rustix::fs::access(folder, rustix::fs::Access::WRITE_OK).is_ok()
+pub(super) fn is_writable(directory: &Path) -> bool {
+    rustix::fs::access(directory, rustix::fs::Access::WRITE_OK).is_ok()
 }
 
 pub(super) fn describe_mode(mode: u32) -> String {
@@ -239,11 +250,12 @@ pub(super) fn command_to_take(paths: &[&Path]) -> String {
     format!("chown {}{} && {}", current_user(), arguments(paths), command_to_restrict(paths, PRIVATE))
 }
 
+/// Formats paths as shell arguments, each with a leading space.
 fn arguments(paths: &[&Path]) -> String {
     paths.iter().map(|path| format!(" {}", quoted_path(path))).collect()
 }
 
-/// What only Linux can do.
+/// File operations that only Linux supports.
 #[cfg(target_os = "linux")]
 pub(super) mod linux {
     use std::fs::{self, File};
@@ -257,22 +269,25 @@ pub(super) mod linux {
     };
     use rustix::io::Errno;
 
-    /// The locks that processes hold (proc_locks(5)). It shows only processes that have a number here.
+    /// The list of all file locks (proc_locks(5)). It includes only processes that are visible in this PID
+    /// namespace.
     const LOCKS: &str = "/proc/locks";
 
     /// Swaps the names of two files atomically. Returns false if `other` isn't a regular file, or if the swap
     /// fails, as it does in some file systems.
     pub(in crate::files) fn exchange_files(file: &Path, other: &Path) -> bool {
-        fs::symlink_metadata(other).is_ok_and(|found| found.is_file())
+        fs::symlink_metadata(other).is_ok_and(|metadata| metadata.is_file())
             && renameat_with(CWD, file, CWD, other, RenameFlags::EXCHANGE).is_ok()
     }
 
     pub(super) fn create_in_memory(name: &str, link: &Path) -> Option<File> {
         let memory = memfd_create(name, MemfdFlags::CLOEXEC).ok()?;
         let path = format!("/proc/self/fd/{}", memory.as_raw_fd());
-        // A sandbox may lack /proc.
+
+        // The link would lead nowhere in a sandbox without `/proc`.
         File::options().write(true).open(&path).ok()?;
-        symlink(&path, link).ok().map(|()| memory.into())
+        symlink(&path, link).ok()?;
+        Some(memory.into())
     }
 
     pub(super) fn allocate(file: &File, offset: u64, len: u64) -> io::Result<bool> {
@@ -284,11 +299,13 @@ pub(super) mod linux {
     }
 
     pub(in crate::files) fn lock_holder(path: &Path) -> Option<u32> {
-        let lock = fs::metadata(path).ok()?;
-        let file = format!("{:02x}:{:02x}:{}", major(lock.dev()), minor(lock.dev()), lock.ino());
+        let metadata = fs::metadata(path).ok()?;
+        let file_id =
+            format!("{:02x}:{:02x}:{}", major(metadata.dev()), minor(metadata.dev()), metadata.ino());
+
         let locks = fs::read_to_string(LOCKS).ok()?;
         locks.lines().find_map(|line| match line.split_ascii_whitespace().collect::<Vec<_>>()[..] {
-            [_, "FLOCK", _, "WRITE", pid, locked, ..] if locked == file => pid.parse().ok(),
+            [_, "FLOCK", _, "WRITE", pid, locked_id, ..] if locked_id == file_id => pid.parse().ok(),
             _ => None,
         })
     }

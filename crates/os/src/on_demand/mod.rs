@@ -1,9 +1,12 @@
-//! A daemon that a library starts from inside an application. It inherits nothing that the application or a
-//! script would notice: no variable, no descriptor, no terminal, and it's nobody's child.
+//! Starts a daemon from a library that runs inside an application.
+//!
+//! Neither the application nor a script that runs it must notice the daemon. So the daemon inherits no
+//! environment variable, descriptor or terminal, and doesn't remain a child of the application. The library
+//! calls [`spawn`], and the daemon calls [`detach`] and then [`report`].
 
 #![allow(unsafe_code)]
 
-use std::ffi::{CStr, OsStr};
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::mem::MaybeUninit;
@@ -17,113 +20,98 @@ use rustix::io::retry_on_intr;
 use rustix::process::{Pid, WaitOptions, waitpid};
 
 use crate::application::path_from_bytes;
+use crate::library::loaded_path_and_base;
 
-/// The longest line of [`report`], in bytes.
-const MAX_REPORT: u64 = 8192;
-/// The descriptors that are closed without `/proc`.
-const USUAL_DESCRIPTORS: std::ops::Range<i32> = 0..1024;
+/// The maximum length of a line from [`report`], in bytes.
+const MAX_REPORT_LEN: u64 = 8192;
+/// The descriptors that [`detach`] examines if `/proc` isn't available to list the open ones.
+const FALLBACK_DESCRIPTORS: std::ops::Range<i32> = 0..1024;
 
-/// Returns the file from which this code was loaded, without symbolic links.
+/// Returns the absolute path of the library that contains this code, with symbolic links resolved.
 pub fn library_path() -> Option<PathBuf> {
-    let mut info = MaybeUninit::<libc::Dl_info>::uninit();
-    // SAFETY: `dladdr` fills the structure if it succeeds, and the name lives as long as this library.
-    let (name, base) = unsafe {
-        if libc::dladdr(library_path as *const libc::c_void, info.as_mut_ptr()) == 0 {
-            return None;
-        }
-        let info = info.assume_init();
-        (CStr::from_ptr(std::ptr::NonNull::new(info.dli_fname.cast_mut())?.as_ptr()), info.dli_fbase.addr())
-    };
-    let path = path_from_bytes(name.to_bytes())?;
+    let (path, base) = loaded_path_and_base()?;
 
     // The application may have changed its working directory since it loaded the library.
     if path.is_relative()
-        && let Some(mapped) = mapped_at(base)
+        && let Some(mapped) = file_mapped_at(base)
     {
         return Some(mapped);
     }
     crate::files::canonical(path).ok()
 }
 
-fn mapped_at(address: usize) -> Option<PathBuf> {
+/// Returns the path of the file whose memory mapping starts at `address`.
+fn file_mapped_at(address: usize) -> Option<PathBuf> {
     let maps = fs::read("/proc/self/maps").ok()?;
-    let start = format!("{address:08x}-");
-    let line = maps.split(|byte| *byte == b'\n').find(|line| line.starts_with(start.as_bytes()))?;
-    path_from_bytes(&line[line.iter().position(|byte| *byte == b'/')?..]).map(Path::to_owned)
+    let prefix = format!("{address:08x}-");
+    let line = maps.split(|byte| *byte == b'\n').find(|line| line.starts_with(prefix.as_bytes()))?;
+
+    let path_start = line.iter().position(|byte| *byte == b'/')?;
+    path_from_bytes(&line[path_start..]).map(Path::to_owned)
 }
 
-/// Runs a program that calls [`detach`], and returns the line of its [`report`], or else its standard error;
-/// `None` if it has ended without either.
+/// Runs a program that calls [`detach`], and returns the line that the program passes to [`report`]. If the
+/// program exits without a report, returns its standard error instead, or `None` if that is empty too.
 ///
 /// # Errors
 ///
-/// Those of `posix_spawn(3)`, and `TimedOut`.
+/// Returns the errors of `posix_spawn(3)`, and `TimedOut` if no report arrives within `timeout`.
 pub fn spawn(program: &Path, arguments: &[&OsStr], timeout: Duration) -> io::Result<Option<String>> {
-    let (ours, theirs) = UnixStream::pair()?;
-    ours.set_read_timeout(Some(timeout))?;
-    // Tools such as Valgrind write to standard error in each program, so that isn't the report.
-    let (errors, their_errors) = UnixStream::pair()?;
-    errors.set_nonblocking(true)?;
-    their_errors.set_nonblocking(true)?;
+    let (report_reader, report_writer) = UnixStream::pair()?;
+    report_reader.set_read_timeout(Some(timeout))?;
 
-    // With these settings the standard library uses posix_spawn, which runs no fork handlers.
+    // Standard error is kept apart from the report, because tools such as Valgrind write to it in every
+    // process.
+    let (stderr_reader, stderr_writer) = UnixStream::pair()?;
+    stderr_reader.set_nonblocking(true)?;
+    stderr_writer.set_nonblocking(true)?;
+
+    // With these settings the standard library uses `posix_spawn`, which runs no fork handlers.
     let mut child = Command::new(program)
         .args(arguments)
         .env_clear()
         .stdin(Stdio::null())
-        .stdout(OwnedFd::from(theirs))
-        .stderr(OwnedFd::from(their_errors))
+        .stdout(OwnedFd::from(report_writer))
+        .stderr(OwnedFd::from(stderr_writer))
         .spawn()?;
+
     let mut line = Vec::new();
-    let read = BufReader::new(ours.take(MAX_REPORT)).read_until(b'\n', &mut line);
-    if read.is_err() && matches!(child.try_wait(), Ok(None)) {
+    let read_result = BufReader::new(report_reader.take(MAX_REPORT_LEN)).read_until(b'\n', &mut line);
+    if read_result.is_err() && matches!(child.try_wait(), Ok(None)) {
         let _ = child.kill();
     }
-    // This fails if the application ignores SIGCHLD, or waits for all its children.
+    // Waiting fails harmlessly if the application ignores SIGCHLD, or reaps all its children itself.
     let _ = child.wait();
+
     if line.is_empty() {
-        // The loader's complaint is there already, if it has one.
-        let _ = errors.take(MAX_REPORT).read_to_end(&mut line);
+        // If the dynamic loader couldn't start the program, its message has already arrived.
+        let _ = stderr_reader.take(MAX_REPORT_LEN).read_to_end(&mut line);
     }
 
     let text = String::from_utf8_lossy(&line).trim_end().replace(char::is_control, " ");
-    match read {
+    match read_result {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(io::ErrorKind::TimedOut.into()),
-        read => read.map(|_| Some(text).filter(|text| !text.is_empty())),
+        Err(error) => Err(error),
+        Ok(_) if text.is_empty() => Ok(None),
+        Ok(_) => Ok(Some(text)),
     }
 }
 
-/// Continues in an orphan with a session of its own, and ends the calling process. Call it before the program
-/// opens a file or starts a thread.
+/// Forks, and returns only in the child, which is an orphan with a session of its own. The calling process
+/// exits. Call this before the program opens a file or starts a thread.
 ///
 /// # Errors
 ///
-/// Those of `fork(2)`.
+/// Returns the errors of `fork(2)`.
 pub fn detach() -> io::Result<()> {
-    let open: Vec<i32> = match fs::read_dir("/proc/self/fd") {
-        Ok(entries) => {
-            entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect()
-        }
-        Err(_) => USUAL_DESCRIPTORS.collect(),
-    };
-    for descriptor in open.into_iter().filter(|descriptor| *descriptor > libc::STDERR_FILENO) {
-        // SAFETY: Rust opens everything with FD_CLOEXEC. A descriptor without it was inherited, so no value
-        // owns it.
-        unsafe {
-            if libc::fcntl(descriptor, libc::F_GETFD) == 0 {
-                libc::close(descriptor);
-            }
-        }
-    }
-    let mut none = MaybeUninit::uninit();
-    // SAFETY: `sigemptyset` initializes the set.
-    unsafe {
-        libc::sigemptyset(none.as_mut_ptr());
-        libc::sigprocmask(libc::SIG_SETMASK, none.as_ptr(), std::ptr::null_mut());
-    }
-    // Under the application's `ulimit -f`, a write then fails as on a full disk.
-    // SAFETY: ignoring a signal runs no code.
+    close_inherited_descriptors();
+    unblock_all_signals();
+
+    // With SIGXFSZ ignored, a write beyond the application's `ulimit -f` fails as on a full disk, instead of
+    // killing the daemon.
+    // SAFETY: `SIG_IGN` installs no handler, so no code runs in a signal context.
     unsafe { libc::signal(libc::SIGXFSZ, libc::SIG_IGN) };
+
     if fork()?.is_some() {
         std::process::exit(0);
     }
@@ -131,39 +119,75 @@ pub fn detach() -> io::Result<()> {
     Ok(())
 }
 
-/// Continues in a child. The calling process waits for it, calls `clean_up` even if the child was killed,
-/// and ends. Call it before the program starts a thread.
+/// Closes the descriptors that this process has inherited, except for the standard streams.
+fn close_inherited_descriptors() {
+    let descriptors: Vec<i32> = match fs::read_dir("/proc/self/fd") {
+        Ok(entries) => {
+            entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect()
+        }
+        Err(_) => FALLBACK_DESCRIPTORS.collect(),
+    };
+
+    for descriptor in descriptors.into_iter().filter(|descriptor| *descriptor > libc::STDERR_FILENO) {
+        // SAFETY: Rust opens every descriptor with `FD_CLOEXEC`. A descriptor without that flag was
+        // inherited, so no Rust value owns it.
+        unsafe {
+            if libc::fcntl(descriptor, libc::F_GETFD) == 0 {
+                libc::close(descriptor);
+            }
+        }
+    }
+}
+
+/// Clears the signal mask, which this process has inherited from the application's thread.
+fn unblock_all_signals() {
+    let mut empty_set = MaybeUninit::uninit();
+    // SAFETY: `sigemptyset` initializes `empty_set` before `sigprocmask` reads it, and the pointer for the
+    // previous mask may be null.
+    unsafe {
+        libc::sigemptyset(empty_set.as_mut_ptr());
+        libc::sigprocmask(libc::SIG_SETMASK, empty_set.as_ptr(), std::ptr::null_mut());
+    }
+}
+
+/// Forks, and returns only in the child. The calling process waits for the child, calls `clean_up` even if
+/// the child was killed, and exits. Call this before the program starts a thread.
 ///
 /// # Errors
 ///
-/// Those of `fork(2)`.
+/// Returns the errors of `fork(2)`.
 pub fn supervise(clean_up: impl FnOnce()) -> io::Result<()> {
     let Some(child) = fork()? else { return Ok(()) };
-    close_output();
-    // If SIGCHLD is ignored, this fails, but only when the child has ended.
+
+    discard_output();
+    // If SIGCHLD is ignored, `waitpid` fails, but not before the child has exited.
     let _ = retry_on_intr(|| waitpid(Some(child), WaitOptions::empty()));
+
     clean_up();
     std::process::exit(0)
 }
 
-/// Sends a line to the caller of [`spawn`], and discards all later output.
+/// Sends a line to the caller of [`spawn`], and discards all later output of this process.
 pub fn report(line: &str) {
-    // The application may have ended.
+    // The write fails if the application has already exited.
     let _ = writeln!(io::stdout(), "{}", line.replace(char::is_control, " "));
-    close_output();
+    discard_output();
 }
 
-fn close_output() {
+/// Redirects standard output and standard error to `/dev/null`.
+fn discard_output() {
     let Ok(null) = File::options().write(true).open("/dev/null") else { return };
     for descriptor in [libc::STDOUT_FILENO, libc::STDERR_FILENO] {
-        // SAFETY: both descriptors stay open.
+        // SAFETY: `null` is open, and `dup2` replaces the standard stream atomically, so the stream's
+        // descriptor stays valid for the standard library.
         unsafe { libc::dup2(null.as_raw_fd(), descriptor) };
     }
 }
 
-/// Returns the child's ID in the parent, and `None` in the child.
+/// Forks this process. Returns the child's ID in the parent, and `None` in the child.
 fn fork() -> io::Result<Option<Pid>> {
-    // SAFETY: the program has only this thread, so the child inherits no lock that is held.
+    // SAFETY: `detach` and `supervise` require that the program has only one thread, so the child inherits no
+    // lock that another thread holds.
     match unsafe { libc::fork() } {
         -1 => Err(io::Error::last_os_error()),
         child => Ok(Pid::from_raw(child)),

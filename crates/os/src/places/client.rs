@@ -1,4 +1,4 @@
-//! Where libraries look for their configuration.
+//! The paths at which the client libraries look for their configuration.
 
 use std::path::PathBuf;
 
@@ -31,24 +31,30 @@ pub const CLOUDHSM_KSP_FILE: &str = cloudhsm_file!("cloudhsm-ksp.cfg");
 /// The certificates that come with AWS CloudHSM's client.
 pub const CLOUDHSM_CERTIFICATES: [&str; 2] = [cloudhsm_file!("ssl-client.crt"), cloudhsm_file!("client.crt")];
 
-/// The folders of Strongroom for all users. Windows has none, because any user could create them there.
+/// Strongroom's system-wide directories. Windows has none, because any user could create such a directory
+/// there.
 pub const SYSTEM_FOLDERS: &[&str] =
     if cfg!(windows) { &[] } else { &["/etc/strongroom", "/var/lib/strongroom"] };
 
-/// Returns the user's folders of Strongroom: that for configuration, and the default home directory.
-/// `variable` returns the path in an environment variable.
+/// Returns Strongroom's per-user directories: the configuration directory, then the default home directory.
+/// `variable` looks up an environment variable that contains a path.
 pub fn user_folders(variable: impl Fn(&str) -> Option<PathBuf>) -> Vec<PathBuf> {
-    let under = |name, default| variable(name).or_else(|| Some(variable("HOME")?.join(default)));
+    let xdg_directory = |name, default| variable(name).or_else(|| Some(variable("HOME")?.join(default)));
+
     let bases = if cfg!(windows) {
         [variable("APPDATA"), variable("LOCALAPPDATA")]
     } else {
-        [under("XDG_CONFIG_HOME", ".config"), under("XDG_DATA_HOME", ".local/share")]
+        [xdg_directory("XDG_CONFIG_HOME", ".config"), xdg_directory("XDG_DATA_HOME", ".local/share")]
     };
     bases.into_iter().flatten().map(|base| base.join("strongroom")).collect()
 }
 
-/// Returns `System32`, from which Windows loads key storage providers. Other systems have no such folder.
+/// Returns the `System32` directory, from which Windows loads key storage providers. Returns `None` on other
+/// systems.
 pub fn key_storage_folder() -> Option<PathBuf> {
-    let root = || std::env::var_os("SystemRoot").map_or_else(|| r"C:\Windows".into(), PathBuf::from);
-    cfg!(windows).then(|| root().join("System32"))
+    if !cfg!(windows) {
+        return None;
+    }
+    let system_root = std::env::var_os("SystemRoot").map_or_else(|| r"C:\Windows".into(), PathBuf::from);
+    Some(system_root.join("System32"))
 }

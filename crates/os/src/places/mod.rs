@@ -1,4 +1,5 @@
-//! Where the daemon and the command keep their files, and where they find others.
+//! Well-known paths: where the daemon and the `strongroom` command keep their files, and where they find the
+//! files of other software.
 
 pub mod client;
 #[cfg(unix)]
@@ -15,54 +16,71 @@ use self::unix as system;
 #[cfg(windows)]
 use self::windows as system;
 
-/// The variable that names the folder for temporary files.
+/// The environment variable that names the directory for temporary files.
 pub const TEMPORARY_VARIABLE: &str = system::TEMPORARY_VARIABLE;
-/// The file with the CAs that the system trusts, where programs must read that themselves. Asking macOS would
-/// need Apple's SDK to link.
+/// The file with the system's trusted CAs, on systems where Strongroom must read the file itself. On macOS,
+/// querying the system's trust store would require Apple's SDK for linking.
 pub const SYSTEM_CA_FILE: Option<&str> =
     if cfg!(target_os = "macos") { Some("/etc/ssl/cert.pem") } else { None };
+/// A directory in memory in which all users can create files on Linux.
+pub const SHARED_MEMORY: &str = "/dev/shm";
 
-/// Returns the home directory for which nobody has chosen a place: `/var/lib/strongroom` for root, else
-/// `strongroom` in `$XDG_DATA_HOME` or `~/.local/share`. On Windows it's `strongroom` in `%LOCALAPPDATA%`.
+/// Returns the default home directory: `/var/lib/strongroom` for root, and otherwise `strongroom` in
+/// `$XDG_DATA_HOME` or `~/.local/share`. On Windows it's `strongroom` in `%LOCALAPPDATA%`.
 pub fn default_home() -> PathBuf {
-    system::data_folder().join("strongroom")
+    system::data_directory().join("strongroom")
 }
 
-/// Returns the folder for the user's history of commands: `strongroom` in `$XDG_STATE_HOME` or
+/// Returns the directory for the user's command history: `strongroom` in `$XDG_STATE_HOME` or
 /// `~/.local/state`. On Windows it's `strongroom-state` in `%LOCALAPPDATA%`.
 pub fn state_folder() -> Option<PathBuf> {
     system::state_folder()
 }
 
-/// Returns the folder of the logs that AWS CloudHSM's configuration files name.
+/// Returns the log directory that AWS CloudHSM's configuration files specify.
 pub fn cloudhsm_logs() -> PathBuf {
     system::cloudhsm_logs()
 }
 
-/// Returns the user's own configuration of SoftHSM, and those of its usual builds. There is at least one.
+/// Returns the path of the user's own SoftHSM configuration, and the system-wide paths that common builds of
+/// SoftHSM use. There is at least one system-wide path.
 pub fn softhsm_configs() -> (Option<PathBuf>, Vec<PathBuf>) {
     system::softhsm_configs()
 }
 
-/// Returns the name of a shared library's file: `libNAME.so`, `libNAME.dylib` or `NAME.dll`.
+/// Returns the path of the `softhsm2.conf` of the user who ran `sudo`. Returns `None` on systems other than
+/// Linux.
+pub fn softhsm_config_of_sudo_user() -> Option<PathBuf> {
+    #[cfg(target_os = "linux")]
+    {
+        let uid = nix::unistd::Uid::from_raw(env::var("SUDO_UID").ok()?.parse().ok()?);
+        let user = nix::unistd::User::from_uid(uid).ok()??;
+        Some(user.dir.join(system::SOFTHSM_USER_CONFIG))
+    }
+    #[cfg(not(target_os = "linux"))]
+    None
+}
+
+/// Returns the file name of a shared library: `libNAME.so`, `libNAME.dylib` or `NAME.dll`.
 pub fn library_file(name: &str) -> String {
     format!("{DLL_PREFIX}{name}{DLL_SUFFIX}")
 }
 
-/// Returns the name by which a program is called: that of its file, on Windows in lower case and without
-/// `.exe`.
+/// Returns the command name of the program at `path`. This is the file name, which on Windows is converted to
+/// lowercase and stripped of `.exe`.
 pub fn program_name(path: &Path) -> Option<String> {
     let name = path.file_name()?.to_str()?;
     let name = if cfg!(windows) { name.to_ascii_lowercase() } else { name.to_owned() };
     Some(name.strip_suffix(EXE_SUFFIX).unwrap_or(&name).to_owned())
 }
 
-/// Returns whether two names in ASCII can mean the same file. Windows and macOS usually ignore case.
-pub fn is_same_name(one: &str, other: &str) -> bool {
-    if crate::is_portable() { one.eq_ignore_ascii_case(other) } else { one == other }
+/// Returns whether two ASCII file names can refer to the same file. Windows and macOS usually ignore case.
+pub fn is_same_name(left: &str, right: &str) -> bool {
+    if crate::is_portable() { left.eq_ignore_ascii_case(right) } else { left == right }
 }
 
-/// Returns whether a name without a dot means a device in every folder, as `nul` and `com1` do on Windows.
+/// Returns whether a file name without an extension is reserved for a device, as `nul` and `com1` are in
+/// every directory on Windows.
 pub fn is_device_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let is_port =
@@ -70,23 +88,10 @@ pub fn is_device_name(name: &str) -> bool {
     cfg!(windows) && (is_port || ["aux", "con", "nul", "prn"].contains(&name.as_str()))
 }
 
-fn variable(name: &str) -> Option<PathBuf> {
+/// Returns the path in an environment variable, or `None` if the variable is unset or empty.
+fn path_variable(name: &str) -> Option<PathBuf> {
     env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from)
 }
-
-/// Returns the `softhsm2.conf` of the user who has run `sudo`, on Linux.
-pub fn softhsm_config_of_sudo_user() -> Option<PathBuf> {
-    #[cfg(target_os = "linux")]
-    {
-        let id = nix::unistd::Uid::from_raw(env::var("SUDO_UID").ok()?.parse().ok()?);
-        Some(nix::unistd::User::from_uid(id).ok()??.dir.join(system::SOFTHSM_USER_CONFIG))
-    }
-    #[cfg(not(target_os = "linux"))]
-    None
-}
-
-/// A folder in memory in which all users of Linux can create files.
-pub const SHARED_MEMORY: &str = "/dev/shm";
 
 #[cfg(test)]
 mod tests {

@@ -1,18 +1,19 @@
-//! Places on Windows.
+//! The well-known paths on Windows.
 
 use std::env;
 use std::path::PathBuf;
 
-use super::variable;
+use super::path_variable;
 
 pub(super) const TEMPORARY_VARIABLE: &str = "TMP";
 
-pub(super) fn data_folder() -> PathBuf {
+pub(super) fn data_directory() -> PathBuf {
     local_data().unwrap_or_else(program_data)
 }
 
 pub(super) fn state_folder() -> Option<PathBuf> {
-    // `strongroom` is the home directory, which only a daemon or `up` should create.
+    // The name `strongroom` is taken by the default home directory, which only a daemon or `strongroom up`
+    // should create.
     Some(local_data()?.join("strongroom-state"))
 }
 
@@ -21,17 +22,17 @@ pub(super) fn cloudhsm_logs() -> PathBuf {
 }
 
 pub(super) fn softhsm_configs() -> (Option<PathBuf>, Vec<PathBuf>) {
-    let installed = PathBuf::from(r"C:\SoftHSM2\etc\softhsm2.conf");
-    let of_user = env::home_dir().map(|home| home.join("softhsm2.conf"));
-    (of_user, vec![installed])
+    let system_config = PathBuf::from(r"C:\SoftHSM2\etc\softhsm2.conf");
+    let user_config = env::home_dir().map(|home| home.join("softhsm2.conf"));
+    (user_config, vec![system_config])
 }
 
-/// Returns the user's folder for data that stays on this machine. Test runners such as tox remove its
-/// variable.
+/// Returns the user's directory for data that stays on this machine. There is a fallback because test runners
+/// such as tox remove `LOCALAPPDATA` from the environment.
 fn local_data() -> Option<PathBuf> {
-    variable("LOCALAPPDATA").or_else(|| Some(env::home_dir()?.join(r"AppData\Local")))
+    path_variable("LOCALAPPDATA").or_else(|| Some(env::home_dir()?.join(r"AppData\Local")))
 }
 
 fn program_data() -> PathBuf {
-    variable("ProgramData").unwrap_or_else(|| r"C:\ProgramData".into())
+    path_variable("ProgramData").unwrap_or_else(|| r"C:\ProgramData".into())
 }

@@ -1,4 +1,4 @@
-//! The ways to start a child process.
+//! Starts child processes: in the foreground, as a process group, with a private channel, or as a daemon.
 
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};
@@ -7,36 +7,41 @@ use std::time::Duration;
 
 use super::system;
 
-/// A shell adds this to the number of the signal that ended a command.
+/// The offset that a shell adds to a signal's number to form the exit code of a command that the signal
+/// killed.
 pub const BY_SIGNAL: u8 = 128;
 
-/// A command that runs in place of this process: it gets the signals, and decides whether they end it. On
-/// Windows, it and its children end if this process is killed.
+/// A child process that runs in the foreground on behalf of this process.
+///
+/// Signals go to the child, which decides whether to exit. On Windows, the child and its descendants are
+/// killed if this process is killed.
 #[derive(Debug)]
 pub struct Foreground(system::Foreground);
 
-/// A child that can be killed together with its own children.
+/// A child process that can be killed together with its descendants.
 #[derive(Debug)]
 pub struct Group {
-    /// The first process.
+    /// The group's leader, which [`Group::spawn`] started.
     pub child: Child,
-    members: system::Members,
+    members: system::ProcessGroup,
 }
 
-/// The parent's end of a connection to a child, which works beside the child's standard output and error.
+/// The parent's end of a bidirectional channel to a child. The channel leaves the child's standard output and
+/// standard error free for other uses.
 #[derive(Debug)]
 pub struct ChildChannel(system::ChildChannel);
 
-/// The child's end of that connection. One thread can read while others write.
+/// The child's end of a [`ChildChannel`]. One thread can read while other threads write.
 #[derive(Debug)]
 pub struct ParentChannel(system::ParentChannel);
 
 impl Foreground {
-    /// Starts a program as a shell would, which includes scripts without `#!` and Windows' batch files.
-    /// `prepare` adds the arguments and variables.
+    /// Starts a program as a shell would, so scripts without `#!` and Windows batch files work too. `prepare`
+    /// adds the arguments and environment variables.
     ///
-    /// `watcher` gets a line with the program's process id, so that it can end the program if this process is
-    /// killed. The program also runs if the watcher has ended.
+    /// `watcher` is the standard input of a watchdog process. It receives a line with the program's process
+    /// ID, so that the watchdog can stop the program if this process is killed. The program runs even if the
+    /// watchdog has exited.
     pub fn spawn(
         program: &OsStr,
         watcher: Option<&ChildStdin>,
@@ -45,16 +50,17 @@ impl Foreground {
         system::Foreground::spawn(program, watcher, prepare).map(Self)
     }
 
-    /// Waits for the end, and returns the exit code as a shell reports it. Codes above 255 become 255.
+    /// Waits for the program to exit, and returns the exit code as a shell reports it. Codes above 255 become
+    /// 255.
     pub fn wait(self) -> io::Result<u8> {
         self.0.wait()
     }
 }
 
 impl Group {
-    /// Starts a command as the first process of a new group.
+    /// Starts a command as the leader of a new process group, or on Windows in a new job object.
     pub fn spawn(command: &mut Command) -> io::Result<Self> {
-        system::Members::spawn(command).map(|(child, members)| Self { child, members })
+        system::ProcessGroup::spawn(command).map(|(child, members)| Self { child, members })
     }
 
     /// Kills all processes of the group.
@@ -64,13 +70,14 @@ impl Group {
 }
 
 impl ChildChannel {
-    /// Starts a child that Ctrl-C doesn't reach, and uses its standard input to connect to it. A read fails
-    /// with [`io::ErrorKind::WouldBlock`] after `timeout`.
+    /// Starts a child that Ctrl-C doesn't reach, and sets up the channel through the child's standard input.
+    /// Reading from the channel fails with [`io::ErrorKind::WouldBlock`] after `timeout`.
     pub fn spawn(command: Command, timeout: Duration) -> io::Result<(Child, Self)> {
         system::ChildChannel::spawn(command, timeout).map(|(child, channel)| (child, Self(channel)))
     }
 
-    /// Ends the child's input. The child can still write.
+    /// Closes the channel for writing, so that the child reads the end of its input. The child can still
+    /// write.
     pub fn close_writing(&mut self) {
         self.0.close_writing();
     }
@@ -93,7 +100,7 @@ impl Write for ChildChannel {
 }
 
 impl ParentChannel {
-    /// Connects to the parent that has started this process with [`ChildChannel::spawn`]. Call it only once.
+    /// Connects to the parent that started this process with [`ChildChannel::spawn`]. Call this only once.
     pub fn open() -> io::Result<Self> {
         system::ParentChannel::open().map(Self)
     }
@@ -115,14 +122,16 @@ impl Write for &ParentChannel {
     }
 }
 
-/// Starts a daemon, which must call [`leave_terminal`](super::leave_terminal). Name all three of its standard
-/// streams: whoever reads this process's output would otherwise wait for the daemon's end.
+/// Starts a daemon, which must call [`leave_terminal`](super::leave_terminal).
+///
+/// Redirect all three standard streams in `command`. If the daemon inherited a stream, a program that reads
+/// this process's output would wait until the daemon exits.
 pub fn spawn_daemon(command: &mut Command) -> io::Result<Child> {
     system::spawn_daemon(command)
 }
 
-/// Returns a reader for what a child has written so far. After that it fails with
-/// [`io::ErrorKind::WouldBlock`], if some process still has the pipe open.
+/// Returns a non-blocking reader for a child's output. Once the available output is consumed, reading fails
+/// with [`io::ErrorKind::WouldBlock`] as long as any process has the pipe open for writing.
 pub fn read_without_waiting(output: ChildStdout) -> io::Result<impl Read> {
     system::read_without_waiting(output)
 }

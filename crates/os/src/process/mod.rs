@@ -1,4 +1,4 @@
-//! Processes: starting and ending others, signals, and the protection of this one.
+//! Processes: starting and stopping other processes, handling signals, and hardening this process.
 
 mod children;
 mod own;
@@ -28,44 +28,50 @@ use self::unix as system;
 #[cfg(windows)]
 use self::windows as system;
 
-/// The command that kills a process, whose id follows.
+/// The shell command that kills a process, for use in messages. Append the process ID.
 pub const KILL_COMMAND: &str = system::KILL_COMMAND;
 
-/// Another process. On Windows and since Linux 5.3 this is a handle, which never refers to a later process
-/// with the same id. Elsewhere it's only the id, so use it soon after the process was known to live.
+/// A reference to another process.
+///
+/// On Windows and on Linux 5.3 or later, this holds a handle, which never refers to a later process that
+/// reuses the ID. On other systems it holds only the ID, so use it soon after the process was known to be
+/// running.
 #[derive(Debug)]
 pub struct Process(system::Process);
 
-/// A signal that asks this process to end: `SIGINT`, `SIGTERM` or `SIGHUP`, or on Windows an event of the
-/// console, such as Ctrl-C. It's displayed as its number.
+/// A signal that requests this process to exit: `SIGINT`, `SIGTERM` or `SIGHUP`, or on Windows a console
+/// event such as Ctrl-C. It's displayed as its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StopSignal {
     number: i32,
-    /// Whether it's `SIGHUP`, which tells a daemon without a terminal to reopen its log.
+    /// Whether the signal is `SIGHUP`, which a daemon without a terminal treats as a request to reopen its
+    /// log.
     pub is_hangup: bool,
 }
 
 impl Process {
-    /// Finds a process. Fails if none has this id.
+    /// Opens the process with the given ID. Fails if there is no such process.
     pub fn open(id: u32) -> io::Result<Self> {
         system::Process::open(id).map(Self)
     }
 
-    /// Asks the process to end. Windows has no such request for a process without a window, so it's killed
-    /// there.
+    /// Sends the process `SIGTERM`. On Windows, which has no such request for a process without a window,
+    /// this kills the process.
     pub fn terminate(&self) -> io::Result<()> {
         self.0.terminate()
     }
 
-    /// Ends the process at once.
+    /// Kills the process immediately.
     pub fn kill(&self) -> io::Result<()> {
         self.0.kill()
     }
 
-    /// Waits for the end of the process, and returns whether it has ended. Without a handle, this returns
-    /// after a moment, and a process lives until its parent has waited for it.
-    pub fn wait_at_most(&self, limit: Duration) -> bool {
-        self.0.wait_at_most(limit)
+    /// Waits up to `timeout` for the process to exit, and returns whether it has exited.
+    ///
+    /// On systems without process handles, this waits only briefly, so call it in a loop. There, a process
+    /// also counts as running until its parent has reaped it.
+    pub fn wait_at_most(&self, timeout: Duration) -> bool {
+        self.0.wait_at_most(timeout)
     }
 }
 
@@ -75,17 +81,19 @@ impl fmt::Display for StopSignal {
     }
 }
 
-/// Returns whether a process has this id.
+/// Returns whether a process with the given ID exists.
 pub fn exists(id: u32) -> bool {
     system::exists(id)
 }
 
-/// Calls `handle` in another thread for each [`StopSignal`], which then no longer ends this process.
-pub fn on_stop_signals(handle: impl FnMut(StopSignal) + Send + 'static) -> io::Result<()> {
-    system::on_stop_signals(handle)
+/// Calls `handler` in another thread for each [`StopSignal`]. These signals then no longer terminate this
+/// process.
+pub fn on_stop_signals(handler: impl FnMut(StopSignal) + Send + 'static) -> io::Result<()> {
+    system::on_stop_signals(handler)
 }
 
-/// Sets a flag at a [`StopSignal`]. If the flag is set already, the signal ends this process as usual.
+/// Sets `flag` when a [`StopSignal`] arrives. If the flag is already set, the signal has its default effect
+/// and terminates this process.
 pub fn flag_first_stop_signal(flag: &Arc<AtomicBool>) -> io::Result<()> {
     system::flag_first_stop_signal(flag)
 }

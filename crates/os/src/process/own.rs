@@ -1,64 +1,67 @@
-//! The settings of this process.
+//! Settings and properties of the current process.
 
 use std::io;
 use std::path::PathBuf;
 
 use super::system;
 
-/// Why memory isn't locked.
+/// The reason why [`lock_memory`] failed.
 #[derive(Debug)]
 pub enum LockMemoryError {
-    /// Only Linux can lock all memory of a process.
+    /// The system can't lock all memory of a process. Only Linux can.
     Unsupported,
-    /// The process has a limit for locked memory, beyond which the system would refuse memory.
+    /// The process can't lift its limit on locked memory (`RLIMIT_MEMLOCK`). With all memory locked,
+    /// allocations beyond that limit would fail.
     Limited,
-    /// The system has refused.
+    /// The call of `mlockall` failed.
     Refused(io::Error),
 }
 
-/// Makes new files private unless they get another mode. On Windows they inherit that from a private folder
-/// instead.
+/// Sets the umask so that new files are private to their owner. Does nothing on Windows, where new files
+/// inherit their permissions from a private directory.
 pub fn keep_new_files_private() {
     system::keep_new_files_private();
 }
 
-/// Keeps the system from writing this process's memory to a file after a crash.
+/// Prevents the system from writing this process's memory to a file after a crash.
 pub fn disable_core_dumps() -> io::Result<()> {
     system::disable_core_dumps()
 }
 
-/// Keeps other processes of the same user from reading this one's memory. Does nothing on other systems than
-/// Linux.
+/// Prevents other processes of the same user from reading this process's memory. Does nothing on systems
+/// other than Linux.
 pub fn refuse_debuggers() -> io::Result<()> {
     system::refuse_debuggers()
 }
 
-/// Locks all present and future memory, so that it isn't swapped out.
+/// Locks all current and future memory of this process, so that secrets are never swapped to disk.
 pub fn lock_memory() -> Result<(), LockMemoryError> {
     system::lock_memory()
 }
 
-/// Raises the limit of open files as far as possible without privileges. An error comes with the limit that
-/// stays.
+/// Raises the limit on open files as far as an unprivileged process can. On failure, returns the limit that
+/// remains in effect together with the error.
 pub fn raise_limit_of_open_files() -> Result<(), (Option<u64>, io::Error)> {
     system::raise_limit_of_open_files()
 }
 
-/// Lets this process outlive its terminal. On Windows, [`spawn_daemon`](super::spawn_daemon) has seen to
-/// that.
+/// Starts a new session, so that this process outlives its terminal. Does nothing on Windows, where
+/// [`spawn_daemon`](super::spawn_daemon) has already detached the process.
 pub fn leave_terminal() {
     system::leave_terminal();
 }
 
-/// Returns the path of this program's file, beside which the rest of an installation is. Only Linux resolves
-/// by itself the symbolic link through which a program was started.
+/// Returns the path of the running executable, beside which the other installed files are found.
+///
+/// If the program was started through a symbolic link, the link is resolved. `current_exe` does that only on
+/// Linux.
 pub fn own_program() -> io::Result<PathBuf> {
-    let started = std::env::current_exe()?;
-    // An upgrade may have removed the file.
-    Ok(crate::files::canonical(&started).unwrap_or(started))
+    let executable = std::env::current_exe()?;
+    // Resolving fails if an upgrade has removed the file.
+    Ok(crate::files::canonical(&executable).unwrap_or(executable))
 }
 
-/// Returns the file of the program that has started this process. Only Linux tells it.
+/// Returns the path of the parent process's executable, or `None` on systems other than Linux.
 pub fn parent_program() -> Option<PathBuf> {
     #[cfg(target_os = "linux")]
     return std::fs::read_link(format!("/proc/{}/exe", std::os::unix::process::parent_id())).ok();
@@ -66,16 +69,17 @@ pub fn parent_program() -> Option<PathBuf> {
     None
 }
 
-/// Returns the name of this machine.
+/// Returns the host name of this machine.
 pub fn host_name() -> String {
     system::host_name()
 }
 
-/// Returns freed memory to the system. glibc keeps some megabytes for each thread that has ever needed them.
+/// Returns freed heap memory to the system. Otherwise glibc keeps several megabytes for each thread that once
+/// needed them.
 #[allow(unsafe_code)]
 pub fn release_free_memory() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    // SAFETY: The function has no preconditions, and locks each arena while it works on it.
+    // SAFETY: `malloc_trim` has no preconditions, and locks each arena while it trims that arena.
     unsafe {
         libc::malloc_trim(0);
     }

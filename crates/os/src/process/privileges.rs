@@ -1,21 +1,22 @@
-//! Gives up the privileges of root, and takes them back.
+//! Drops the privileges of root, and regains them.
 
 use std::io;
 use std::path::Path;
 
 use super::system;
 
-/// Makes root act as the owner of a folder. Returns false, and does nothing, for other users, for a folder
-/// that is root's or doesn't exist, and on Windows.
+/// Switches from root to the user and group that own a directory. Returns false without any change if the
+/// caller isn't root, if the directory belongs to root or doesn't exist, and on Windows.
 ///
-/// On Linux this changes the calling thread and those that it starts, until [`become_root`]. Elsewhere it
-/// changes the whole process for good. Programs that the thread runs never get root's privileges.
-pub fn act_as_owner_of(folder: &Path) -> io::Result<bool> {
-    system::act_as_owner_of(folder)
+/// On Linux, the switch affects the calling thread and the threads that it starts, until [`become_root`] is
+/// called. On other systems it affects the whole process permanently. Programs that the thread runs never get
+/// root's privileges.
+pub fn act_as_owner_of(directory: &Path) -> io::Result<bool> {
+    system::act_as_owner_of(directory)
 }
 
-/// Makes the calling thread root again. Fails unless root has started this process, and on other systems
-/// than Linux.
+/// Makes the calling thread root again after [`act_as_owner_of`]. Fails if the process wasn't started by
+/// root, and on systems other than Linux.
 pub fn become_root() -> io::Result<()> {
     #[cfg(target_os = "linux")]
     if !crate::is_portable() {
@@ -24,9 +25,11 @@ pub fn become_root() -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// Does something as root in another thread, while this one stays as it is. Gives the work back if
-/// [`become_root`] fails.
+/// Runs `work` as root in another thread, so that the calling thread stays unprivileged. If [`become_root`]
+/// fails, `work` isn't run and is returned as the error.
 pub fn as_root<T: Send, F: FnOnce() -> T + Send>(work: F) -> Result<T, F> {
-    let as_root = move || if become_root().is_ok() { Ok(work()) } else { Err(work) };
-    std::thread::scope(|scope| scope.spawn(as_root).join().expect("the work doesn't panic"))
+    std::thread::scope(|scope| {
+        let thread = scope.spawn(move || if become_root().is_ok() { Ok(work()) } else { Err(work) });
+        thread.join().expect("the work doesn't panic")
+    })
 }

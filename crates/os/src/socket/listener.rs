@@ -21,62 +21,67 @@ use super::{Stream, Transport};
 #[cfg(target_os = "linux")]
 use crate::files::{Identity, status};
 
-/// The most local clients that haven't sent their secret yet. A further one closes the oldest: an honest
-/// client needs a moment.
+/// The maximum number of local clients that haven't sent their secret yet. One more connection closes the
+/// oldest of them, which is unlikely to be a legitimate client, because those send their secret at once.
 pub(super) const MAX_HANDSHAKES: usize = 128;
-/// How often a thread checks in portable mode whether it must stop, in case the connection that wakes it
+/// How often the accepting thread checks in portable mode whether it must stop, in case [`Listener::wake`]
 /// fails.
-const STOP_INTERVAL: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
-/// How long that connection may take.
-const WAKE_LIMIT: Duration = Duration::from_millis(100);
+const STOP_CHECK_INTERVAL: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
+/// The timeout for the connection with which [`Listener::wake`] wakes the accepting thread.
+const WAKE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The users who may connect to a local address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     /// This user and the system's administrators.
     Owner,
-    /// All who can reach the path. In portable mode this means [`Self::Owner`], because everybody who can
-    /// read a port file could also impersonate its server after a crash.
+    /// Every user who can reach the path. Portable mode treats this as [`Self::Owner`], because any user who
+    /// can read a port file could also impersonate its server after a crash.
     Everybody,
 }
 
-/// A listening socket. Dropping this closes it, and removes its file.
+/// A listening socket. Dropping the value closes the socket, and removes the file of a local address.
 pub struct Listener {
     socket: Socket,
     stopped: AtomicBool,
 }
 
 enum Socket {
+    /// A Unix socket, with the path and identity of its file.
     #[cfg(target_os = "linux")]
     Unix(UnixListener, PathBuf, Identity),
+    /// A blocking TCP socket.
     #[cfg(target_os = "linux")]
     Tcp(TcpListener),
-    /// A non-blocking socket, with its port file if it's local.
+    /// A non-blocking TCP socket. For a local address, it has a port file and that file's path.
     Portable(TcpListener, Option<(PathBuf, PortFile)>),
 }
 
-/// A listener whose thread accepts connections. Dropping this stops both.
+/// A listener with a thread that accepts its connections. Dropping the value stops the thread and closes the
+/// socket.
 pub struct Listening {
     listener: Arc<Listener>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Listener {
-    /// Listens at a path, and replaces what is there.
+    /// Listens at a local address, replacing any file at `path`.
     ///
     /// # Errors
     ///
-    /// Those of the socket and of its file.
+    /// Fails if the socket or its file can't be created, or if an existing file can't be removed.
     pub fn local(path: &Path, access: Access) -> io::Result<Self> {
         match fs::remove_file(path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
+
         #[cfg(target_os = "linux")]
         if !crate::is_portable() {
             let socket = unix_socket::bind(path, access)?;
             return Ok(Self::new(Socket::Unix(socket, path.to_owned(), status(path)?.identity)));
         }
+
         let _ = access;
         Self::with_port_file(path)
     }
@@ -88,18 +93,20 @@ impl Listener {
         Ok(Self::new(Socket::Portable(socket, Some((path.to_owned(), file)))))
     }
 
-    /// Listens at a TCP address. Returns the port, too, which the system chooses in place of 0.
+    /// Listens at a TCP address. Also returns the port, which the system chooses if `address` has port 0.
     ///
     /// # Errors
     ///
-    /// Those of `bind(2)`.
+    /// Returns the errors of `bind(2)`.
     pub fn tcp(address: SocketAddrV4) -> io::Result<(Self, u16)> {
         let socket = TcpListener::bind(address)?;
         let port = socket.local_addr()?.port();
+
         #[cfg(target_os = "linux")]
         if !crate::is_portable() {
             return Ok((Self::new(Socket::Tcp(socket)), port));
         }
+
         socket.set_nonblocking(true)?;
         Ok((Self::new(Socket::Portable(socket, None)), port))
     }
@@ -108,35 +115,43 @@ impl Listener {
         Self { socket, stopped: AtomicBool::new(false) }
     }
 
-    /// Starts a thread that passes each connection to `serve`. It also passes the errors of `accept(2)`, such
-    /// as a lack of descriptors, after which `serve` must pause.
+    /// Starts a thread that passes each new connection to `serve`. The thread also passes on the errors of
+    /// `accept(2)`, such as running out of descriptors. After an error, `serve` must back off, or the thread
+    /// would spin.
     ///
     /// # Errors
     ///
-    /// The system can't start a thread.
+    /// Fails if the system can't start a thread.
     pub fn spawn(
         self,
         name: String,
-        mut serve: impl FnMut(io::Result<Stream>) + Send + 'static,
+        serve: impl FnMut(io::Result<Stream>) + Send + 'static,
     ) -> io::Result<Listening> {
         let listener = Arc::new(self);
         let accepting = Arc::clone(&listener);
-        let thread = Builder::new().name(name).spawn(move || {
-            let mut handshakes = VecDeque::new();
-            loop {
-                match accepting.accept(&mut handshakes) {
-                    _ if accepting.stopped.load(Ordering::Acquire) => return,
-                    Ok(Some(stream)) => serve(Ok(stream)),
-                    Ok(None) => {}
-                    Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
-                    Err(error) => serve(Err(error)),
-                }
-            }
-        })?;
+        let thread = Builder::new().name(name).spawn(move || accepting.accept_until_stopped(serve))?;
         Ok(Listening { listener, thread: Some(thread) })
     }
 
-    /// Waits for an event. Returns a connection if the event completes one.
+    fn accept_until_stopped(&self, mut serve: impl FnMut(io::Result<Stream>)) {
+        let mut handshakes = VecDeque::new();
+        loop {
+            let result = self.accept(&mut handshakes);
+            if self.stopped.load(Ordering::Acquire) {
+                return;
+            }
+
+            match result {
+                Ok(Some(stream)) => serve(Ok(stream)),
+                Ok(None) => {}
+                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
+                Err(error) => serve(Err(error)),
+            }
+        }
+    }
+
+    /// Waits for one event on the socket or in a pending handshake. Returns a connection if the event has
+    /// established one.
     fn accept(&self, handshakes: &mut VecDeque<Handshake>) -> io::Result<Option<Stream>> {
         match &self.socket {
             #[cfg(target_os = "linux")]
@@ -144,24 +159,17 @@ impl Listener {
             #[cfg(target_os = "linux")]
             Socket::Tcp(socket) => {
                 let (client, peer) = socket.accept()?;
-                Ok(Stream::of_tcp(client, Transport::Tcp(peer)).ok())
+                Ok(Stream::from_tcp(client, Transport::Tcp(peer)).ok())
             }
-            Socket::Portable(socket, local) => {
-                let has_sent = wait(socket, handshakes)?;
-                match (local, has_sent) {
-                    (Some((_, file)), Some(at)) => Ok(continue_handshake(file, handshakes, at)),
-                    (Some(_), None) => {
-                        handshakes.extend(accept_now(socket, |_| Transport::Loopback)?.map(Handshake::new));
-                        handshakes.drain(..handshakes.len().saturating_sub(MAX_HANDSHAKES));
-                        Ok(None)
-                    }
-                    (None, _) => accept_now(socket, Transport::Tcp),
-                }
+            Socket::Portable(socket, Some((_, port_file))) => accept_local(socket, port_file, handshakes),
+            Socket::Portable(socket, None) => {
+                wait_for_event(socket, handshakes)?;
+                try_accept(socket, Transport::Tcp)
             }
         }
     }
 
-    /// Ends a call of [`Self::accept`].
+    /// Makes a blocked call of [`Self::accept`] return.
     fn wake(&self) {
         match &self.socket {
             #[cfg(target_os = "linux")]
@@ -173,21 +181,23 @@ impl Listener {
                 if address.ip().is_unspecified() {
                     address.set_ip(Ipv4Addr::LOCALHOST.into());
                 }
-                let _ = TcpStream::connect_timeout(&address, WAKE_LIMIT);
+                let _ = TcpStream::connect_timeout(&address, WAKE_TIMEOUT);
             }
         }
     }
 
     fn remove_file(&self) {
-        // Another daemon's file has the path if somebody deletes the home directory while this daemon runs,
-        // and starts another.
-        let own = match &self.socket {
+        // The file at the path may belong to another daemon, if a user has deleted the home directory and
+        // started a second daemon while this one was running.
+        let own_path = match &self.socket {
             #[cfg(target_os = "linux")]
-            Socket::Unix(_, path, id) if status(path).is_ok_and(|found| found.identity == *id) => path,
-            Socket::Portable(_, Some((path, file))) if file.is_at(path) => path,
+            Socket::Unix(_, path, identity) if status(path).is_ok_and(|file| file.identity == *identity) => {
+                path
+            }
+            Socket::Portable(_, Some((path, port_file))) if port_file.is_at(path) => path,
             _ => return,
         };
-        let _ = fs::remove_file(own);
+        let _ = fs::remove_file(own_path);
     }
 }
 
@@ -198,7 +208,7 @@ impl Drop for Listener {
 }
 
 impl Listening {
-    /// Removes the file of a local address, which tells new clients that nobody listens.
+    /// Removes the file of a local address, so that new clients see that no server is listening.
     pub fn remove_file(&self) {
         self.listener.remove_file();
     }
@@ -215,28 +225,62 @@ impl Drop for Listening {
     }
 }
 
-/// Waits for a new connection or for data. Returns the index of a client that has sent some.
-fn wait(socket: &TcpListener, handshakes: &VecDeque<Handshake>) -> io::Result<Option<usize>> {
+/// Handles one event at a local address in portable mode: data in a pending handshake, or a new connection.
+/// Returns a connection if its client has just been authenticated.
+fn accept_local(
+    socket: &TcpListener,
+    port_file: &PortFile,
+    handshakes: &mut VecDeque<Handshake>,
+) -> io::Result<Option<Stream>> {
+    if let Some(index) = wait_for_event(socket, handshakes)? {
+        return Ok(continue_handshake(port_file, handshakes, index));
+    }
+
+    if let Some(stream) = try_accept(socket, |_| Transport::Loopback)? {
+        handshakes.push_back(Handshake::new(stream));
+    }
+    if handshakes.len() > MAX_HANDSHAKES {
+        handshakes.pop_front();
+    }
+    Ok(None)
+}
+
+/// Waits for a new connection or for data in a handshake, but at most for [`STOP_CHECK_INTERVAL`]. Returns
+/// the index of a handshake that is ready to be read, if there is one.
+fn wait_for_event(socket: &TcpListener, handshakes: &VecDeque<Handshake>) -> io::Result<Option<usize>> {
     let clients = handshakes.iter().map(|client| PollFd::new(&client.stream.socket, PollFlags::IN));
     let mut watched: Vec<_> = iter::once(PollFd::new(socket, PollFlags::IN)).chain(clients).collect();
-    retry_on_intr(|| poll(&mut watched, Some(&STOP_INTERVAL)))?;
+
+    retry_on_intr(|| poll(&mut watched, Some(&STOP_CHECK_INTERVAL)))?;
     Ok(watched[1..].iter().position(|client| !client.revents().is_empty()))
 }
 
-fn continue_handshake(file: &PortFile, handshakes: &mut VecDeque<Handshake>, at: usize) -> Option<Stream> {
-    match file.admit(&mut handshakes[at]) {
+/// Reads more of a client's secret. Returns the connection once the client is authenticated, and closes the
+/// connection if the handshake fails.
+fn continue_handshake(
+    port_file: &PortFile,
+    handshakes: &mut VecDeque<Handshake>,
+    index: usize,
+) -> Option<Stream> {
+    match port_file.authenticate(&mut handshakes[index]) {
+        Ok(true) => handshakes.remove(index).map(|client| client.stream),
         Ok(false) => None,
-        ended => handshakes.remove(at).filter(|_| ended.is_ok()).map(|client| client.stream),
+        Err(_) => {
+            handshakes.remove(index);
+            None
+        }
     }
 }
 
-fn accept_now(socket: &TcpListener, transport: fn(SocketAddr) -> Transport) -> io::Result<Option<Stream>> {
+/// Accepts a connection on a non-blocking socket. Returns `None` if no usable connection is waiting.
+fn try_accept(socket: &TcpListener, transport: fn(SocketAddr) -> Transport) -> io::Result<Option<Stream>> {
     let (client, peer) = match socket.accept() {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
-        accepted => accepted?,
+        result => result?,
     };
-    // Windows and macOS copy the mode of the listener. An option fails if the client has reset the
-    // connection.
-    let stream = client.set_nonblocking(false).and_then(|()| Stream::of_tcp(client, transport(peer)));
+
+    // On Windows and macOS, the connection inherits the listener's non-blocking mode. Setting an option fails
+    // if the client has already reset the connection, which is then dropped.
+    let stream = client.set_nonblocking(false).and_then(|()| Stream::from_tcp(client, transport(peer)));
     Ok(stream.ok().map(Stream::interruptible))
 }

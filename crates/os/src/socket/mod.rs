@@ -1,8 +1,8 @@
-//! Connections: over TCP, or *local* ones, whose address is a path.
+//! Stream connections: TCP connections, and *local* connections, whose address is a path.
 //!
-//! On Linux, a local connection is a Unix socket. In portable mode it's TCP on the loopback, and the path
-//! leads to a file with the port and two secrets (`port_file.rs`). Either way, the file's permissions decide
-//! who may connect, and a missing file means that nobody listens.
+//! On Linux, a local connection is a Unix socket. In portable mode it's a TCP connection over the loopback
+//! interface, and the path leads to a *port file* with the port and two secrets (`port_file.rs`). Either way,
+//! the file's permissions decide who may connect, and a missing file means that no server is listening.
 
 mod listener;
 mod port_file;
@@ -27,7 +27,7 @@ use crate::descriptor::Identify;
 use crate::files::Identity;
 use crate::is_portable;
 
-/// Returns the greatest length of a local address, in bytes, if there is one.
+/// Returns the maximum length of a local address in bytes, or `None` if sockets impose no limit.
 pub fn max_path_len() -> Option<usize> {
     #[cfg(target_os = "linux")]
     if !is_portable() {
@@ -36,19 +36,20 @@ pub fn max_path_len() -> Option<usize> {
     None
 }
 
-/// Reports whether programs can listen at all of `127.0.0.0/8`. macOS has only `127.0.0.1`.
+/// Returns whether a program can listen on every address in `127.0.0.0/8`. macOS has only `127.0.0.1`.
 pub fn has_whole_loopback_network() -> bool {
     cfg!(windows) || !is_portable()
 }
 
-/// Reports whether the system says that nobody listens at an address. An error with the same kind that a
-/// caller has made doesn't count.
+/// Returns whether an error from connecting means that no server is listening at the address. Only errors
+/// from the operating system count, not errors of the same kind that other code has constructed.
 pub fn is_absent(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionRefused, NotADirectory, NotFound};
     error.raw_os_error().is_some() && matches!(error.kind(), NotFound | NotADirectory | ConnectionRefused)
 }
 
-/// An open directory, through which its sockets can be reached after the process lost access to their paths.
+/// An open directory, through which a process can reach the sockets in it after losing access to the
+/// directory's path.
 #[derive(Debug)]
 pub struct Directory {
     file: File,
@@ -56,11 +57,11 @@ pub struct Directory {
 }
 
 impl Directory {
-    /// Opens a directory.
+    /// Opens the directory at `path` with `O_PATH`.
     ///
     /// # Errors
     ///
-    /// Those of `open(2)`; `Unsupported` in portable mode.
+    /// Returns the errors of `open(2)`, and `Unsupported` in portable mode.
     pub fn open(path: &Path) -> io::Result<Self> {
         #[cfg(target_os = "linux")]
         if !is_portable() {
@@ -70,7 +71,7 @@ impl Directory {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// Returns a short path that leads to the directory while it's open.
+    /// Returns a short path in `/proc` that leads to the directory as long as this value exists.
     pub fn path(&self) -> &Path {
         &self.path
     }

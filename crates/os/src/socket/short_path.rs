@@ -1,7 +1,8 @@
 //! Short paths to Unix sockets whose real paths don't fit into a socket address.
 //!
-//! Such a path leads through a descriptor of the socket's directory. The socket stays in that directory, and
-//! opening the directory needs the same permissions as following the real path.
+//! A short path has the form `/proc/self/fd/N/NAME`, where `N` is a descriptor of the socket's directory.
+//! This bypasses no access control: opening the directory requires the same permissions as following the real
+//! path.
 
 use std::fs::File;
 use std::io;
@@ -10,13 +11,15 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 
-use crate::descriptor::apart_from_standard;
+use crate::descriptor::move_above_stdio;
 
-/// The longest path in a socket address: `sun_path` holds 108 bytes with the zero at the end (unix(7)).
+/// The maximum length of the path in a socket address. `sun_path` holds 108 bytes, including the terminating
+/// zero (unix(7)).
 const MAX_ADDRESS_LEN: usize = 107;
-/// The longest real path of a socket. Half of `PATH_MAX` leaves room for the files in the directories nearby.
+/// The maximum length of a socket's real path. This is half of `PATH_MAX`, so that the longer paths of files
+/// in neighboring directories still fit.
 const MAX_REAL_PATH_LEN: usize = 2048;
-const DESCRIPTORS: &str = "/proc/self/fd";
+const PROC_FD_DIRECTORY: &str = "/proc/self/fd";
 
 /// A path to a socket, which is valid until this value is dropped.
 pub(super) struct ShortPath {
@@ -25,15 +28,18 @@ pub(super) struct ShortPath {
 }
 
 impl ShortPath {
-    /// Shortens a path if that's necessary and possible. Otherwise the path stays as it is.
-    pub(super) fn to(socket: &Path) -> io::Result<Self> {
+    /// Returns a short path for `socket`. The path is left unchanged if it's short enough already, or if it
+    /// can't be shortened.
+    pub(super) fn new(socket: &Path) -> io::Result<Self> {
         if socket.as_os_str().len() > MAX_ADDRESS_LEN
             && is_proc_mounted()
-            && let Some((parent, name)) = socket.parent().zip(socket.file_name())
+            && let Some(parent) = socket.parent()
+            && let Some(name) = socket.file_name()
         {
             let (directory, path) = open_directory(parent)?;
             return Ok(Self { path: path.join(name), _directory: Some(directory) });
         }
+
         Ok(Self { path: socket.to_owned(), _directory: None })
     }
 
@@ -42,19 +48,19 @@ impl ShortPath {
     }
 }
 
-/// Returns the greatest length of a socket's real path, in bytes.
+/// Returns the maximum length of a socket's real path, in bytes.
 pub(super) fn max_path_len() -> usize {
     if is_proc_mounted() { MAX_REAL_PATH_LEN } else { MAX_ADDRESS_LEN }
 }
 
-/// Opens a directory, and returns a path that leads to it through its descriptor.
+/// Opens a directory, and returns it together with a path that leads to it through its descriptor.
 pub(super) fn open_directory(path: &Path) -> io::Result<(File, PathBuf)> {
     let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
-    let directory = apart_from_standard(rustix::fs::open(path, flags, Mode::empty())?)?;
-    let path = PathBuf::from(format!("{DESCRIPTORS}/{}", directory.as_raw_fd()));
+    let directory = move_above_stdio(rustix::fs::open(path, flags, Mode::empty())?)?;
+    let path = PathBuf::from(format!("{PROC_FD_DIRECTORY}/{}", directory.as_raw_fd()));
     Ok((directory.into(), path))
 }
 
 fn is_proc_mounted() -> bool {
-    Path::new(DESCRIPTORS).exists()
+    Path::new(PROC_FD_DIRECTORY).exists()
 }

@@ -1,4 +1,4 @@
-//! A connected socket.
+//! A connected socket that behaves the same on all systems, whether it's a Unix socket or TCP.
 
 use std::fs::File;
 use std::io::{self, IoSlice, Read, Write};
@@ -16,57 +16,64 @@ use rustix::net::{RecvFlags, SendFlags, recv, send, shutdown};
 use super::port_file;
 #[cfg(target_os = "linux")]
 use super::unix_socket;
-use crate::descriptor::{Identify, apart_from_standard, identity_of};
+use crate::descriptor::{Identify, move_above_stdio, socket_identity};
 use crate::files::Identity;
 
-/// TCP keepalive: the time without data before the first probe, the time between two probes, and how many may
-/// stay unanswered.
-const ALIVE_AFTER: Duration = Duration::from_secs(60);
-const ALIVE_EVERY: Duration = Duration::from_secs(10);
-const ALIVE_TRIES: u32 = 6;
+/// The idle time before TCP sends the first keepalive probe.
+const KEEPALIVE_IDLE_TIME: Duration = Duration::from_secs(60);
+/// The time between two TCP keepalive probes.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
+/// The number of unacknowledged keepalive probes after which TCP drops the connection.
+const MAX_KEEPALIVE_PROBES: u32 = 6;
 /// How often a waiting server checks in portable mode whether another thread has called [`Stream::shutdown`].
-const SHUTDOWN_INTERVAL: Duration = Duration::from_millis(100);
+const SHUTDOWN_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// The maximum number of reads with which [`Stream::linger`] discards the peer's data.
+const MAX_LINGER_READS: usize = 16;
 
-/// macOS has an option of the socket instead, and Windows has no such signal.
+/// The flags for `send(2)` that suppress `SIGPIPE`. macOS has a socket option instead, and Windows has no
+/// such signal.
 #[cfg(target_os = "linux")]
-const WITHOUT_SIGNAL: SendFlags = SendFlags::NOSIGNAL;
+const NO_SIGPIPE: SendFlags = SendFlags::NOSIGNAL;
 #[cfg(not(target_os = "linux"))]
-const WITHOUT_SIGNAL: SendFlags = SendFlags::empty();
+const NO_SIGPIPE: SendFlags = SendFlags::empty();
 
-/// How long connecting to a node on this machine may take. A node that works needs far less.
+/// The timeout for connecting to a node on this machine. A healthy node accepts a connection much sooner.
 pub const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
-/// A connected socket. Writing to a closed connection returns an error and never raises `SIGPIPE`, which the
-/// application may not ignore. Programs that the process starts don't inherit it.
+/// A connected socket, which programs started by this process don't inherit.
+///
+/// Writing to a closed connection returns an error and never raises `SIGPIPE`, which would kill an
+/// application that doesn't ignore the signal.
 #[derive(Debug)]
 pub struct Stream {
     pub(super) socket: OwnedFd,
     transport: Transport,
     /// The address that a TCP socket was connected to.
     peer: Option<SocketAddr>,
-    /// Whether reading has ended, for a server's end in portable mode. Only Linux wakes a reader for
-    /// `shutdown(2)`, and Windows would reset the connection.
-    reading_ended: Option<AtomicBool>,
+    /// Whether [`Stream::shutdown`] has closed the read half; only for a server's end in portable mode. The
+    /// flag replaces `shutdown(2)`, which wakes a blocked reader only on Linux, and resets the connection on
+    /// Windows.
+    is_read_shut_down: Option<AtomicBool>,
 }
 
 /// The kind of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
-    /// A Unix socket. Only it passes files, refuses writes once the other end has closed it, and tells a
-    /// closed half from a closed connection.
+    /// A Unix socket. Unlike TCP, it can pass descriptors, rejects writes as soon as the peer has closed the
+    /// connection, and distinguishes a half-closed connection from a closed one.
     Unix,
-    /// A local connection over TCP, whose ends have authenticated each other.
+    /// A local connection over TCP, whose ends have authenticated each other through a port file.
     Loopback,
-    /// TCP with this peer. The caller must use TLS on it.
+    /// A TCP connection with the given peer. The caller must use TLS on it.
     Tcp(SocketAddr),
 }
 
 /// The process at the other end of a Unix socket.
 #[derive(Clone, Copy, Debug)]
 pub struct PeerProcess {
-    /// Its id; 0 outside this PID namespace.
+    /// The process ID, or 0 if the process is outside this PID namespace.
     pub pid: i32,
-    /// The id of its user.
+    /// The ID of the process's user.
     pub uid: u32,
 }
 
@@ -75,57 +82,59 @@ impl Stream {
     ///
     /// # Errors
     ///
-    /// Those of `connect(2)`; `TimedOut` if the daemon is suspended or overloaded; `InvalidInput` for a path
-    /// that is too long; `InvalidData` for a damaged port file.
+    /// Returns the errors of `connect(2)`, `TimedOut` if the daemon is suspended or overloaded,
+    /// `InvalidInput` if the path is too long, and `InvalidData` for a corrupt port file.
     pub fn connect(path: &Path) -> io::Result<Self> {
         Self::connect_within(path, CONNECT_LIMIT)
     }
 
-    /// Connects to a local address within a time.
+    /// Connects to a local address within `timeout`.
     ///
     /// # Errors
     ///
-    /// As [`Self::connect`].
-    pub fn connect_within(path: &Path, limit: Duration) -> io::Result<Self> {
+    /// Returns the same errors as [`Self::connect`].
+    pub fn connect_within(path: &Path, timeout: Duration) -> io::Result<Self> {
         #[cfg(target_os = "linux")]
         if !crate::is_portable() {
-            return unix_socket::connect(path, limit);
+            return unix_socket::connect(path, timeout);
         }
-        port_file::connect(path, limit)
+        port_file::connect(path, timeout)
     }
 
-    /// Connects to a TCP address within a time.
+    /// Connects to a TCP address within `timeout`.
     ///
     /// # Errors
     ///
-    /// Those of `connect(2)`, `TimedOut`.
-    pub fn connect_tcp(address: SocketAddr, within: Duration) -> io::Result<Self> {
-        Self::of_tcp(open_tcp(address, within)?, Transport::Tcp(address))
+    /// Returns the errors of `connect(2)`, and `TimedOut`.
+    pub fn connect_tcp(address: SocketAddr, timeout: Duration) -> io::Result<Self> {
+        Self::from_tcp(open_tcp(address, timeout)?, Transport::Tcp(address))
     }
 
-    /// Wraps a TCP socket. It sends small messages at once, and notices within two minutes if the other
-    /// machine has disappeared.
-    pub(super) fn of_tcp(socket: TcpStream, transport: Transport) -> io::Result<Self> {
+    /// Wraps a TCP socket, and configures it to send small messages immediately and to detect within two
+    /// minutes that the peer's machine has disappeared.
+    pub(super) fn from_tcp(socket: TcpStream, transport: Transport) -> io::Result<Self> {
         socket.set_nodelay(true)?;
         let peer = socket.peer_addr().ok();
-        let socket = apart_from_standard(OwnedFd::from(socket))?;
+        let socket = move_above_stdio(OwnedFd::from(socket))?;
         #[cfg(target_vendor = "apple")]
         sockopt::set_socket_nosigpipe(&socket, true)?;
+
         sockopt::set_socket_keepalive(&socket, true)?;
-        // A system that lacks these options uses its own times.
-        let _ = sockopt::set_tcp_keepidle(&socket, ALIVE_AFTER);
-        let _ = sockopt::set_tcp_keepintvl(&socket, ALIVE_EVERY);
-        let _ = sockopt::set_tcp_keepcnt(&socket, ALIVE_TRIES);
-        Ok(Self { peer, ..Self::over(socket, transport) })
+        // Errors are ignored, because a system without these options uses its own keepalive timing.
+        let _ = sockopt::set_tcp_keepidle(&socket, KEEPALIVE_IDLE_TIME);
+        let _ = sockopt::set_tcp_keepintvl(&socket, KEEPALIVE_INTERVAL);
+        let _ = sockopt::set_tcp_keepcnt(&socket, MAX_KEEPALIVE_PROBES);
+
+        Ok(Self { peer, ..Self::from_socket(socket, transport) })
     }
 
-    pub(super) const fn over(socket: OwnedFd, transport: Transport) -> Self {
-        Self { socket, transport, peer: None, reading_ended: None }
+    pub(super) const fn from_socket(socket: OwnedFd, transport: Transport) -> Self {
+        Self { socket, transport, peer: None, is_read_shut_down: None }
     }
 
-    /// Makes this a server's end whose reader other threads can wake on any system.
+    /// Marks the stream as a server's end, so that [`Self::shutdown`] wakes a blocked reader on every system.
     pub(super) fn interruptible(self) -> Self {
-        Self { reading_ended: Some(AtomicBool::new(false)), ..self }
+        Self { is_read_shut_down: Some(AtomicBool::new(false)), ..self }
     }
 
     /// Returns the kind of the connection.
@@ -133,7 +142,7 @@ impl Stream {
         self.transport
     }
 
-    /// Returns the process at the other end, if the system knows it.
+    /// Returns the process at the other end of a Unix socket, or `None` for other transports.
     pub fn peer_process(&self) -> Option<PeerProcess> {
         #[cfg(target_os = "linux")]
         if self.transport == Transport::Unix {
@@ -142,97 +151,104 @@ impl Stream {
         None
     }
 
-    /// Sets the longest time that reading waits; `None`: without limit. After it, reading returns
-    /// `WouldBlock`.
+    /// Sets the time after which a blocked read fails with `WouldBlock`. `None` disables the timeout.
     ///
     /// # Errors
     ///
-    /// Those of `setsockopt(2)`.
-    pub fn set_read_timeout(&self, limit: Option<Duration>) -> io::Result<()> {
-        Ok(sockopt::set_socket_timeout(&self.socket, Timeout::Recv, limit)?)
+    /// Returns the errors of `setsockopt(2)`.
+    pub fn set_read_timeout(&self, timeout: Option<Duration>) -> io::Result<()> {
+        Ok(sockopt::set_socket_timeout(&self.socket, Timeout::Recv, timeout)?)
     }
 
-    /// Sets the longest time that writing waits; `None`: without limit. After it, writing returns
-    /// `WouldBlock`.
+    /// Sets the time after which a blocked write fails with `WouldBlock`. `None` disables the timeout.
     ///
     /// # Errors
     ///
-    /// Those of `setsockopt(2)`.
-    pub fn set_write_timeout(&self, limit: Option<Duration>) -> io::Result<()> {
-        Ok(sockopt::set_socket_timeout(&self.socket, Timeout::Send, limit)?)
+    /// Returns the errors of `setsockopt(2)`.
+    pub fn set_write_timeout(&self, timeout: Option<Duration>) -> io::Result<()> {
+        Ok(sockopt::set_socket_timeout(&self.socket, Timeout::Send, timeout)?)
     }
 
-    /// Reads without waiting. Returns `None` if no bytes have come, and 0 at the end of the connection.
+    /// Reads without blocking. Returns `None` if no data is available, and `Some(0)` at the end of the
+    /// stream.
     ///
     /// # Errors
     ///
-    /// Those of `recv(2)`.
+    /// Returns the errors of `recv(2)`.
     pub fn try_read(&self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
-        match self.receive_now(buffer, RecvFlags::empty()) {
+        match self.try_receive(buffer, RecvFlags::empty()) {
             Ok(read) => Ok(Some(read)),
             Err(Errno::WOULDBLOCK | Errno::INTR) => Ok(None),
-            Err(error) => Err(same_everywhere(error)),
+            Err(error) => Err(normalize_error(error)),
         }
     }
 
-    /// Reports without waiting whether the other end has closed the connection or sent unexpected data.
+    /// Returns whether the peer has closed the connection or sent data, without blocking. Either makes a
+    /// connection unusable on which no data is expected.
     pub fn is_over(&self) -> bool {
-        !matches!(self.receive_now(&mut [0], RecvFlags::PEEK), Err(Errno::WOULDBLOCK | Errno::INTR))
+        !matches!(self.try_receive(&mut [0], RecvFlags::PEEK), Err(Errno::WOULDBLOCK | Errno::INTR))
     }
 
-    /// Reports without waiting whether these bytes have come next. They stay unread.
+    /// Returns whether the next bytes to be read are `expected`, without blocking or consuming them.
     pub fn is_next<const LEN: usize>(&self, expected: [u8; LEN]) -> bool {
         let mut next = [0; LEN];
-        self.receive_now(&mut next, RecvFlags::PEEK) == Ok(LEN) && next == expected
+        self.try_receive(&mut next, RecvFlags::PEEK) == Ok(LEN) && next == expected
     }
 
-    /// Reports without waiting whether the other end sends nothing more. In portable mode, unread data hides
-    /// that.
+    /// Returns whether the peer has closed its write half, without blocking. In portable mode, the result is
+    /// false as long as unread data remains.
     pub fn has_ended_sending(&self) -> bool {
         #[cfg(target_os = "linux")]
         if !crate::is_portable() {
             return self.poll(PollFlags::RDHUP, Some(Duration::ZERO)) == Ok(true);
         }
-        !matches!(self.receive_now(&mut [0], RecvFlags::PEEK), Ok(1) | Err(Errno::WOULDBLOCK | Errno::INTR))
+        !matches!(self.try_receive(&mut [0], RecvFlags::PEEK), Ok(1) | Err(Errno::WOULDBLOCK | Errno::INTR))
     }
 
-    /// Waits until the other end has closed the whole connection, and may discard what it sends. Returns
-    /// whether that happened in time, and may return too early. Over TCP, a closed half looks the same.
-    pub fn wait_closed(&self, limit: Duration) -> bool {
-        if self.transport == Transport::Unix {
-            return self.poll(PollFlags::empty(), Some(limit)) == Ok(true);
-        }
-        self.sleep(Some(limit)).is_ok() && matches!(self.try_read(&mut [0; 4096]), Ok(Some(0)) | Err(_))
-    }
-
-    /// Sleeps until there is data to read, the other end has closed the connection, or `limit` has passed.
+    /// Waits up to `timeout` for the peer to close the whole connection, and returns whether the peer has
+    /// done so.
     ///
-    /// Sleeping in `recv(2)` is slower. Linux wakes a thread that sleeps there also when the other end has
-    /// *read* what the thread sent (`unix_write_space`), which doubles the context switches of a request.
+    /// Over TCP, a half-closed connection counts as closed. Data that arrives over TCP is discarded, and
+    /// makes this method return false early.
+    pub fn wait_closed(&self, timeout: Duration) -> bool {
+        if self.transport == Transport::Unix {
+            return self.poll(PollFlags::empty(), Some(timeout)) == Ok(true);
+        }
+        self.poll_readable(Some(timeout)).is_ok()
+            && matches!(self.try_read(&mut [0; 4096]), Ok(Some(0)) | Err(_))
+    }
+
+    /// Waits until there is data to read, the peer has closed the connection, or `timeout` has passed.
+    ///
+    /// Blocking in `recv(2)` would be slower. Linux also wakes a thread in `recv(2)` when the peer has *read*
+    /// what the thread sent (`unix_write_space`), which doubles the context switches of a request.
     ///
     /// # Errors
     ///
-    /// `TimedOut`, and those of `poll(2)`.
-    pub fn wait_readable(&self, limit: Option<Duration>) -> io::Result<()> {
-        if self.reading_ended.is_none() {
-            return self.sleep(limit);
+    /// Returns the errors of `poll(2)`, and `TimedOut`.
+    pub fn wait_readable(&self, timeout: Option<Duration>) -> io::Result<()> {
+        if self.is_read_shut_down.is_none() {
+            return self.poll_readable(timeout);
         }
-        let begun = Instant::now();
-        while !self.has_ended_reading() {
-            let left = limit.map_or(Duration::MAX, |limit| limit.saturating_sub(begun.elapsed()));
-            match self.sleep(Some(left.min(SHUTDOWN_INTERVAL))) {
-                Err(error) if error.kind() == io::ErrorKind::TimedOut && left > SHUTDOWN_INTERVAL => {}
-                slept => return slept,
+
+        // `shutdown` only sets a flag on this stream, so the wait is split into short intervals.
+        let start = Instant::now();
+        while !self.is_read_shut_down() {
+            let remaining = timeout.map_or(Duration::MAX, |timeout| timeout.saturating_sub(start.elapsed()));
+            match self.poll_readable(Some(remaining.min(SHUTDOWN_CHECK_INTERVAL))) {
+                Err(error)
+                    if error.kind() == io::ErrorKind::TimedOut && remaining > SHUTDOWN_CHECK_INTERVAL => {}
+                result => return result,
             }
         }
         Ok(())
     }
 
-    /// Sends all bytes of two buffers, one after the other.
+    /// Sends all of `first` and then all of `second`, with one system call if possible.
     ///
     /// # Errors
     ///
-    /// Those of `sendmsg(2)` and `send(2)`.
+    /// Returns the errors of `sendmsg(2)` and `send(2)`.
     pub fn write_both(&self, first: &[u8], second: &[u8]) -> io::Result<()> {
         let mut stream = self;
         let sent = stream.write_vectored(&[first, second].map(IoSlice::new))?;
@@ -240,11 +256,12 @@ impl Stream {
         stream.write_all(&second[sent.saturating_sub(first.len())..])
     }
 
-    /// Sends bytes, and a file together with the first one. Returns how many were sent.
+    /// Sends bytes, with the descriptor of `file` attached to the first byte. Returns the number of bytes
+    /// that were sent.
     ///
     /// # Errors
     ///
-    /// Those of `sendmsg(2)`; `Unsupported` unless this is a Unix socket.
+    /// Returns the errors of `sendmsg(2)`, and `Unsupported` unless the stream is a Unix socket.
     pub fn send_with(&self, bytes: &[u8], file: &File) -> io::Result<usize> {
         #[cfg(target_os = "linux")]
         if self.transport == Transport::Unix {
@@ -254,11 +271,11 @@ impl Stream {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// Receives bytes, and the file that came with them, if there was one.
+    /// Receives bytes, and the file whose descriptor was attached to them, if any.
     ///
     /// # Errors
     ///
-    /// Those of `recvmsg(2)`.
+    /// Returns the errors of `recvmsg(2)`.
     pub fn receive_with(&mut self, buffer: &mut [u8]) -> io::Result<(usize, Option<File>)> {
         #[cfg(target_os = "linux")]
         if self.transport == Transport::Unix {
@@ -267,66 +284,79 @@ impl Stream {
         Ok((self.read(buffer)?, None))
     }
 
-    /// Closes one half of the connection, or both. Data that has arrived can still be read. At a server's
-    /// end, this wakes a thread in [`Self::wait_readable`].
+    /// Closes the read half, the write half, or both. Data that has already arrived can still be read. At a
+    /// server's end, closing the read half wakes a thread that is blocked in [`Self::wait_readable`].
     pub fn shutdown(&self, how: Shutdown) {
-        let flag = self.reading_ended.as_ref().filter(|_| how != Shutdown::Write);
-        if let Some(flag) = flag {
+        if how != Shutdown::Write
+            && let Some(flag) = &self.is_read_shut_down
+        {
             flag.store(true, Ordering::Release);
+            if how == Shutdown::Read {
+                return;
+            }
         }
+
         let how = match how {
-            Shutdown::Read if flag.is_some() => return,
             Shutdown::Read => rustix::net::Shutdown::Read,
             Shutdown::Write => rustix::net::Shutdown::Write,
             Shutdown::Both => rustix::net::Shutdown::Both,
         };
-        // The other end may have closed it.
+        // The call fails harmlessly if the peer has already closed the connection.
         let _ = shutdown(&self.socket, how);
     }
 
-    /// Ends sending, and discards what the other end still sends, until it's silent for `limit`. If a TCP
-    /// socket is closed with unread bytes, the system resets the connection, and the other end may lose the
-    /// last message.
-    pub fn linger(&self, limit: Duration) {
+    /// Closes the write half, and discards the peer's remaining data until the peer is silent for `timeout`.
+    ///
+    /// If a TCP socket is closed with unread data, the system resets the connection, and the peer may lose
+    /// the last message that it was sent.
+    pub fn linger(&self, timeout: Duration) {
         self.shutdown(Shutdown::Write);
-        let mut waste = [0; 4096];
-        for _ in 0..16 {
-            if self.sleep(Some(limit)).is_err() || !matches!(self.try_read(&mut waste), Ok(Some(1..))) {
+
+        let mut discarded = [0; 4096];
+        for _ in 0..MAX_LINGER_READS {
+            if self.poll_readable(Some(timeout)).is_err()
+                || !matches!(self.try_read(&mut discarded), Ok(Some(1..)))
+            {
                 break;
             }
         }
-        zeroize::Zeroize::zeroize(&mut waste);
+        zeroize::Zeroize::zeroize(&mut discarded);
     }
 
-    fn receive_now(&self, buffer: &mut [u8], flags: RecvFlags) -> Result<usize, Errno> {
+    fn try_receive(&self, buffer: &mut [u8], flags: RecvFlags) -> Result<usize, Errno> {
         #[cfg(target_os = "linux")]
         if !crate::is_portable() {
             return Ok(recv(&self.socket, buffer, flags | RecvFlags::DONTWAIT)?.1);
         }
-        // Only one thread reads, so the data is still there after the poll.
+
+        // Only one thread reads from a stream, so the data is still there after the poll, and `recv` doesn't
+        // block.
         if self.poll(PollFlags::IN, Some(Duration::ZERO))? {
             return Ok(recv(&self.socket, buffer, flags)?.1);
         }
-        if self.has_ended_reading() { Ok(0) } else { Err(Errno::WOULDBLOCK) }
+        if self.is_read_shut_down() { Ok(0) } else { Err(Errno::WOULDBLOCK) }
     }
 
-    fn has_ended_reading(&self) -> bool {
-        self.reading_ended.as_ref().is_some_and(|flag| flag.load(Ordering::Acquire))
+    fn is_read_shut_down(&self) -> bool {
+        self.is_read_shut_down.as_ref().is_some_and(|flag| flag.load(Ordering::Acquire))
     }
 
-    fn sleep(&self, limit: Option<Duration>) -> io::Result<()> {
-        let mut left = limit;
-        let mut end = None;
+    /// Waits until the socket is readable, and resumes waiting after a signal.
+    fn poll_readable(&self, timeout: Option<Duration>) -> io::Result<()> {
+        let mut remaining = timeout;
+        let mut deadline = None;
+
         loop {
-            match self.poll(PollFlags::IN, left) {
+            match self.poll(PollFlags::IN, remaining) {
                 Ok(false) => return Err(io::ErrorKind::TimedOut.into()),
                 Ok(true) => return Ok(()),
-                // An application with frequent signals, for example from a profiler, must not wait longer
-                // than the limit.
+                // The first signal fixes a deadline. Otherwise frequent signals, for example from a profiler,
+                // would restart the timeout forever.
                 Err(Errno::INTR) => {
-                    if let Some(limit) = limit {
+                    if let Some(timeout) = timeout {
                         let now = Instant::now();
-                        left = Some(end.get_or_insert(now + limit).saturating_duration_since(now));
+                        remaining =
+                            Some(deadline.get_or_insert(now + timeout).saturating_duration_since(now));
                     }
                 }
                 Err(error) => return Err(error.into()),
@@ -334,44 +364,47 @@ impl Stream {
         }
     }
 
-    /// Waits for an event. Returns whether it came in time; the connection's end always counts as one.
-    fn poll(&self, event: PollFlags, limit: Option<Duration>) -> Result<bool, Errno> {
-        // Other systems count milliseconds in 31 bits, which makes 24 days. A longer limit means none.
-        let limit = limit.filter(|limit| i32::try_from(limit.as_millis() + 1).is_ok());
-        let timeout = limit.and_then(|limit| Timespec::try_from(limit).ok());
+    /// Waits for `event` or for the end of the connection. Returns false if `timeout` has passed first.
+    fn poll(&self, event: PollFlags, timeout: Option<Duration>) -> Result<bool, Errno> {
+        // macOS and Windows take the timeout as an `i32` of milliseconds, which holds 24 days. A longer
+        // timeout is treated as infinite.
+        let timeout = timeout.filter(|timeout| i32::try_from(timeout.as_millis() + 1).is_ok());
+        let timeout = timeout.and_then(|timeout| Timespec::try_from(timeout).ok());
         Ok(poll(&mut [PollFd::new(&self.socket, event)], timeout.as_ref())? > 0)
     }
 }
 
-/// Connects a TCP socket within a time.
-pub(super) fn open_tcp(address: SocketAddr, within: Duration) -> io::Result<TcpStream> {
+/// Opens a TCP connection within `timeout`.
+pub(super) fn open_tcp(address: SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
     #[cfg(windows)]
     if address.ip().is_loopback() {
-        return super::windows_loopback::connect(address, within);
+        return super::windows_loopback::connect(address, timeout);
     }
-    TcpStream::connect_timeout(&address, within)
+    TcpStream::connect_timeout(&address, timeout)
 }
 
-/// Gives the errors of Windows the kinds that they have on other systems.
-fn same_everywhere(error: Errno) -> io::Error {
-    match error {
+/// Converts a socket error, and maps Windows' errors to the kinds that other systems report in the same
+/// situation.
+fn normalize_error(error: Errno) -> io::Error {
+    let error = match error {
         Errno::TIMEDOUT if cfg!(windows) => Errno::WOULDBLOCK,
         Errno::CONNABORTED if cfg!(windows) => Errno::CONNRESET,
         error => error,
-    }
-    .into()
+    };
+    error.into()
 }
 
 impl Identify for Stream {
     fn identity(&self) -> io::Result<Identity> {
-        identity_of(&self.socket, self.peer)
+        socket_identity(&self.socket, self.peer)
     }
 }
 
 impl Read for Stream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = retry_on_intr(|| recv(&self.socket, &mut *buffer, RecvFlags::empty()));
-        Ok(read.map_err(same_everywhere)?.1)
+        let (_, len) = retry_on_intr(|| recv(&self.socket, &mut *buffer, RecvFlags::empty()))
+            .map_err(normalize_error)?;
+        Ok(len)
     }
 }
 
@@ -385,10 +418,10 @@ impl Write for Stream {
     }
 }
 
-/// Writes while other threads use the stream, too.
+/// Allows writing through a shared reference, while other threads use the stream too.
 impl Write for &Stream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        retry_on_intr(|| send(&self.socket, bytes, WITHOUT_SIGNAL)).map_err(same_everywhere)
+        retry_on_intr(|| send(&self.socket, bytes, NO_SIGPIPE)).map_err(normalize_error)
     }
 
     #[cfg(target_os = "linux")]

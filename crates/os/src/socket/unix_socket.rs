@@ -1,4 +1,4 @@
-//! Unix sockets, which are the local connections of Linux.
+//! Unix domain sockets, which implement local connections on Linux.
 
 use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut};
@@ -17,18 +17,19 @@ use rustix::net::{
 
 use super::short_path::ShortPath;
 use super::{Access, PeerProcess, Stream, Transport};
-use crate::descriptor::apart_from_standard;
+use crate::descriptor::move_above_stdio;
 
-/// The size of a socket's buffers. Long messages take less time than with the default size.
-const SOCKET_BUFFER: usize = 4 * 1024 * 1024;
+/// The size of a socket's send and receive buffers. Long messages are transferred faster than with the
+/// default size.
+const SOCKET_BUFFER_SIZE: usize = 4 * 1024 * 1024;
 
 impl Stream {
     /// Wraps a connected Unix socket.
     pub fn new(socket: UnixStream) -> Self {
-        // The size only affects speed, so errors don't matter.
-        let _ = sockopt::set_socket_send_buffer_size(&socket, SOCKET_BUFFER);
-        let _ = sockopt::set_socket_recv_buffer_size(&socket, SOCKET_BUFFER);
-        Self::over(socket.into(), Transport::Unix)
+        // The buffer sizes only affect speed, so errors are ignored.
+        let _ = sockopt::set_socket_send_buffer_size(&socket, SOCKET_BUFFER_SIZE);
+        let _ = sockopt::set_socket_recv_buffer_size(&socket, SOCKET_BUFFER_SIZE);
+        Self::from_socket(socket.into(), Transport::Unix)
     }
 }
 
@@ -38,9 +39,10 @@ impl AsFd for Stream {
     }
 }
 
-/// Creates a listening socket with its file.
+/// Creates a listening socket at `path`, and sets the permissions of its file.
 pub(super) fn bind(path: &Path, access: Access) -> io::Result<UnixListener> {
-    let socket = UnixListener::bind(ShortPath::to(path)?.path())?;
+    let socket = UnixListener::bind(ShortPath::new(path)?.path())?;
+
     let mode = match access {
         Access::Owner => 0o600,
         Access::Everybody => 0o666,
@@ -49,24 +51,28 @@ pub(super) fn bind(path: &Path, access: Access) -> io::Result<UnixListener> {
     Ok(socket)
 }
 
-/// Connects within a time.
+/// Connects to the socket at `path` within `timeout`.
 ///
-/// If the queue of a Unix socket is full, `connect(2)` sleeps until the socket's send timeout. A non-blocking
-/// socket would fail at once, and there's no way to wait for room in the queue.
-pub(super) fn connect(path: &Path, limit: Duration) -> io::Result<Stream> {
-    let short = ShortPath::to(path)?;
-    let address = SocketAddrUnix::new(short.path()).map_err(|error| match error {
+/// If the server's backlog is full, `connect(2)` blocks until the socket's send timeout expires, so that
+/// option implements the timeout. A non-blocking socket would fail at once, and can't be polled for space in
+/// the backlog.
+pub(super) fn connect(path: &Path, timeout: Duration) -> io::Result<Stream> {
+    let short_path = ShortPath::new(path)?;
+    let address = SocketAddrUnix::new(short_path.path()).map_err(|error| match error {
         Errno::NAMETOOLONG => io::Error::from(io::ErrorKind::InvalidInput),
         error => error.into(),
     })?;
+
     let socket = socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
-    let socket = apart_from_standard(socket)?;
-    let end = Instant::now().checked_add(limit);
+    let socket = move_above_stdio(socket)?;
+
+    let deadline = Instant::now().checked_add(timeout);
     loop {
-        let left = end.map(|end| end.saturating_duration_since(Instant::now()));
-        // A timeout of 0 would mean no timeout.
-        let left = left.map(|left| left.max(Duration::from_millis(1)));
-        sockopt::set_socket_timeout(&socket, Timeout::Send, left)?;
+        // The kernel treats a timeout of 0 as no timeout, so the minimum is 1 ms.
+        let remaining = deadline
+            .map(|deadline| deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1)));
+        sockopt::set_socket_timeout(&socket, Timeout::Send, remaining)?;
+
         match rustix::net::connect(&socket, &address) {
             Ok(()) | Err(Errno::ISCONN) => break,
             Err(Errno::INTR) => {}
@@ -74,17 +80,21 @@ pub(super) fn connect(path: &Path, limit: Duration) -> io::Result<Stream> {
             Err(error) => return Err(error.into()),
         }
     }
+
     sockopt::set_socket_timeout(&socket, Timeout::Send, None)?;
     Ok(Stream::new(socket.into()))
 }
 
-/// Uses nix, because rustix doesn't accept the id 0 of a process in another PID namespace.
+/// Returns the peer's credentials. This uses nix, because rustix can't represent the process ID 0, which
+/// Linux reports for a peer in another PID namespace.
 pub(super) fn peer_process(stream: &Stream) -> Option<PeerProcess> {
-    let found = nix::sys::socket::getsockopt(stream, nix::sys::socket::sockopt::PeerCredentials).ok()?;
-    Some(PeerProcess { pid: found.pid(), uid: found.uid() })
+    let credentials =
+        nix::sys::socket::getsockopt(stream, nix::sys::socket::sockopt::PeerCredentials).ok()?;
+    Some(PeerProcess { pid: credentials.pid(), uid: credentials.uid() })
 }
 
-/// Sends from several buffers in one system call, and returns how many bytes that were.
+/// Sends several buffers, and optionally a file's descriptor, with one system call. Returns the number of
+/// bytes that were sent.
 pub(super) fn send(stream: &Stream, parts: &[IoSlice<'_>], file: Option<&File>) -> io::Result<usize> {
     let descriptor = file.map(File::as_fd);
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
@@ -92,19 +102,22 @@ pub(super) fn send(stream: &Stream, parts: &[IoSlice<'_>], file: Option<&File>) 
     if descriptor.is_some() {
         control.push(SendAncillaryMessage::ScmRights(descriptor.as_slice()));
     }
+
     Ok(retry_on_intr(|| sendmsg(stream, parts, &mut control, SendFlags::NOSIGNAL))?)
 }
 
-/// Receives bytes, and the file that came with them. Programs that the process starts don't inherit it.
+/// Receives bytes, and the descriptor that was sent with them, if any. The descriptor is close-on-exec.
 pub(super) fn receive(stream: &Stream, buffer: &mut [u8]) -> io::Result<(usize, Option<File>)> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
     let received = retry_on_intr(|| {
         recvmsg(stream, &mut [IoSliceMut::new(buffer)], &mut control, RecvFlags::CMSG_CLOEXEC)
     })?;
+
     let descriptor = control.drain().find_map(|message| match message {
         RecvAncillaryMessage::ScmRights(mut descriptors) => descriptors.next(),
         _ => None,
     });
-    Ok((received.bytes, descriptor.map(File::from).map(apart_from_standard).transpose()?))
+    let file = descriptor.map(File::from).map(move_above_stdio).transpose()?;
+    Ok((received.bytes, file))
 }

@@ -1,8 +1,8 @@
-//! TCP connections on the loopback of Windows that fail at once if the port is closed.
+//! Loopback TCP connections on Windows that fail immediately if the port is closed.
 //!
-//! Windows retransmits a SYN even after a reset, so a refusal takes about two seconds. The option that stops
-//! this must be set before connecting, which the standard library can't do. Other networks lose packets, and
-//! need the retransmissions.
+//! Windows retransmits a SYN even after a reset, so connecting to a closed port takes about two seconds. The
+//! option that disables the retransmissions must be set before connecting, which the standard library doesn't
+//! support. Other networks lose packets, so connections over them keep the retransmissions.
 
 #![allow(unsafe_code)]
 
@@ -20,17 +20,18 @@ use windows_sys::Win32::Networking::WinSock::{
     WSA_FLAG_OVERLAPPED, WSAIoctl, WSASocketW, select,
 };
 
-/// `TCP_INITIAL_RTO_UNSPECIFIED_RTT`, which keeps the system's estimate of the round trip.
+/// `TCP_INITIAL_RTO_UNSPECIFIED_RTT`, which keeps the system's estimate of the round-trip time.
 const UNSPECIFIED_RTT: u16 = u16::MAX;
 
-/// Connects within a time.
-pub(super) fn connect(address: SocketAddr, within: Duration) -> io::Result<TcpStream> {
+/// Connects to a loopback address within `timeval`, and returns a blocking socket.
+pub(super) fn connect(address: SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
     let socket = new_socket(address)?;
     disable_syn_retransmissions(&socket);
+
     socket.set_nonblocking(true)?;
     match rustix::net::connect(&socket, &address) {
-        Err(Errno::WOULDBLOCK) => wait_until_connected(&socket, within)?,
-        ended => ended?,
+        Err(Errno::WOULDBLOCK) => wait_until_connected(&socket, timeout)?,
+        result => result?,
     }
     socket.set_nonblocking(false)?;
     Ok(socket)
@@ -38,21 +39,23 @@ pub(super) fn connect(address: SocketAddr, within: Duration) -> io::Result<TcpSt
 
 fn new_socket(address: SocketAddr) -> io::Result<TcpStream> {
     static WINSOCK: Once = Once::new();
-    // If Winsock can't start, creating the socket reports that.
+    // If Winsock fails to start, `WSASocketW` reports the error below.
     WINSOCK.call_once(|| _ = rustix::net::wsa_startup());
+
     let family = if address.is_ipv4() { AF_INET } else { AF_INET6 };
-    // Only overlapped sockets have timeouts for reading and writing.
+    // Only overlapped sockets support read and write timeouts.
     let flags = WSA_FLAG_OVERLAPPED | WSA_FLAG_NO_HANDLE_INHERIT;
-    // SAFETY: the only pointer is optional, and null.
+    // SAFETY: the only pointer argument of `WSASocketW` is the protocol information, which may be null.
     let socket = unsafe { WSASocketW(family.into(), SOCK_STREAM, 0, null(), 0, flags) };
     if socket == INVALID_SOCKET {
         return Err(io::Error::last_os_error());
     }
-    // SAFETY: the socket is open, and has no other owner.
+
+    // SAFETY: `WSASocketW` has succeeded, so `socket` is open and has no other owner.
     Ok(unsafe { TcpStream::from_raw_socket(socket as RawSocket) })
 }
 
-/// Sets the option. It only affects speed, so errors don't matter.
+/// Makes connecting fail after the first reset. The option only affects speed, so errors are ignored.
 fn disable_syn_retransmissions(socket: &TcpStream) {
     let option = TCP_INITIAL_RTO_PARAMETERS {
         Rtt: UNSPECIFIED_RTT,
@@ -62,23 +65,28 @@ fn disable_syn_retransmissions(socket: &TcpStream) {
     let input = (&raw const option).cast();
     let len = size_of_val(&option) as u32;
     let mut written = 0;
-    // SAFETY: the input has this length, there is no output, and the call is synchronous.
+
+    // SAFETY: `socket` keeps `handle` open, `input` points to the `len` bytes of `option`, and there is no
+    // output buffer. Without an `OVERLAPPED`, the call is synchronous and keeps no pointer.
     unsafe {
         WSAIoctl(handle, SIO_TCP_INITIAL_RTO, input, len, null_mut(), 0, &raw mut written, null_mut(), None)
     };
 }
 
-/// Waits with `select`, which reports a failed connection in every version of Windows.
-fn wait_until_connected(socket: &TcpStream, within: Duration) -> io::Result<()> {
+/// Waits until a non-blocking `connect` completes. This uses `select`, which reports a failed connection on
+/// every version of Windows.
+fn wait_until_connected(socket: &TcpStream, timeout: Duration) -> io::Result<()> {
     let mut connected = FD_SET { fd_count: 1, ..FD_SET::default() };
     connected.fd_array[0] = socket.as_raw_socket() as SOCKET;
     let mut failed = connected;
-    let timeout = TIMEVAL {
-        tv_sec: within.as_secs().try_into().unwrap_or(i32::MAX),
-        tv_usec: within.subsec_micros().cast_signed(),
+    let timeval = TIMEVAL {
+        tv_sec: timeout.as_secs().try_into().unwrap_or(i32::MAX),
+        tv_usec: timeout.subsec_micros().cast_signed(),
     };
-    // SAFETY: both sets have one open socket, and all three structures outlive the call.
-    match unsafe { select(0, null_mut(), &raw mut connected, &raw mut failed, &raw const timeout) } {
+
+    // SAFETY: both sets contain only the handle that `socket` keeps open, and the sets and `timeval` outlive
+    // the call.
+    match unsafe { select(0, null_mut(), &raw mut connected, &raw mut failed, &raw const timeval) } {
         SOCKET_ERROR => Err(io::Error::last_os_error()),
         0 => Err(io::ErrorKind::TimedOut.into()),
         _ => socket.take_error()?.map_or(Ok(()), Err),

@@ -1,4 +1,4 @@
-//! The user's terminal, and the syntax of the usual shell: that of POSIX, or PowerShell on Windows.
+//! The user's terminal, and quoting for the system's default shell: a POSIX shell, or PowerShell on Windows.
 
 #[cfg(unix)]
 mod unix;
@@ -13,11 +13,11 @@ use self::unix as system;
 #[cfg(windows)]
 use self::windows as system;
 
-/// Whether a backslash in a command line quotes the next character. On Windows it separates the parts of a
-/// path.
+/// Whether a backslash in a command line escapes the next character. On Windows, a backslash is the path
+/// separator instead.
 pub const BACKSLASH_QUOTES: bool = cfg!(unix);
 
-/// The keys that end the input of a terminal.
+/// The keys that signal the end of input on a terminal, for use in prompts.
 pub const END_OF_INPUT: &str = if cfg!(windows) { "Ctrl-Z and Enter" } else { "Ctrl-D" };
 
 /// Standard output or standard error.
@@ -26,8 +26,10 @@ pub trait Stream: IsTerminal + system::Stream {}
 impl Stream for io::Stdout {}
 impl Stream for io::Stderr {}
 
-/// The terminal of this process, while it shows nothing that is typed. Reading returns each key at once, in
-/// UTF-8. That includes Ctrl-C, whose signal would end the process while the terminal has no echo.
+/// The terminal of this process, with echo turned off for reading a secret.
+///
+/// Reading returns each key immediately, in UTF-8. Ctrl-C is returned as a key too, because its signal would
+/// kill the process and leave the terminal without echo.
 #[derive(Debug)]
 pub struct SecretInput(system::SecretInput);
 
@@ -37,7 +39,7 @@ impl SecretInput {
         system::SecretInput::open().map(Self)
     }
 
-    /// Gives the terminal its echo and its other settings back.
+    /// Restores the terminal's echo and its other original settings.
     pub fn restore(&self) -> io::Result<()> {
         self.0.restore()
     }
@@ -59,29 +61,35 @@ impl Write for SecretInput {
     }
 }
 
-/// Returns the number of columns that the terminal of a stream reports, which can be 0.
+/// Returns the width in columns of the terminal behind `stream`. Some terminals report 0.
 pub fn width(stream: &impl Stream) -> Option<usize> {
     system::width(stream)
 }
 
-/// Prepares the terminal of a stream for the escape sequences of colors, and returns whether it understands
-/// them.
+/// Enables ANSI color sequences on the terminal behind `stream` if necessary, and returns whether the
+/// terminal supports them.
 pub fn enable_colors(stream: &impl Stream) -> bool {
     system::enable_colors(stream)
 }
 
-/// Returns a word as the shell needs it.
-pub fn quoted(word: &str) -> String {
-    let is_plain = |character: char| character.is_alphanumeric() || system::PLAIN.contains(character);
-    if !word.is_empty() && word.chars().all(is_plain) { word.to_owned() } else { system::in_quotes(word) }
+/// Quotes a shell argument, unless it consists only of characters that the shell leaves unchanged.
+pub fn quoted(argument: &str) -> String {
+    if !argument.is_empty() && argument.chars().all(is_shell_safe) {
+        return argument.to_owned();
+    }
+    system::single_quote(argument)
 }
 
-/// Returns a path as the shell needs it. Each path in a command that a message advises goes through this.
+fn is_shell_safe(character: char) -> bool {
+    character.is_alphanumeric() || system::SAFE_PUNCTUATION.contains(character)
+}
+
+/// Quotes a path for the shell if necessary. Use this for every path in a command that a message suggests.
 pub fn quoted_path(path: impl AsRef<Path>) -> String {
     quoted(&path.as_ref().to_string_lossy())
 }
 
-/// Returns the command line that sets a variable for later commands.
+/// Returns the shell command that sets an environment variable for later commands.
 pub fn command_to_export(name: &str, value: &str) -> String {
     system::command_to_export(name, value)
 }

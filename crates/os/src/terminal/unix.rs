@@ -1,4 +1,4 @@
-//! Terminals on Linux and macOS.
+//! Terminal access and POSIX shell quoting, for Linux and macOS.
 
 use std::env;
 use std::fs::File;
@@ -9,31 +9,33 @@ use rustix::termios::{
     LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetwinsize, tcsetattr,
 };
 
-/// The characters beside letters and digits that have no meaning for the shell.
-pub(super) const PLAIN: &str = "/._-+=@%:,";
+/// The characters other than letters and digits that have no special meaning in a POSIX shell.
+pub(super) const SAFE_PUNCTUATION: &str = "/._-+=@%:,";
 
 #[derive(Debug)]
 pub(super) struct SecretInput {
     terminal: File,
-    before: Termios,
+    original_settings: Termios,
 }
 
 impl SecretInput {
     pub(super) fn open() -> io::Result<Self> {
         let terminal = File::options().read(true).write(true).open("/dev/tty")?;
-        let before = tcgetattr(&terminal)?;
-        let mut silent = before.clone();
-        silent
+        let original_settings = tcgetattr(&terminal)?;
+
+        let mut settings = original_settings.clone();
+        settings
             .local_modes
             .remove(LocalModes::ECHO | LocalModes::ICANON | LocalModes::ISIG | LocalModes::IEXTEN);
-        silent.special_codes[SpecialCodeIndex::VMIN] = 1;
-        silent.special_codes[SpecialCodeIndex::VTIME] = 0;
-        tcsetattr(&terminal, OptionalActions::Flush, &silent)?;
-        Ok(Self { terminal, before })
+        settings.special_codes[SpecialCodeIndex::VMIN] = 1;
+        settings.special_codes[SpecialCodeIndex::VTIME] = 0;
+
+        tcsetattr(&terminal, OptionalActions::Flush, &settings)?;
+        Ok(Self { terminal, original_settings })
     }
 
     pub(super) fn restore(&self) -> io::Result<()> {
-        Ok(tcsetattr(&self.terminal, OptionalActions::Flush, &self.before)?)
+        Ok(tcsetattr(&self.terminal, OptionalActions::Flush, &self.original_settings)?)
     }
 
     pub(super) fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
@@ -53,8 +55,8 @@ pub(super) fn enable_colors(_: &impl Stream) -> bool {
     env::var_os("TERM").is_some_and(|name| name != "dumb")
 }
 
-pub(super) fn in_quotes(word: &str) -> String {
-    format!("'{}'", word.replace('\'', r"'\''"))
+pub(super) fn single_quote(argument: &str) -> String {
+    format!("'{}'", argument.replace('\'', r"'\''"))
 }
 
 pub(super) fn command_to_export(name: &str, value: &str) -> String {

@@ -1,4 +1,4 @@
-//! Files on Windows.
+//! The implementation of [`crate::files`] for Windows. The parent module documents each function.
 
 #![allow(unsafe_code)]
 
@@ -30,10 +30,10 @@ use windows_sys::Win32::Storage::FileSystem::{
 use windows_sys::Win32::System::IO::OVERLAPPED;
 
 pub(super) use self::security::{
-    BEFORE_USER_NAME, UserId, access, command_to_restrict, command_to_take, current_user, describe_mode,
+    USER_NAME_PREFIX, UserId, access, command_to_restrict, command_to_take, current_user, describe_mode,
     is_current_user, set_mode, set_mode_of, user_name,
 };
-use super::lock::Locking;
+use super::lock::LockMode;
 use super::{Identity, IfExists, Space, Stamp, Status};
 use crate::windows::check;
 
@@ -47,34 +47,50 @@ pub(super) const DEVICE_ERRORS: [i32; 6] = [
 ];
 pub(super) const ACCESS_DENIED: i32 = ERROR_ACCESS_DENIED.cast_signed();
 
-/// Others may read, write, rename and delete an open file, as on Unix.
+/// The share mode that lets other processes read, write, rename and delete an open file, as on Unix.
 const SHARE_ALL: u32 = FILE_SHARE_READ | FILE_SHARE_WRITE | FILE_SHARE_DELETE;
-/// The length from which a folder's path needs the prefix `\\?\`: `MAX_PATH` without the room for an 8.3
-/// name.
-const LONG_PATH: usize = 248;
-/// The upper half of the offset of the byte that locks cover. Windows keeps others from reading locked bytes,
-/// and no file has this one.
-const LOCKED_BYTE_HIGH: u32 = 1 << 30;
-/// How long another program or a closing database may keep a file open.
+/// The length from which a directory's path needs the prefix `\\?\`. This is `MAX_PATH` minus the length of
+/// an 8.3 file name.
+const MIN_LONG_PATH_LEN: usize = 248;
+/// The high 32 bits of the offset of the one byte that [`lock`] locks. Windows prevents other processes from
+/// reading locked bytes, so the byte is far beyond the end of any real file.
+const LOCK_OFFSET_HIGH: u32 = 1 << 30;
+/// How long to retry while another program, or a database that is shutting down, has a file open.
 const IN_USE_TIMEOUT: Duration = Duration::from_secs(3);
-const PAUSE: Duration = Duration::from_millis(10);
+const IN_USE_RETRY_DELAY: Duration = Duration::from_millis(10);
+/// The errors with which renaming and deleting fail while a file is open.
+const IN_USE_ERRORS: [u32; 3] = [ERROR_ACCESS_DENIED, ERROR_SHARING_VIOLATION, ERROR_DIR_NOT_EMPTY];
 
 pub(super) fn create(path: &Path, mode: u32, if_exists: IfExists, is_readable: bool) -> io::Result<File> {
-    // Without the right to write anywhere, each write appends.
-    let write = FILE_GENERIC_WRITE & !if if_exists == IfExists::Append { FILE_WRITE_DATA } else { 0 };
-    let rights = write | if is_readable { FILE_GENERIC_READ } else { FILE_READ_ATTRIBUTES };
+    let mut rights = FILE_GENERIC_WRITE;
+    if if_exists == IfExists::Append {
+        // A handle without `FILE_WRITE_DATA` can only append.
+        rights &= !FILE_WRITE_DATA;
+    }
+    rights |= if is_readable { FILE_GENERIC_READ } else { FILE_READ_ATTRIBUTES };
+
     let (disposition, flags) = match if_exists {
         IfExists::Fail => (CREATE_NEW, FILE_FLAG_OPEN_REPARSE_POINT),
         _ => (OPEN_ALWAYS, 0),
     };
+
     let path = wide_path(path)?;
     let file = security::with_attributes(mode, false, |attributes| {
-        // SAFETY: the path ends with a zero, the attributes are null or valid, and the call returns a new
-        // handle.
+        // SAFETY: `wide_path` terminates `path`, and `with_attributes` passes null or valid attributes.
+        // `CreateFileW` returns `INVALID_HANDLE_VALUE` or a new handle that nothing else owns.
         unsafe {
-            owned(CreateFileW(path.as_ptr(), rights, SHARE_ALL, attributes, disposition, flags, null_mut()))
+            file_from_handle(CreateFileW(
+                path.as_ptr(),
+                rights,
+                SHARE_ALL,
+                attributes,
+                disposition,
+                flags,
+                null_mut(),
+            ))
         }
     })?;
+
     if if_exists == IfExists::Truncate {
         file.set_len(0)?;
     }
@@ -84,7 +100,7 @@ pub(super) fn create(path: &Path, mode: u32, if_exists: IfExists, is_readable: b
 pub(super) fn create_folder(path: &Path, mode: u32) -> io::Result<()> {
     let path = wide_path(path)?;
     security::with_attributes(mode, true, |attributes| {
-        // SAFETY: the path ends with a zero, and the attributes are null or valid.
+        // SAFETY: `wide_path` terminates `path`, and `with_attributes` passes null or valid attributes.
         check(unsafe { CreateDirectoryW(path.as_ptr(), attributes) })
     })
 }
@@ -98,39 +114,44 @@ pub(super) fn create_in_memory(_: &str, _: &Path) -> Option<File> {
 }
 
 pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    patiently(|| fs::rename(from, to))
+    retry_while_in_use(|| fs::rename(from, to))
 }
 
 pub(super) fn remove_tree(path: &Path) -> io::Result<()> {
-    patiently(|| remove_tree_in_use(path))
+    retry_while_in_use(|| remove_tree_in_use(path))
 }
 
 pub(super) fn remove_tree_in_use(path: &Path) -> io::Result<()> {
-    fs::remove_dir_all(path).inspect_err(|_| remove_entries(path))
+    let result = fs::remove_dir_all(path);
+    if result.is_err() {
+        remove_entries(path);
+    }
+    result
 }
 
-/// Deletes as much as possible, so that one open file doesn't keep all others, which may be keys.
-fn remove_entries(folder: &Path) {
-    if !fs::symlink_metadata(folder).is_ok_and(|found| found.is_dir()) {
+/// Deletes as many entries of a directory as possible. Otherwise one open file would leave the remaining
+/// files, which may contain keys, on the disk.
+fn remove_entries(directory: &Path) {
+    if !fs::symlink_metadata(directory).is_ok_and(|metadata| metadata.is_dir()) {
         return;
     }
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         remove_entries(&entry.path());
-        // The caller reports what stays.
+        // The caller already has an error to report for the entries that remain.
         let _ = fs::remove_file(entry.path()).or_else(|_| fs::remove_dir(entry.path()));
     }
 }
 
-/// Repeats an action while it fails as it does if a file is open.
-fn patiently(action: impl Fn() -> io::Result<()>) -> io::Result<()> {
-    let began = Instant::now();
-    let in_use = [ERROR_ACCESS_DENIED, ERROR_SHARING_VIOLATION, ERROR_DIR_NOT_EMPTY];
+/// Retries `action` for up to [`IN_USE_TIMEOUT`] while its error suggests that a file is still open.
+fn retry_while_in_use(action: impl Fn() -> io::Result<()>) -> io::Result<()> {
+    let start = Instant::now();
     loop {
         match action() {
-            Err(error) if is_one_of(&error, &in_use) && began.elapsed() < IN_USE_TIMEOUT => {
-                thread::sleep(PAUSE)
+            Err(error) if is_one_of(&error, &IN_USE_ERRORS) && start.elapsed() < IN_USE_TIMEOUT => {
+                thread::sleep(IN_USE_RETRY_DELAY)
             }
-            done => return done,
+            result => return result,
         }
     }
 }
@@ -139,7 +160,7 @@ pub(super) fn open_folder(path: &Path) -> io::Result<File> {
     open(path, FILE_READ_ATTRIBUTES)
 }
 
-/// Opens nothing, because an open file can keep its folder from being deleted.
+/// Returns `None`, because on Windows an open file can prevent the deletion of its directory.
 pub(super) const fn hold(_: &Path) -> Option<File> {
     None
 }
@@ -149,16 +170,18 @@ pub(super) fn flush_file(path: &Path) -> io::Result<()> {
 }
 
 pub(super) fn flush_folder(path: &Path) -> io::Result<()> {
-    // Flushing needs one of the rights to add an entry. A user without both has added none.
-    let opened = open(path, FILE_ADD_FILE).or_else(|_| open(path, FILE_ADD_SUBDIRECTORY));
-    match opened.and_then(|folder| folder.sync_all()) {
-        // Network drives and some other file systems can't flush folders.
+    // Flushing requires one of the two rights to add an entry. A user who has neither right can't have added
+    // an entry that needs flushing.
+    let directory = open(path, FILE_ADD_FILE).or_else(|_| open(path, FILE_ADD_SUBDIRECTORY));
+
+    match directory.and_then(|directory| directory.sync_all()) {
+        // Network drives and some other file systems can't flush directories.
         Err(error)
             if is_one_of(&error, &[ERROR_ACCESS_DENIED, ERROR_INVALID_FUNCTION, ERROR_NOT_SUPPORTED]) =>
         {
             Ok(())
         }
-        flushed => flushed,
+        result => result,
     }
 }
 
@@ -167,22 +190,22 @@ pub(super) fn drop_cached_pages(_: &File) -> io::Result<()> {
 }
 
 pub(super) fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-    let mut done = 0;
-    while done < buffer.len() {
-        match file.seek_read(&mut buffer[done..], offset + done as u64)? {
+    let mut transferred = 0;
+    while transferred < buffer.len() {
+        match file.seek_read(&mut buffer[transferred..], offset + transferred as u64)? {
             0 => return Err(io::ErrorKind::UnexpectedEof.into()),
-            len => done += len,
+            len => transferred += len,
         }
     }
     Ok(())
 }
 
 pub(super) fn write_at(file: &File, bytes: &[u8], offset: u64) -> io::Result<()> {
-    let mut done = 0;
-    while done < bytes.len() {
-        match file.seek_write(&bytes[done..], offset + done as u64)? {
+    let mut transferred = 0;
+    while transferred < bytes.len() {
+        match file.seek_write(&bytes[transferred..], offset + transferred as u64)? {
             0 => return Err(io::ErrorKind::WriteZero.into()),
-            len => done += len,
+            len => transferred += len,
         }
     }
     Ok(())
@@ -192,8 +215,13 @@ pub(super) fn truncate(file: &File, len: u64) -> io::Result<()> {
     if status_of(file)?.len == len {
         return Ok(());
     }
-    // SAFETY: the handle is open, and the call returns a new one, which may do more than append.
-    unsafe { owned(ReOpenFile(file.as_raw_handle(), FILE_GENERIC_WRITE, SHARE_ALL, 0)) }?.set_len(len)
+
+    // `file` may only have the right to append, so the length is set through a second handle.
+    // SAFETY: `file` keeps its handle open. `ReOpenFile` returns `INVALID_HANDLE_VALUE` or a new handle that
+    // nothing else owns.
+    let writable =
+        unsafe { file_from_handle(ReOpenFile(file.as_raw_handle(), FILE_GENERIC_WRITE, SHARE_ALL, 0)) }?;
+    writable.set_len(len)
 }
 
 pub(super) fn allocate(_: &File, _: u64, _: u64) -> Option<io::Result<bool>> {
@@ -205,68 +233,97 @@ pub(super) fn status(path: &Path) -> io::Result<Status> {
 }
 
 pub(super) fn status_of(file: &File) -> io::Result<Status> {
-    let mut found = BY_HANDLE_FILE_INFORMATION::default();
-    // SAFETY: the handle is open, and the structure is the one that the call fills.
-    check(unsafe { GetFileInformationByHandle(file.as_raw_handle(), &raw mut found) })?;
-    let join = |high, low| u64::from(high) << 32 | u64::from(low);
-    let inode = join(found.nFileIndexHigh, found.nFileIndexLow);
+    let mut info = BY_HANDLE_FILE_INFORMATION::default();
+    // SAFETY: `file` keeps its handle open, and `info` is valid for the write of the result.
+    check(unsafe { GetFileInformationByHandle(file.as_raw_handle(), &raw mut info) })?;
+
+    let inode = join_halves(info.nFileIndexHigh, info.nFileIndexLow);
     Ok(Status {
-        identity: Identity { device: found.dwVolumeSerialNumber.into(), inode },
-        len: join(found.nFileSizeHigh, found.nFileSizeLow),
-        is_deleted: found.nNumberOfLinks == 0,
+        identity: Identity { device: info.dwVolumeSerialNumber.into(), inode },
+        len: join_halves(info.nFileSizeHigh, info.nFileSizeLow),
+        is_deleted: info.nNumberOfLinks == 0,
     })
+}
+
+fn join_halves(high: u32, low: u32) -> u64 {
+    u64::from(high) << 32 | u64::from(low)
 }
 
 pub(super) fn stamp(path: &Path) -> io::Result<Stamp> {
     let file = open(path, FILE_READ_ATTRIBUTES)?;
-    let mut found = FILE_BASIC_INFO::default();
-    let size = size_of_val(&found) as u32;
-    // SAFETY: the handle is open, and the structure is that of the class.
+
+    let mut info = FILE_BASIC_INFO::default();
+    let size = size_of_val(&info) as u32;
+    // SAFETY: `file` keeps its handle open. `info` has `size` bytes, and is the structure that Windows writes
+    // for the class `FileBasicInfo`.
     check(unsafe {
-        GetFileInformationByHandleEx(file.as_raw_handle(), FileBasicInfo, (&raw mut found).cast(), size)
+        GetFileInformationByHandleEx(file.as_raw_handle(), FileBasicInfo, (&raw mut info).cast(), size)
     })?;
-    Ok(Stamp { len: status_of(&file)?.len, changed: i128::from(found.ChangeTime) * 100 })
+
+    // Windows counts file times in units of 100 nanoseconds.
+    Ok(Stamp { len: status_of(&file)?.len, changed: i128::from(info.ChangeTime) * 100 })
 }
 
 pub(super) fn space(path: &Path) -> io::Result<Space> {
-    let folder = path.parent().filter(|_| path.is_file()).unwrap_or(path);
+    let directory = match path.parent() {
+        Some(parent) if path.is_file() => parent,
+        _ => path,
+    };
     // The root of a network share must end with a backslash.
-    let folder = wide_path(&Path::new(".").join(folder).join(""))?;
+    let directory = wide_path(&Path::new(".").join(directory).join(""))?;
+
     let mut free = 0;
     let mut size = 0;
-    // SAFETY: the path ends with a zero, and the last result is optional.
-    check(unsafe { GetDiskFreeSpaceExW(folder.as_ptr(), &raw mut free, &raw mut size, null_mut()) })?;
+    // SAFETY: `wide_path` terminates `directory`. `free` and `size` are valid for writes, and the last
+    // pointer may be null.
+    check(unsafe { GetDiskFreeSpaceExW(directory.as_ptr(), &raw mut free, &raw mut size, null_mut()) })?;
     Ok(Space { size, free, free_files: None })
 }
 
 pub(super) fn canonical(path: &Path) -> io::Result<PathBuf> {
-    let verbatim = match fs::canonicalize(path) {
-        // Some RAM disks and virtual drives don't know the final paths of their files, nor does Wine if they
-        // are long.
-        Err(_) if path.exists() => return std::path::absolute(path),
-        found => found?,
-    };
-    let plain = verbatim.to_str().filter(|text| text.len() < LONG_PATH).and_then(|text| {
-        let share = text.strip_prefix(r"\\?\UNC\").map(|rest| format!(r"\\{rest}"));
-        share.or_else(|| text.strip_prefix(r"\\?\").map(str::to_owned))
-    });
-    // Without the prefix, a name such as `nul`, or one that ends with a dot, would mean something else.
-    let is_same = |plain: &PathBuf| std::path::absolute(plain).is_ok_and(|read| read == *plain);
-    Ok(plain.map(PathBuf::from).filter(is_same).unwrap_or(verbatim))
+    match fs::canonicalize(path) {
+        Ok(verbatim) => Ok(strip_verbatim_prefix(&verbatim).unwrap_or(verbatim)),
+        // Some RAM disks and virtual drives can't report the final path of a file. Wine can't either if the
+        // path is long.
+        Err(_) if path.exists() => std::path::absolute(path),
+        Err(error) => Err(error),
+    }
 }
 
-pub(super) fn lock(file: &File, locking: Locking) -> io::Result<bool> {
-    let flags = match locking {
-        Locking::Exclusive => LOCKFILE_EXCLUSIVE_LOCK,
-        Locking::ExclusiveIfFree => LOCKFILE_EXCLUSIVE_LOCK | LOCKFILE_FAIL_IMMEDIATELY,
-        Locking::SharedIfFree => LOCKFILE_FAIL_IMMEDIATELY,
+/// Returns the equivalent of a path without its prefix `\\?\`, or `None` if the path needs the prefix.
+fn strip_verbatim_prefix(verbatim: &Path) -> Option<PathBuf> {
+    let text = verbatim.to_str()?;
+    if text.len() >= MIN_LONG_PATH_LEN {
+        return None;
+    }
+
+    let plain = match text.strip_prefix(r"\\?\UNC\") {
+        Some(share) => PathBuf::from(format!(r"\\{share}")),
+        None => PathBuf::from(text.strip_prefix(r"\\?\")?),
     };
-    let mut place = OVERLAPPED::default();
-    place.Anonymous.Anonymous.OffsetHigh = LOCKED_BYTE_HIGH;
-    // SAFETY: the handle is open and synchronous, so the call is done with the structure when it returns.
-    match check(unsafe { LockFileEx(file.as_raw_handle(), flags, 0, 1, 0, &raw mut place) }) {
+
+    // Without the prefix, a name such as `nul`, or a name that ends with a dot, would mean something else.
+    if std::path::absolute(&plain).ok()? != plain {
+        return None;
+    }
+    Some(plain)
+}
+
+pub(super) fn lock(file: &File, mode: LockMode) -> io::Result<bool> {
+    let flags = match mode {
+        LockMode::Exclusive => LOCKFILE_EXCLUSIVE_LOCK,
+        LockMode::TryExclusive => LOCKFILE_EXCLUSIVE_LOCK | LOCKFILE_FAIL_IMMEDIATELY,
+        LockMode::TryShared => LOCKFILE_FAIL_IMMEDIATELY,
+    };
+    let mut overlapped = OVERLAPPED::default();
+    overlapped.Anonymous.Anonymous.OffsetHigh = LOCK_OFFSET_HIGH;
+
+    // SAFETY: `file` keeps its handle open. The handle is synchronous, so Windows doesn't use `overlapped`
+    // after `LockFileEx` has returned.
+    match check(unsafe { LockFileEx(file.as_raw_handle(), flags, 0, 1, 0, &raw mut overlapped) }) {
+        Ok(()) => Ok(true),
         Err(error) if is_one_of(&error, &[ERROR_LOCK_VIOLATION]) => Ok(false),
-        locked => locked.map(|()| true),
+        Err(error) => Err(error),
     }
 }
 
@@ -278,47 +335,53 @@ pub(super) fn try_lock_records_shared(file: &File) -> io::Result<bool> {
     }
 }
 
-pub(super) fn is_writable(folder: &Path) -> bool {
-    open(folder, FILE_ADD_SUBDIRECTORY).is_ok()
+pub(super) fn is_writable(directory: &Path) -> bool {
+    open(directory, FILE_ADD_SUBDIRECTORY).is_ok()
 }
 
-/// Opens a file or a folder with exactly these rights.
+/// Opens a file or a directory with exactly the given access rights.
 fn open(path: &Path, rights: u32) -> io::Result<File> {
     File::options().access_mode(rights).custom_flags(FILE_FLAG_BACKUP_SEMANTICS).open(path)
 }
 
-/// Takes the result of a call that opens a file.
+/// Takes ownership of the handle that a call such as `CreateFileW` has just returned, or returns the call's
+/// error.
 ///
 /// # Safety
 ///
-/// The handle must be `INVALID_HANDLE_VALUE`, or open and without another owner.
-unsafe fn owned(handle: HANDLE) -> io::Result<File> {
+/// `handle` must be `INVALID_HANDLE_VALUE`, or an open handle that nothing else owns.
+unsafe fn file_from_handle(handle: HANDLE) -> io::Result<File> {
     if handle == INVALID_HANDLE_VALUE {
         return Err(io::Error::last_os_error());
     }
-    // SAFETY: the caller gives the handle away.
+    // SAFETY: the caller guarantees that `handle` is open and has no other owner.
     Ok(unsafe { File::from_raw_handle(handle) })
 }
 
-/// Returns a path as the system's calls need it, whatever its length.
+/// Converts a path to the absolute, null-terminated UTF-16 form that Win32 functions take. A long path gets
+/// the prefix `\\?\`.
 fn wide_path(path: &Path) -> io::Result<Vec<u16>> {
-    // This also replaces slashes, which the prefix would make parts of names.
+    // `absolute` also replaces slashes with backslashes. After the prefix, a slash would be part of a name.
     let path = std::path::absolute(path)?;
     let plain = wide(path.as_os_str());
     if plain[..plain.len() - 1].contains(&0) {
         return Err(io::ErrorKind::InvalidInput.into());
     }
-    let (prefix, skipped) = match path.components().next() {
-        Some(Component::Prefix(prefix)) if plain.len() >= LONG_PATH => match prefix.kind() {
-            Prefix::Disk(_) => (r"\\?\", 0),
-            Prefix::UNC(..) => (r"\\?\UNC", 1),
-            _ => return Ok(plain),
-        },
+    if plain.len() < MIN_LONG_PATH_LEN {
+        return Ok(plain);
+    }
+
+    let Some(Component::Prefix(prefix)) = path.components().next() else { return Ok(plain) };
+    let (verbatim_prefix, rest) = match prefix.kind() {
+        Prefix::Disk(_) => (r"\\?\", &plain[..]),
+        // `\\server\share` becomes `\\?\UNC\server\share`.
+        Prefix::UNC(..) => (r"\\?\UNC", &plain[1..]),
         _ => return Ok(plain),
     };
-    Ok(prefix.encode_utf16().chain(plain.into_iter().skip(skipped)).collect())
+    Ok(verbatim_prefix.encode_utf16().chain(rest.iter().copied()).collect())
 }
 
+/// Encodes a string as null-terminated UTF-16.
 fn wide(text: impl AsRef<OsStr>) -> Vec<u16> {
     text.as_ref().encode_wide().chain([0]).collect()
 }

@@ -1,5 +1,7 @@
-//! Translates between modes and access control lists. Lists are written in the Security Descriptor Definition
-//! Language (<https://learn.microsoft.com/windows/win32/secauthz/security-descriptor-string-format>).
+//! Translates between Unix modes and Windows access control lists (ACLs).
+//!
+//! New ACLs are written in the Security Descriptor Definition Language (SDDL):
+//! <https://learn.microsoft.com/windows/win32/secauthz/security-descriptor-string-format>.
 
 use std::collections::BTreeMap;
 use std::ffi::c_void;
@@ -27,22 +29,26 @@ use windows_sys::Win32::System::Threading::{GetCurrentProcess, OpenProcessToken}
 
 use super::{open, wide};
 use crate::files::{Access, PRIVATE, PRIVATE_FOLDER, User};
-use crate::terminal::quoted;
+use crate::terminal::quoted_path;
 use crate::windows::check;
 
-/// A security identifier (SID) as text.
+/// A security identifier (SID) in its string form, such as `S-1-5-18`.
 pub(in crate::files) type UserId = String;
 
-pub(in crate::files) const BEFORE_USER_NAME: &str = "the user";
+pub(in crate::files) const USER_NAME_PREFIX: &str = "the user";
 
 const EVERYONE: &str = "S-1-1-0";
 const ADMINISTRATORS: &str = "S-1-5-32-544";
-/// Who doesn't count as another user: the system, the administrators, and two placeholders for the owner.
-const TRUSTED: [&str; 4] = ["S-1-5-18", ADMINISTRATORS, "S-1-3-0", "S-1-3-4"];
-/// `ACCESS_ALLOWED_ACE_TYPE` and `ACCESS_ALLOWED_CALLBACK_ACE_TYPE`, which begin alike.
-const ALLOWING: [u8; 2] = [0, 9];
-const READING: u32 = FILE_READ_DATA | GENERIC_READ | GENERIC_ALL;
-const WRITING: u32 = FILE_WRITE_DATA
+/// The SIDs that don't count as other users: `SYSTEM`, the administrators, and the placeholders
+/// `CREATOR OWNER` and `OWNER RIGHTS`.
+const TRUSTED_SIDS: [&str; 4] = ["S-1-5-18", ADMINISTRATORS, "S-1-3-0", "S-1-3-4"];
+/// `ACCESS_ALLOWED_ACE_TYPE` and `ACCESS_ALLOWED_CALLBACK_ACE_TYPE`. Entries of both types start with the
+/// fields of `ACCESS_ALLOWED_ACE`.
+const ALLOW_ACE_TYPES: [u8; 2] = [0, 9];
+
+// The access rights that correspond to the read, write and execute bits of a mode.
+const READ_RIGHTS: u32 = FILE_READ_DATA | GENERIC_READ | GENERIC_ALL;
+const WRITE_RIGHTS: u32 = FILE_WRITE_DATA
     | FILE_APPEND_DATA
     | FILE_DELETE_CHILD
     | DELETE
@@ -50,186 +56,251 @@ const WRITING: u32 = FILE_WRITE_DATA
     | WRITE_OWNER
     | GENERIC_WRITE
     | GENERIC_ALL;
-const PASSING: u32 = FILE_TRAVERSE | GENERIC_EXECUTE | GENERIC_ALL;
+const TRAVERSE_RIGHTS: u32 = FILE_TRAVERSE | GENERIC_EXECUTE | GENERIC_ALL;
 
-/// Memory that the system has allocated for a result.
-struct Local(*mut c_void);
+/// Memory that a Win32 function has allocated for its result, and that the caller must free with `LocalFree`.
+struct LocalMemory(*mut c_void);
 
-/// The owner of a file, and the rights that its list grants to others.
+/// The owner of a file, and the access rights that the file's ACL grants to other users.
 struct Grants {
     owner: UserId,
     others: BTreeMap<UserId, u32>,
 }
 
-impl Drop for Local {
+impl Drop for LocalMemory {
     fn drop(&mut self) {
-        // SAFETY: the pointer is null, or from a call that asks for `LocalFree`.
+        // SAFETY: the pointer is null, or this value owns an allocation that must be freed with `LocalFree`.
         unsafe { LocalFree(self.0) };
     }
 }
 
-/// Calls `create` with the attributes of a new file or folder. They are null if others may read it, so that
-/// it inherits.
+/// Calls `create` with the security attributes for a new file or directory. If `mode` lets other users read,
+/// the attributes are null, so that the file inherits its directory's ACL.
 pub(super) fn with_attributes<T>(
     mode: u32,
-    is_folder: bool,
+    is_directory: bool,
     create: impl FnOnce(*const SECURITY_ATTRIBUTES) -> io::Result<T>,
 ) -> io::Result<T> {
     if mode & 0o004 != 0 {
         return create(null());
     }
-    let descriptor = descriptor(mode, is_folder)?;
+
+    let descriptor = security_descriptor(mode, is_directory)?;
     let length = size_of::<SECURITY_ATTRIBUTES>() as u32;
     create(&SECURITY_ATTRIBUTES { nLength: length, lpSecurityDescriptor: descriptor.0, bInheritHandle: 0 })
 }
 
-/// Returns a security descriptor that inherits nothing. What is created in a folder is private, unless others
-/// may read the folder.
-fn descriptor(mode: u32, is_folder: bool) -> io::Result<Local> {
-    let user = current_user();
-    let passed_on = if is_folder { "OICI" } else { "" };
-    let mut text = format!("O:{user}D:P");
-    text.extend([&user, "SY", "BA"].map(|trustee| format!("(A;{passed_on};FA;;;{trustee})")));
-    let rights = [(0o004, "FR"), (0o002, "FW"), (0o001, "FX")];
-    let rights: String = rights.iter().filter(|(bit, _)| mode & bit != 0).map(|(_, right)| *right).collect();
-    if !rights.is_empty() {
-        text += &format!("(A;{};{rights};;;WD)", if mode & 0o004 == 0 { "" } else { passed_on });
-    }
-    let text = wide(text);
-    let mut made = Local(null_mut());
-    // SAFETY: the text ends with a zero, and the size is optional.
+/// Creates the security descriptor that corresponds to `mode`.
+fn security_descriptor(mode: u32, is_directory: bool) -> io::Result<LocalMemory> {
+    let sddl = wide(sddl_for_mode(mode, is_directory));
+    let mut descriptor = LocalMemory(null_mut());
+
+    // SAFETY: `wide` terminates `sddl`, `descriptor.0` is valid for the write of the result, and the pointer
+    // for the size may be null.
     check(unsafe {
         ConvertStringSecurityDescriptorToSecurityDescriptorW(
-            text.as_ptr(),
+            sddl.as_ptr(),
             SDDL_REVISION_1,
-            &raw mut made.0,
+            &raw mut descriptor.0,
             null_mut(),
         )
     })?;
-    Ok(made)
+    Ok(descriptor)
+}
+
+/// Translates `mode` to SDDL. The ACL inherits nothing from the parent directory. Files that are later
+/// created in a directory with this ACL are private, unless other users may read the directory.
+fn sddl_for_mode(mode: u32, is_directory: bool) -> String {
+    let user = current_user();
+    let inheritance = if is_directory { "OICI" } else { "" };
+
+    // The user, `SYSTEM` and the administrators get full access.
+    let mut sddl = format!("O:{user}D:P");
+    for trustee in [&user, "SY", "BA"] {
+        sddl += &format!("(A;{inheritance};FA;;;{trustee})");
+    }
+
+    // Everyone (`WD`) gets the rights that the mode grants to others.
+    let rights: String = [(0o004, "FR"), (0o002, "FW"), (0o001, "FX")]
+        .into_iter()
+        .filter(|(bit, _)| mode & bit != 0)
+        .map(|(_, right)| right)
+        .collect();
+    if !rights.is_empty() {
+        let inheritance = if mode & 0o004 == 0 { "" } else { inheritance };
+        sddl += &format!("(A;{inheritance};{rights};;;WD)");
+    }
+    sddl
 }
 
 pub(in crate::files) fn set_mode_of(_: &File, path: &Path, mode: u32) -> io::Result<()> {
-    // The open handle lacks the right to change the list.
+    // The open handle doesn't have the right to change the ACL, so the file is opened again by its path.
     set_mode(path, mode)
 }
 
 pub(in crate::files) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     let file = open(path, READ_CONTROL | WRITE_DAC)?;
-    let descriptor = descriptor(mode, path.is_dir())?;
+    let descriptor = security_descriptor(mode, path.is_dir())?;
     let parts = DACL_SECURITY_INFORMATION | PROTECTED_DACL_SECURITY_INFORMATION;
-    // SAFETY: the handle is open, and the descriptor is valid. Like `chmod`, the call leaves a folder's files
-    // as they are.
+
+    // Like `chmod`, `SetKernelObjectSecurity` doesn't change the files in a directory.
+    // SAFETY: `file` keeps its handle open, and `descriptor` owns a valid security descriptor.
     check(unsafe { SetKernelObjectSecurity(file.as_raw_handle(), parts, descriptor.0) })
 }
 
 pub(in crate::files) fn access(path: &Path) -> io::Result<Access> {
-    let Grants { owner, others } = grants(path)?;
+    let Grants { owner, others } = read_grants(path)?;
     let granted = others.values().fold(0, |all, rights| all | rights);
-    let (own, passing) = if path.is_dir() { (PRIVATE_FOLDER, PASSING) } else { (PRIVATE, 0) };
-    let bits = [(READING, 0o044), (WRITING, 0o022), (passing, 0o011)];
-    let mode =
-        bits.iter().filter(|(rights, _)| granted & rights != 0).fold(own, |mode, (_, bits)| mode | bits);
+
+    let (mut mode, traverse_rights) =
+        if path.is_dir() { (PRIVATE_FOLDER, TRAVERSE_RIGHTS) } else { (PRIVATE, 0) };
+    for (rights, bits) in [(READ_RIGHTS, 0o044), (WRITE_RIGHTS, 0o022), (traverse_rights, 0o011)] {
+        if granted & rights != 0 {
+            mode |= bits;
+        }
+    }
     Ok(Access { owner: User(owner), mode })
 }
 
-/// Reads the list of a file. Entries that a folder only passes on count, too, and entries that deny don't.
-fn grants(path: &Path) -> io::Result<Grants> {
+/// Reads the owner and the ACL of a file or directory.
+fn read_grants(path: &Path) -> io::Result<Grants> {
     let file = open(path, READ_CONTROL)?;
-    let mut owner: PSID = null_mut();
-    let mut list: *mut ACL = null_mut();
-    let mut descriptor = Local(null_mut());
-    let parts = OWNER_SECURITY_INFORMATION | DACL_SECURITY_INFORMATION;
-    // SAFETY: the handle is open. The owner and the list are null or point into the descriptor, which
-    // outlives them. An entry of an allowing type has a SID from `SidStart` on.
-    unsafe {
-        check_code(GetSecurityInfo(
+    let mut owner_sid: PSID = null_mut();
+    let mut acl: *mut ACL = null_mut();
+    let mut descriptor = LocalMemory(null_mut());
+    // SAFETY: `file` keeps its handle open, and each output pointer is null or valid for a write.
+    check_code(unsafe {
+        GetSecurityInfo(
             file.as_raw_handle(),
             SE_FILE_OBJECT,
-            parts,
-            &raw mut owner,
+            OWNER_SECURITY_INFORMATION | DACL_SECURITY_INFORMATION,
+            &raw mut owner_sid,
             null_mut(),
-            &raw mut list,
+            &raw mut acl,
             null_mut(),
             &raw mut descriptor.0,
-        ))?;
-        // FAT has neither owners nor lists.
-        let owner = if owner.is_null() { EVERYONE.to_owned() } else { sid_text(owner)? };
-        if list.is_null() {
-            return Ok(Grants { owner, others: [(EVERYONE.to_owned(), GENERIC_ALL)].into() });
-        }
-        let mut others = BTreeMap::new();
-        for index in 0..(*list).AceCount {
-            let mut entry = null_mut();
-            check(GetAce(list, index.into(), &raw mut entry))?;
-            if ALLOWING.contains(&(*entry.cast::<ACE_HEADER>()).AceType) {
-                let entry = entry.cast::<ACCESS_ALLOWED_ACE>();
-                *others.entry(sid_text((&raw mut (*entry).SidStart).cast())?).or_default() |= (*entry).Mask;
-            }
-        }
-        let own = current_user();
-        let is_owner = |user: &UserId| *user == owner && owner != EVERYONE;
-        others.retain(|user, _| *user != own && !is_owner(user) && !TRUSTED.contains(&user.as_str()));
-        Ok(Grants { owner, others })
+        )
+    })?;
+
+    // FAT has neither owners nor ACLs.
+    let owner = if owner_sid.is_null() {
+        EVERYONE.to_owned()
+    } else {
+        // SAFETY: `owner_sid` points to a SID inside `descriptor`, which lives until this function returns.
+        unsafe { sid_to_string(owner_sid) }?
+    };
+    if acl.is_null() {
+        return Ok(Grants { owner, others: [(EVERYONE.to_owned(), GENERIC_ALL)].into() });
     }
+
+    // SAFETY: `acl` points to an ACL inside `descriptor`, which lives until this function returns.
+    let mut others = unsafe { allowed_rights(acl) }?;
+    others.remove(&current_user());
+    if owner != EVERYONE {
+        others.remove(&owner);
+    }
+    others.retain(|user, _| !TRUSTED_SIDS.contains(&user.as_str()));
+    Ok(Grants { owner, others })
+}
+
+/// Returns the access rights that an ACL allows for each SID. Inherit-only entries are included, and entries
+/// that deny access are ignored.
+///
+/// # Safety
+///
+/// `acl` must point to a valid ACL.
+unsafe fn allowed_rights(acl: *const ACL) -> io::Result<BTreeMap<UserId, u32>> {
+    let mut rights = BTreeMap::new();
+
+    // SAFETY: the caller guarantees that `acl` is valid, so `GetAce` returns pointers to its entries. Every
+    // entry starts with an `ACE_HEADER`. An entry of one of the `ALLOW_ACE_TYPES` has the layout of
+    // `ACCESS_ALLOWED_ACE`, with a SID that starts at `SidStart`.
+    unsafe {
+        for index in 0..(*acl).AceCount {
+            let mut entry = null_mut();
+            check(GetAce(acl, index.into(), &raw mut entry))?;
+            if !ALLOW_ACE_TYPES.contains(&(*entry.cast::<ACE_HEADER>()).AceType) {
+                continue;
+            }
+
+            let entry = entry.cast::<ACCESS_ALLOWED_ACE>();
+            let sid = sid_to_string((&raw mut (*entry).SidStart).cast())?;
+            *rights.entry(sid).or_default() |= (*entry).Mask;
+        }
+    }
+    Ok(rights)
 }
 
 pub(in crate::files) fn current_user() -> UserId {
-    let read = || {
-        let mut token = null_mut();
-        // This is aligned for a pointer, and has room for the longest SID, of 68 bytes.
-        let mut buffer = [0u64; 16];
-        let mut len = 0;
-        let size = size_of_val(&buffer) as u32;
-        let found = buffer.as_mut_ptr();
-        // SAFETY: the token is a new handle. The buffer has the given size, and gets the structure and its
-        // SID.
-        unsafe {
-            check(OpenProcessToken(GetCurrentProcess(), TOKEN_QUERY, &raw mut token))?;
-            let token = OwnedHandle::from_raw_handle(token);
-            check(GetTokenInformation(token.as_raw_handle(), TokenUser, found.cast(), size, &raw mut len))?;
-            sid_text((*found.cast::<TOKEN_USER>()).User.Sid)
-        }
+    read_token_user().expect("a process can read its own token")
+}
+
+/// Returns the user in the access token of this process.
+fn read_token_user() -> io::Result<UserId> {
+    let mut token = null_mut();
+    // SAFETY: the pseudo handle of the current process is always valid. If `OpenProcessToken` succeeds,
+    // `token` is a new handle that nothing else owns.
+    let token = unsafe {
+        check(OpenProcessToken(GetCurrentProcess(), TOKEN_QUERY, &raw mut token))?;
+        OwnedHandle::from_raw_handle(token)
     };
-    read().expect("a process can read its own token")
+
+    // The buffer is aligned for a `TOKEN_USER`, and is large enough for it and the longest SID (68 bytes).
+    let mut buffer = [0u64; 16];
+    let size = size_of_val(&buffer) as u32;
+    let info = buffer.as_mut_ptr();
+    let mut len = 0;
+
+    // SAFETY: `token` is open, and `info` is valid for writes of `size` bytes. If `GetTokenInformation`
+    // succeeds, the buffer starts with a `TOKEN_USER` whose SID points into the same buffer.
+    unsafe {
+        check(GetTokenInformation(token.as_raw_handle(), TokenUser, info.cast(), size, &raw mut len))?;
+        sid_to_string((*info.cast::<TOKEN_USER>()).User.Sid)
+    }
 }
 
 pub(in crate::files) fn is_current_user(user: &UserId) -> bool {
-    let is_member = |group: Local| {
-        let mut is_member = 0;
-        // SAFETY: the SID is valid, and a null handle means the token of this thread.
-        unsafe { CheckTokenMembership(null_mut(), group.0, &raw mut is_member) != 0 && is_member != 0 }
-    };
-    *user == current_user() || (user == ADMINISTRATORS && parse_sid(user).is_ok_and(is_member))
+    *user == current_user() || (user == ADMINISTRATORS && is_member_of(user))
+}
+
+/// Returns whether a group is enabled in the access token of the calling thread.
+fn is_member_of(group: &UserId) -> bool {
+    let Ok(sid) = parse_sid(group) else { return false };
+    let mut is_member = 0;
+    // SAFETY: `sid` owns a valid SID, `is_member` is valid for a write, and a null handle selects the calling
+    // thread's token.
+    unsafe { CheckTokenMembership(null_mut(), sid.0, &raw mut is_member) != 0 && is_member != 0 }
 }
 
 pub(in crate::files) fn user_name(user: &UserId) -> String {
-    let look_up = |sid: Local| {
-        let mut name = [0; 257];
-        let mut domain = [0; 257];
-        let mut kind = 0;
-        let mut name_len = name.len() as u32;
-        let mut domain_len = domain.len() as u32;
-        // SAFETY: the SID is valid, and both buffers have the given lengths.
-        check(unsafe {
-            let name = name.as_mut_ptr();
-            let domain = domain.as_mut_ptr();
-            LookupAccountSidW(
-                null(),
-                sid.0,
-                name,
-                &raw mut name_len,
-                domain,
-                &raw mut domain_len,
-                &raw mut kind,
-            )
-        })?;
-        let parts =
-            [&domain[..domain_len as usize], &name[..name_len as usize]].map(String::from_utf16_lossy);
-        Ok(parts.join("\\").trim_start_matches('\\').to_owned())
-    };
-    // An account of another machine has no name here.
-    parse_sid(user).and_then(look_up).unwrap_or_else(|_| user.clone())
+    // The lookup fails for an account of another machine, which is then shown by its SID.
+    look_up_account(user).unwrap_or_else(|_| user.clone())
+}
+
+/// Returns the name of an account as `DOMAIN\name`, or as `name` if the account has no domain.
+fn look_up_account(user: &UserId) -> io::Result<String> {
+    let sid = parse_sid(user)?;
+    let mut name = [0; 257];
+    let mut domain = [0; 257];
+    let mut name_len = name.len() as u32;
+    let mut domain_len = domain.len() as u32;
+    let mut account_type = 0;
+
+    // SAFETY: `sid` owns a valid SID, `name` has `name_len` elements, and `domain` has `domain_len` elements.
+    check(unsafe {
+        LookupAccountSidW(
+            null(),
+            sid.0,
+            name.as_mut_ptr(),
+            &raw mut name_len,
+            domain.as_mut_ptr(),
+            &raw mut domain_len,
+            &raw mut account_type,
+        )
+    })?;
+
+    let parts = [&domain[..domain_len as usize], &name[..name_len as usize]].map(String::from_utf16_lossy);
+    Ok(parts.join("\\").trim_start_matches('\\').to_owned())
 }
 
 pub(in crate::files) fn describe_mode(_: u32) -> String {
@@ -237,52 +308,55 @@ pub(in crate::files) fn describe_mode(_: u32) -> String {
 }
 
 pub(in crate::files) fn command_to_restrict(paths: &[&Path], _: u32) -> String {
-    let restrict = |path: &&Path| {
-        let passed_on = if path.is_dir() { "(OI)(CI)" } else { "" };
-        let others = grants(path).map(|grants| grants.others).unwrap_or_default();
-        let removals: String = others.keys().map(|other| format!(" /remove:g \"*{other}\"")).collect();
-        format!(
-            "icacls {} /inheritance:r /grant:r \"*{}:{passed_on}F\"{removals}",
-            argument(path),
-            current_user()
-        )
-    };
-    paths.iter().map(restrict).collect::<Vec<_>>().join("; ")
+    paths.iter().map(|path| icacls_command(path)).collect::<Vec<_>>().join("; ")
+}
+
+/// Returns a command that grants the current user full access to `path`, and revokes the access of other
+/// users.
+fn icacls_command(path: &Path) -> String {
+    let inheritance = if path.is_dir() { "(OI)(CI)" } else { "" };
+    let others = read_grants(path).map(|grants| grants.others).unwrap_or_default();
+    let removals: String = others.keys().map(|user| format!(" /remove:g \"*{user}\"")).collect();
+
+    format!(
+        "icacls {} /inheritance:r /grant:r \"*{}:{inheritance}F\"{removals}",
+        quoted_path(path),
+        current_user()
+    )
 }
 
 pub(in crate::files) fn command_to_take(paths: &[&Path]) -> String {
-    let takings: String = paths.iter().map(|path| format!("takeown /f {}; ", argument(path))).collect();
-    takings + &command_to_restrict(paths, PRIVATE)
+    let takeown: String = paths.iter().map(|path| format!("takeown /f {}; ", quoted_path(path))).collect();
+    takeown + &command_to_restrict(paths, PRIVATE)
 }
 
-fn argument(path: &Path) -> String {
-    quoted(&path.display().to_string())
-}
-
-fn parse_sid(text: &str) -> io::Result<Local> {
+/// Converts a SID from its string form to its binary form.
+fn parse_sid(text: &str) -> io::Result<LocalMemory> {
     let text = wide(text);
-    let mut sid = Local(null_mut());
-    // SAFETY: the text ends with a zero.
+    let mut sid = LocalMemory(null_mut());
+    // SAFETY: `wide` terminates `text`, and `sid.0` is valid for the write of the result.
     check(unsafe { ConvertStringSidToSidW(text.as_ptr(), &raw mut sid.0) })?;
     Ok(sid)
 }
 
-/// Returns a SID as text.
+/// Converts a SID from its binary form to its string form.
 ///
 /// # Safety
 ///
-/// The pointer must lead to a valid SID.
-unsafe fn sid_text(sid: PSID) -> io::Result<String> {
+/// `sid` must point to a valid SID.
+unsafe fn sid_to_string(sid: PSID) -> io::Result<String> {
     let mut text = null_mut();
-    // SAFETY: the caller promises the SID. The call returns a text that ends with a zero.
+    // SAFETY: the caller guarantees that `sid` is valid. If `ConvertSidToStringSidW` succeeds, `text` is a
+    // null-terminated UTF-16 string, which `_allocation` frees only after the string has been copied.
     unsafe {
         check(ConvertSidToStringSidW(sid, &raw mut text))?;
-        let _freed = Local(text.cast());
-        let len = (0..).take_while(|at| *text.add(*at) != 0).count();
+        let _allocation = LocalMemory(text.cast());
+        let len = (0..).take_while(|index| *text.add(*index) != 0).count();
         Ok(String::from_utf16_lossy(slice::from_raw_parts(text, len)))
     }
 }
 
+/// Converts the error code that a Win32 function returned directly to a result.
 fn check_code(code: u32) -> io::Result<()> {
     if code == 0 { Ok(()) } else { Err(io::Error::from_raw_os_error(code.cast_signed())) }
 }

@@ -1,4 +1,6 @@
-//! Child processes on Linux and macOS.
+//! Starts child processes on Linux and macOS.
+
+#![allow(unsafe_code)]
 
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};
@@ -7,7 +9,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, ChildStdin, ChildStdout, Command};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::Duration;
 
@@ -21,18 +23,19 @@ use super::Process;
 use super::signal_origin::is_from_terminal;
 use crate::process::BY_SIGNAL;
 
-/// The signals that a command in the foreground gets, too.
-const FORWARDED: [i32; 6] = [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2];
+/// The signals that this process forwards to a [`Foreground`] child.
+const FORWARDED_SIGNALS: [i32; 6] = [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2];
 
 #[derive(Debug)]
 pub(in crate::process) struct Foreground {
     child: Child,
-    /// Signals are forwarded as long as this exists. Later, another process can have the id.
-    _receiver: Option<Arc<Process>>,
+    /// The forwarding thread has only a weak reference, so forwarding stops when this value is dropped. By
+    /// then the child has been reaped, and another process could have its ID.
+    _signal_target: Option<Arc<Process>>,
 }
 
 #[derive(Debug)]
-pub(in crate::process) struct Members(Pid);
+pub(in crate::process) struct ProcessGroup(Pid);
 
 #[derive(Debug)]
 pub(in crate::process) struct ChildChannel(UnixStream);
@@ -46,75 +49,91 @@ impl Foreground {
         watcher: Option<&ChildStdin>,
         prepare: impl Fn(&mut Command) -> &mut Command,
     ) -> io::Result<Self> {
-        let spawn = |command: &mut Command| {
-            if let Some(watcher) = watcher {
-                report_id(command, watcher.as_fd().try_clone_to_owned()?);
+        let signals = SignalsInfo::<WithOrigin>::new(FORWARDED_SIGNALS);
+
+        let child = match spawn_watched(&mut Command::new(program), watcher, &prepare) {
+            // A script without `#!` is run by a shell (POSIX.1-2024, "execvp").
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::NOEXEC) => {
+                spawn_watched(Command::new("/bin/sh").arg(program), watcher, &prepare)?
             }
-            prepare(command).spawn()
+            result => result?,
         };
 
-        let signals = SignalsInfo::<WithOrigin>::new(FORWARDED);
-        let child = match spawn(&mut Command::new(program)) {
-            // A script without `#!` is for a shell (POSIX.1-2024, "execvp").
-            Err(error) if Errno::from_io_error(&error) == Some(Errno::NOEXEC) => {
-                spawn(Command::new("/bin/sh").arg(program))
-            }
-            spawned => spawned,
-        }?;
-        let receiver = Process::open(child.id()).ok().map(Arc::new);
-        if let (Ok(mut signals), Some(receiver)) = (signals, receiver.as_ref().map(Arc::downgrade)) {
-            thread::spawn(move || {
-                for origin in signals.forever().filter(|origin| !is_from_terminal(origin)) {
-                    if let Some((receiver, signal)) =
-                        receiver.upgrade().zip(Signal::from_named_raw(origin.signal))
-                    {
-                        // The command may have ended.
-                        let _ = receiver.send(signal);
-                    }
-                }
-            });
+        let signal_target = Process::open(child.id()).ok().map(Arc::new);
+        if let Ok(signals) = signals
+            && let Some(target) = &signal_target
+        {
+            let target = Arc::downgrade(target);
+            thread::spawn(move || forward_signals(signals, &target));
         }
-        Ok(Self { child, _receiver: receiver })
+        Ok(Self { child, _signal_target: signal_target })
     }
 
     pub(in crate::process) fn wait(mut self) -> io::Result<u8> {
         let status = self.child.wait()?;
-        Ok(status.code().map_or_else(
-            || BY_SIGNAL + status.signal().and_then(|signal| u8::try_from(signal).ok()).unwrap_or(0),
-            |code| u8::try_from(code).unwrap_or(u8::MAX),
-        ))
+        if let Some(code) = status.code() {
+            return Ok(u8::try_from(code).unwrap_or(u8::MAX));
+        }
+
+        let signal = status.signal().and_then(|signal| u8::try_from(signal).ok());
+        Ok(BY_SIGNAL + signal.unwrap_or(0))
     }
 }
 
-/// Has the child write its own id before `exec`. The parent could be killed before it gets to that.
-#[allow(unsafe_code)]
-fn report_id(command: &mut Command, pipe: OwnedFd) {
-    let report = move || {
-        let mut line = io::Cursor::new([0; 16]);
-        writeln!(line, "{}", std::process::id())?;
-
-        // A pipe without a reader must not end the child.
-        // SAFETY: ignoring a signal installs no handler.
-        let previous = unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
-        let _ = rustix::io::write(&pipe, &line.get_ref()[..line.position() as usize]);
-        // SAFETY: it's the disposition that this process had a moment ago.
-        unsafe { libc::signal(libc::SIGPIPE, previous) };
-        Ok(())
-    };
-
-    // SAFETY: `getpid`, `signal` and `write` are async-signal-safe, and the closure allocates nothing.
-    unsafe { command.pre_exec(report) };
+/// Starts a command whose process reports its ID to `watcher`.
+fn spawn_watched(
+    command: &mut Command,
+    watcher: Option<&ChildStdin>,
+    prepare: impl Fn(&mut Command) -> &mut Command,
+) -> io::Result<Child> {
+    if let Some(watcher) = watcher {
+        let pipe = watcher.as_fd().try_clone_to_owned()?;
+        // The child writes its own ID, because the parent could be killed before it has done so.
+        // SAFETY: `write_process_id` allocates nothing, and calls only the async-signal-safe functions
+        // `getpid`, `signal` and `write`.
+        unsafe { command.pre_exec(move || write_process_id(&pipe)) };
+    }
+    prepare(command).spawn()
 }
 
-impl Members {
-    #[allow(unsafe_code)]
+/// Writes the ID of this process to a pipe, as one line. This runs between `fork` and `exec`, so it must not
+/// allocate.
+fn write_process_id(pipe: &OwnedFd) -> io::Result<()> {
+    let mut line = io::Cursor::new([0; 16]);
+    writeln!(line, "{}", std::process::id())?;
+
+    // If the watcher has exited, the write must not kill the child with SIGPIPE.
+    // SAFETY: `SIG_IGN` installs no handler, so no code runs in a signal context.
+    let previous = unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
+    let _ = rustix::io::write(pipe, &line.get_ref()[..line.position() as usize]);
+    // SAFETY: `previous` is the valid disposition that `signal` returned above.
+    unsafe { libc::signal(libc::SIGPIPE, previous) };
+    Ok(())
+}
+
+/// Passes signals on to a child, except for a terminal's signals, which the child receives directly.
+fn forward_signals(mut signals: SignalsInfo<WithOrigin>, target: &Weak<Process>) {
+    for origin in signals.forever() {
+        if !is_from_terminal(&origin)
+            && let Some(target) = target.upgrade()
+            && let Some(signal) = Signal::from_named_raw(origin.signal)
+        {
+            // Sending fails if the child has already exited.
+            let _ = target.send(signal);
+        }
+    }
+}
+
+impl ProcessGroup {
     pub(in crate::process) fn spawn(command: &mut Command) -> io::Result<(Child, Self)> {
-        // A new session is also a new group. It has no terminal, so the child can't type into root's.
-        let leave_terminal = || Ok(rustix::process::setsid().map(drop)?);
-        // SAFETY: `setsid` is async-signal-safe, and the closure allocates nothing.
-        let child = unsafe { command.pre_exec(leave_terminal) }.spawn()?;
-        let members = Self(Pid::from_child(&child));
-        Ok((child, members))
+        // A new session is also a new process group. The session has no controlling terminal, so the child
+        // can't inject input into root's terminal.
+        // SAFETY: the closure allocates nothing, and calls only the async-signal-safe function `setsid`.
+        unsafe { command.pre_exec(|| Ok(rustix::process::setsid().map(drop)?)) };
+
+        let child = command.spawn()?;
+        let group = Self(Pid::from_child(&child));
+        Ok((child, group))
     }
 
     pub(in crate::process) fn kill(&self) -> io::Result<()> {
@@ -124,14 +143,14 @@ impl Members {
 
 impl ChildChannel {
     pub(in crate::process) fn spawn(mut command: Command, timeout: Duration) -> io::Result<(Child, Self)> {
-        let (socket, childs_socket) = UnixStream::pair()?;
+        let (socket, child_socket) = UnixStream::pair()?;
         socket.set_read_timeout(Some(timeout))?;
-        let child = command.process_group(0).stdin(OwnedFd::from(childs_socket)).spawn()?;
+        let child = command.process_group(0).stdin(OwnedFd::from(child_socket)).spawn()?;
         Ok((child, Self(socket)))
     }
 
     pub(in crate::process) fn close_writing(&mut self) {
-        // The child may have ended already.
+        // The shutdown fails if the child has already exited.
         let _ = self.0.shutdown(Shutdown::Write);
     }
 

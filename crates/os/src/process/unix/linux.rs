@@ -1,4 +1,4 @@
-//! What only Linux can do: handles of processes, locked memory, and a user for each thread.
+//! Process features that only Linux has: pidfds, locking all memory, and per-thread user IDs.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -14,19 +14,22 @@ use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_res_uid};
 
 use crate::process::LockMemoryError;
 
+/// A pidfd, which keeps referring to the same process even after the process's ID is reused.
 #[derive(Debug)]
 pub(in crate::process) struct Handle(OwnedFd);
 
 impl Handle {
-    /// Returns `None` if there are no handles.
+    /// Opens a pidfd for a process. Returns `None` in portable mode, and if the kernel has no pidfds.
     pub(super) fn open(pid: Pid) -> io::Result<Option<Self>> {
         if crate::is_portable() {
             return Ok(None);
         }
+
         match pidfd_open(pid, PidfdFlags::empty()) {
-            // Linux has them since 5.3. Amazon Linux 2 and RHEL 8 have older kernels.
+            Ok(pidfd) => Ok(Some(Self(pidfd))),
+            // Linux has pidfds since 5.3. Amazon Linux 2 and RHEL 8 have older kernels.
             Err(Errno::NOSYS) => Ok(None),
-            opened => Ok(Some(Self(opened?))),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -34,10 +37,10 @@ impl Handle {
         Ok(pidfd_send_signal(&self.0, signal)?)
     }
 
-    pub(super) fn wait_at_most(&self, limit: Duration) -> bool {
+    pub(super) fn wait_at_most(&self, timeout: Duration) -> bool {
         let mut watched = [PollFd::new(&self.0, PollFlags::IN)];
-        let limit = Timespec::try_from(limit).ok();
-        retry_on_intr(|| poll(&mut watched, limit.as_ref())).is_ok_and(|ready| ready > 0)
+        let timeout = Timespec::try_from(timeout).ok();
+        retry_on_intr(|| poll(&mut watched, timeout.as_ref())).is_ok_and(|ready| ready > 0)
     }
 }
 
@@ -46,16 +49,21 @@ pub(super) fn lock_memory() -> Result<(), LockMemoryError> {
     if getrlimit(Resource::Memlock).current.is_some() && setrlimit(Resource::Memlock, unlimited).is_err() {
         return Err(LockMemoryError::Limited);
     }
-    // Pages are locked at their first use. Otherwise each thread's stack would take its full size at once.
+
+    // `ONFAULT` locks each page at its first use. Otherwise every thread's stack would occupy its full size
+    // at once.
     mlockall(MlockAllFlags::CURRENT | MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT)
         .map_err(|error| LockMemoryError::Refused(error.into()))
 }
 
+/// Switches the calling thread from root to another user and group, in a way that [`become_root`] can undo.
 pub(super) fn act_as(user: u32, group: u32) -> io::Result<()> {
     let user = Uid::from_raw(user);
     set_thread_groups(&[])?;
     set_thread_gid(Gid::from_raw(group))?;
-    // The saved ID keeps the user from tracing this thread. Programs that it runs don't inherit that.
+
+    // Keeping root as the saved user ID prevents the user from tracing this thread. Programs that the thread
+    // runs don't inherit the saved ID.
     Ok(set_thread_res_uid(user, user, Uid::ROOT)?)
 }
 

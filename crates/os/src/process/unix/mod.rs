@@ -1,4 +1,4 @@
-//! Processes on Linux and macOS.
+//! The implementation of [`crate::process`] for Linux and macOS. The parent module documents each function.
 
 mod children;
 #[cfg(target_os = "linux")]
@@ -22,17 +22,18 @@ use signal_hook::flag;
 use signal_hook::iterator::Signals;
 
 pub(super) use self::children::{
-    ChildChannel, Foreground, Members, ParentChannel, read_without_waiting, spawn_daemon,
+    ChildChannel, Foreground, ParentChannel, ProcessGroup, read_without_waiting, spawn_daemon,
 };
 use super::{LockMemoryError, StopSignal};
 
 pub(super) const KILL_COMMAND: &str = "kill -9";
 const STOP_SIGNALS: [i32; 3] = [SIGHUP, SIGINT, SIGTERM];
-/// How long a wait lasts for a process of which only the id is known.
-const MOMENT: Duration = Duration::from_millis(20);
-/// `OPEN_MAX` of macOS, which refuses a higher limit although it reports none (setrlimit(2), COMPATIBILITY).
+/// The delay between two checks whether a process has exited, if there is no handle to wait on.
+const EXIT_POLL_DELAY: Duration = Duration::from_millis(20);
+/// `OPEN_MAX` on macOS, which rejects a higher limit even if it reports the hard limit as unlimited
+/// (setrlimit(2), COMPATIBILITY).
 const MAX_OPEN_FILES: u64 = 10240;
-/// The number of descriptors for which a daemon makes room at its start.
+/// The size to which a daemon grows its descriptor table at startup.
 const RESERVED_DESCRIPTORS: i32 = 256;
 
 #[derive(Debug)]
@@ -45,10 +46,12 @@ pub(super) enum Process {
 impl Process {
     pub(super) fn open(id: u32) -> io::Result<Self> {
         let pid = to_pid(id).ok_or(Errno::SRCH)?;
+
         #[cfg(target_os = "linux")]
         if let Some(handle) = linux::Handle::open(pid)? {
             return Ok(Self::Handle(handle));
         }
+
         if exists(id) { Ok(Self::Id(pid)) } else { Err(Errno::SRCH.into()) }
     }
 
@@ -60,12 +63,12 @@ impl Process {
         self.send(Signal::KILL)
     }
 
-    pub(super) fn wait_at_most(&self, limit: Duration) -> bool {
+    pub(super) fn wait_at_most(&self, timeout: Duration) -> bool {
         match self {
             #[cfg(target_os = "linux")]
-            Self::Handle(handle) => handle.wait_at_most(limit),
+            Self::Handle(handle) => handle.wait_at_most(timeout),
             Self::Id(pid) => {
-                thread::sleep(limit.min(MOMENT));
+                thread::sleep(timeout.min(EXIT_POLL_DELAY));
                 test_kill_process(*pid) == Err(Errno::SRCH)
             }
         }
@@ -84,16 +87,16 @@ pub(super) fn exists(id: u32) -> bool {
     to_pid(id).is_some_and(|pid| test_kill_process(pid) != Err(Errno::SRCH))
 }
 
-/// Returns `None` for the numbers that `kill` takes for groups of processes.
+/// Converts a process ID. Returns `None` for 0 and for negative IDs, which `kill` treats as process groups.
 fn to_pid(id: u32) -> Option<Pid> {
     i32::try_from(id).ok().and_then(Pid::from_raw)
 }
 
-pub(super) fn on_stop_signals(mut handle: impl FnMut(StopSignal) + Send + 'static) -> io::Result<()> {
+pub(super) fn on_stop_signals(mut handler: impl FnMut(StopSignal) + Send + 'static) -> io::Result<()> {
     let mut signals = Signals::new(STOP_SIGNALS)?;
     thread::Builder::new().name("signals".to_owned()).spawn(move || {
         for number in signals.forever() {
-            handle(StopSignal { number, is_hangup: number == SIGHUP });
+            handler(StopSignal { number, is_hangup: number == SIGHUP });
         }
     })?;
     Ok(())
@@ -101,6 +104,7 @@ pub(super) fn on_stop_signals(mut handle: impl FnMut(StopSignal) + Send + 'stati
 
 pub(super) fn flag_first_stop_signal(is_set: &Arc<AtomicBool>) -> io::Result<()> {
     for signal in STOP_SIGNALS {
+        // The order matters: the first action must see the flag as it was before this signal.
         flag::register_conditional_default(signal, Arc::clone(is_set))?;
         flag::register(signal, Arc::clone(is_set))?;
     }
@@ -132,41 +136,42 @@ pub(super) fn lock_memory() -> Result<(), LockMemoryError> {
 }
 
 pub(super) fn raise_limit_of_open_files() -> Result<(), (Option<u64>, io::Error)> {
-    // A high descriptor makes Linux enlarge the table of descriptors now. Once the process has several
-    // threads, each enlargement waits for a grace period of RCU, which takes more than 10 ms.
+    // Briefly using a high descriptor makes Linux grow the descriptor table now. Once the process has several
+    // threads, each growth waits for an RCU grace period, which takes more than 10 ms.
     let _ = rustix::io::fcntl_dupfd_cloexec(io::stderr(), RESERVED_DESCRIPTORS - 1);
 
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let raise = |current| setrlimit(Resource::Nofile, Rlimit { current, maximum });
-    let raised = raise(maximum).or_else(|error| match current {
-        Some(current) if crate::is_portable() && current < MAX_OPEN_FILES => raise(Some(MAX_OPEN_FILES)),
-        _ => Err(error),
-    });
-    raised.map_err(|error| (current, error.into()))
+    let mut result = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+
+    if result.is_err() && crate::is_portable() && current.is_some_and(|current| current < MAX_OPEN_FILES) {
+        result = setrlimit(Resource::Nofile, Rlimit { current: Some(MAX_OPEN_FILES), maximum });
+    }
+    result.map_err(|error| (current, error.into()))
 }
 
 #[allow(unsafe_code)]
-pub(super) fn act_as_owner_of(folder: &Path) -> io::Result<bool> {
-    let Some(owner) = fs::metadata(folder).ok().filter(|owner| owner.uid() != 0 && geteuid().is_root())
-    else {
+pub(super) fn act_as_owner_of(directory: &Path) -> io::Result<bool> {
+    let Ok(metadata) = fs::metadata(directory) else { return Ok(false) };
+    let user = metadata.uid();
+    let group = metadata.gid();
+    if user == 0 || !geteuid().is_root() {
         return Ok(false);
-    };
+    }
+
     #[cfg(target_os = "linux")]
     if !crate::is_portable() {
-        return linux::act_as(owner.uid(), owner.gid()).map(|()| true);
+        return linux::act_as(user, group).map(|()| true);
     }
-    let group = owner.gid();
-    // SAFETY: the list has one group, and the other calls take no pointers.
-    let has_changed = unsafe {
-        libc::setgroups(1, &raw const group) == 0
-            && libc::setgid(group) == 0
-            && libc::setuid(owner.uid()) == 0
+
+    // SAFETY: `setgroups` reads one group ID, which `group` provides. `setgid` and `setuid` take no pointers.
+    let succeeded = unsafe {
+        libc::setgroups(1, &raw const group) == 0 && libc::setgid(group) == 0 && libc::setuid(user) == 0
     };
-    if has_changed { Ok(true) } else { Err(io::Error::last_os_error()) }
+    if succeeded { Ok(true) } else { Err(io::Error::last_os_error()) }
 }
 
 pub(super) fn leave_terminal() {
-    // This fails only for the leader of a process group, as in a service, which has no terminal.
+    // `setsid` fails only for the leader of a process group, such as a system service, which has no terminal.
     let _ = rustix::process::setsid();
 }
 

@@ -1,4 +1,5 @@
-//! Tells a terminal's signals, which reach the whole foreground process group, from signals to one process.
+//! Distinguishes a terminal's signals, which reach the whole foreground process group, from signals that were
+//! sent to a single process.
 
 use std::fs::File;
 
@@ -11,15 +12,15 @@ use signal_hook::low_level::siginfo::{Cause, Origin};
 #[derive(Clone, Copy)]
 enum Sender {
     Kernel,
-    /// A process in this session, such as a script that has started this process.
+    /// A process in the same session, such as the script that started this process.
     SameSession,
     /// A process in another session, such as a terminal emulator or `sshd`.
     OtherSession,
-    /// A process that has ended since, such as the program `kill`.
-    Ended,
+    /// A process that has already exited, such as the `kill` program.
+    Exited,
 }
 
-/// Returns whether a terminal has sent a signal, which then has reached the children by itself.
+/// Returns whether a signal came from a terminal, in which case the children have received it too.
 pub(super) fn is_from_terminal(origin: &Origin) -> bool {
     if !crate::is_portable() {
         return origin.cause == Cause::Kernel;
@@ -27,27 +28,35 @@ pub(super) fn is_from_terminal(origin: &Origin) -> bool {
     looks_typed(origin.signal, sender(origin), is_in_foreground())
 }
 
-/// Decides without the signal's cause, which macOS doesn't report. For Ctrl-C, macOS names the process that
-/// has written the key to the pseudoterminal. `kill -INT` in another terminal's shell looks the same.
+/// Guesses whether a signal came from a key press, without the signal's cause, which macOS doesn't report.
+///
+/// For Ctrl-C, macOS reports the process that wrote the key to the pseudoterminal as the sender. `kill -INT`
+/// in the shell of another terminal is indistinguishable from that.
 const fn looks_typed(signal: i32, sender: Sender, is_in_foreground: bool) -> bool {
     match sender {
         Sender::Kernel => true,
         Sender::OtherSession => is_in_foreground && matches!(signal, SIGINT | SIGQUIT),
-        Sender::SameSession | Sender::Ended => false,
+        Sender::SameSession | Sender::Exited => false,
     }
 }
 
-/// Uses libc, because a session can have the id 0, which is no valid `Pid`.
-#[allow(unsafe_code)]
 fn sender(origin: &Origin) -> Sender {
     let Some(process) = origin.process else { return Sender::Kernel };
-    // SAFETY: the call takes no pointers, and fails for an id that no process has.
-    let session_of = |pid| unsafe { libc::getsid(pid) };
-    match session_of(process.pid) {
-        -1 => Sender::Ended,
-        session if session == session_of(0) => Sender::SameSession,
+
+    match session_id(process.pid) {
+        -1 => Sender::Exited,
+        session if session == session_id(0) => Sender::SameSession,
         _ => Sender::OtherSession,
     }
+}
+
+/// Returns the session ID of a process, or -1 on failure. A `pid` of 0 means this process.
+///
+/// This uses libc, because a session can have the ID 0, which rustix's `Pid` can't represent.
+#[allow(unsafe_code)]
+fn session_id(pid: libc::pid_t) -> libc::pid_t {
+    // SAFETY: `getsid` takes no pointers, and merely fails for an ID that no process has.
+    unsafe { libc::getsid(pid) }
 }
 
 fn is_in_foreground() -> bool {
@@ -70,7 +79,7 @@ mod tests {
     #[test]
     fn signals_of_scripts_and_supervisors_do_not_look_typed() {
         assert!(!looks_typed(SIGINT, Sender::SameSession, true));
-        assert!(!looks_typed(SIGINT, Sender::Ended, true));
+        assert!(!looks_typed(SIGINT, Sender::Exited, true));
         assert!(!looks_typed(SIGINT, Sender::OtherSession, false));
         assert!(!looks_typed(SIGTERM, Sender::OtherSession, true));
     }

@@ -1,8 +1,9 @@
-//! The connection to a child: a pipe for each direction, whose handles the child learns from its standard
-//! input.
+//! The channel between a parent and a child on Windows. It has one pipe for each direction, and the child
+//! reads the values of the two handles from its standard input.
 //!
-//! Standard input itself can't be one of them. While a thread waits to read from a handle, all other calls
-//! for it wait, and a library's C runtime looks at standard input when it's loaded.
+//! Standard input itself can't serve as one of the pipes. While a thread blocks reading from a handle, all
+//! other calls on that handle block too, and a DLL's C runtime inspects standard input when the DLL is
+//! loaded.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, PipeReader, PipeWriter, Read, Write};
@@ -25,8 +26,10 @@ use crate::windows::check;
 #[derive(Debug)]
 pub(in crate::process) struct ChildChannel {
     writer: Option<PipeWriter>,
-    /// What a thread has read, since a pipe has no timeout.
-    parts: Receiver<Vec<u8>>,
+    /// The data that a background thread has read from the pipe. A pipe has no read timeout, but a `Receiver`
+    /// does.
+    chunks: Receiver<Vec<u8>>,
+    /// The rest of the last chunk.
     unread: VecDeque<u8>,
     timeout: Duration,
 }
@@ -34,28 +37,24 @@ pub(in crate::process) struct ChildChannel {
 #[derive(Debug)]
 pub(in crate::process) struct ParentChannel {
     reader: PipeReader,
-    /// The lock keeps the writes of different threads apart.
+    /// The mutex prevents the writes of different threads from being interleaved.
     writer: Mutex<PipeWriter>,
 }
 
 impl ChildChannel {
     pub(in crate::process) fn spawn(mut command: Command, timeout: Duration) -> io::Result<(Child, Self)> {
-        let (childs_reader, writer) = io::pipe()?;
-        let (mut reader, childs_writer) = io::pipe()?;
+        let (child_reader, writer) = io::pipe()?;
+        let (reader, child_writer) = io::pipe()?;
         let mut child = command.creation_flags(DETACHED).stdin(Stdio::piped()).spawn()?;
-        // After an error the child ends, because its input does.
-        let mut input = child.stdin.take().expect("the input is a pipe");
-        for end in [OwnedHandle::from(childs_reader), childs_writer.into()] {
-            input.write_all(&give(&end, &child)?.to_ne_bytes())?;
+
+        // If this function fails from here on, `stdin` is closed, which makes the child exit.
+        let mut stdin = child.stdin.take().expect("the input is a pipe");
+        for handle in [OwnedHandle::from(child_reader), child_writer.into()] {
+            stdin.write_all(&duplicate_into(&handle, &child)?.to_ne_bytes())?;
         }
-        let (sender, parts) = mpsc::channel();
-        thread::Builder::new().spawn(move || {
-            let mut buffer = [0; 4096];
-            while let Ok(len @ 1..) = reader.read(&mut buffer)
-                && sender.send(buffer[..len].to_vec()).is_ok()
-            {}
-        })?;
-        Ok((child, Self { writer: Some(writer), parts, unread: VecDeque::new(), timeout }))
+
+        let chunks = read_in_background(reader)?;
+        Ok((child, Self { writer: Some(writer), chunks, unread: VecDeque::new(), timeout }))
     }
 
     pub(in crate::process) fn close_writing(&mut self) {
@@ -64,8 +63,8 @@ impl ChildChannel {
 
     pub(in crate::process) fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.unread.is_empty() {
-            match self.parts.recv_timeout(self.timeout) {
-                Ok(part) => self.unread = part.into(),
+            match self.chunks.recv_timeout(self.timeout) {
+                Ok(chunk) => self.unread = chunk.into(),
                 Err(RecvTimeoutError::Timeout) => return Err(ErrorKind::WouldBlock.into()),
                 Err(RecvTimeoutError::Disconnected) => {}
             }
@@ -80,7 +79,9 @@ impl ChildChannel {
 
 impl ParentChannel {
     pub(in crate::process) fn open() -> io::Result<Self> {
-        Ok(Self { reader: receive()?.into(), writer: Mutex::new(receive()?.into()) })
+        let reader = receive_handle()?;
+        let writer = receive_handle()?;
+        Ok(Self { reader: reader.into(), writer: Mutex::new(writer.into()) })
     }
 
     pub(in crate::process) fn read(&self, buffer: &mut [u8]) -> io::Result<usize> {
@@ -93,29 +94,45 @@ impl ParentChannel {
     }
 }
 
-/// Copies a handle into a child, and returns its value there.
-fn give(handle: &OwnedHandle, child: &Child) -> io::Result<usize> {
+/// Starts a thread that reads from a pipe until the pipe is closed or the returned receiver is dropped.
+fn read_in_background(mut pipe: PipeReader) -> io::Result<Receiver<Vec<u8>>> {
+    let (sender, chunks) = mpsc::channel();
+    thread::Builder::new().spawn(move || {
+        let mut buffer = [0; 4096];
+        while let Ok(len @ 1..) = pipe.read(&mut buffer) {
+            if sender.send(buffer[..len].to_vec()).is_err() {
+                break;
+            }
+        }
+    })?;
+    Ok(chunks)
+}
+
+/// Duplicates a handle into a child process, and returns the value that the duplicate has in the child.
+fn duplicate_into(handle: &OwnedHandle, child: &Child) -> io::Result<usize> {
     let source = handle.as_raw_handle();
     let target = child.as_raw_handle();
     let mut copy = null_mut();
-    // SAFETY: both handles are open. The copy is only a number in this process.
+
+    // SAFETY: `handle` and `child` keep their handles open, and `copy` is valid for a write. The duplicate
+    // belongs to the child, so this process uses it only as a number.
     check(unsafe {
         DuplicateHandle(GetCurrentProcess(), source, target, &raw mut copy, 0, 0, DUPLICATE_SAME_ACCESS)
     })?;
     Ok(copy.addr())
 }
 
-/// Takes the handle whose value is next in standard input.
-fn receive() -> io::Result<OwnedHandle> {
+/// Reads the value of a pipe handle from standard input, and takes ownership of the handle.
+fn receive_handle() -> io::Result<OwnedHandle> {
     let mut value = [0; size_of::<usize>()];
     io::stdin().read_exact(&mut value)?;
     let handle = ptr::without_provenance_mut(usize::from_ne_bytes(value));
-    // SAFETY: the first call takes any value. The parent has created the handle for this process, and names
-    // it once.
-    unsafe {
-        if GetFileType(handle) != FILE_TYPE_PIPE {
-            return Err(ErrorKind::InvalidData.into());
-        }
-        Ok(OwnedHandle::from_raw_handle(handle))
+
+    // SAFETY: `GetFileType` validates the handle itself, so any value is allowed.
+    if unsafe { GetFileType(handle) } != FILE_TYPE_PIPE {
+        return Err(ErrorKind::InvalidData.into());
     }
+    // SAFETY: the parent has duplicated the handle into this process and sends its value only once, so the
+    // handle has no other owner.
+    Ok(unsafe { OwnedHandle::from_raw_handle(handle) })
 }

@@ -1,4 +1,4 @@
-//! Child processes on Windows.
+//! Starts child processes on Windows.
 
 use std::ffi::OsStr;
 use std::io::{self, ErrorKind, Read, Write};
@@ -23,36 +23,38 @@ use windows_sys::Win32::System::Threading::{
     CREATE_BREAKAWAY_FROM_JOB, CREATE_NEW_PROCESS_GROUP, CREATE_NO_WINDOW, GetCurrentProcess,
 };
 
-use super::{KILLED, add_handler, owned};
+use super::{KILLED_EXIT_CODE, add_handler, take_handle};
 use crate::process::BY_SIGNAL;
 use crate::windows::check;
 
-/// The flags for a process that no event of this console reaches. It gets a hidden console, since without any
-/// its children would open windows.
+/// The creation flags for a process that the events of this console don't reach. The process gets a hidden
+/// console, because without a console its own children would open windows.
 pub(super) const DETACHED: u32 = CREATE_NO_WINDOW | CREATE_NEW_PROCESS_GROUP;
-/// The endings beside `.exe` that a shell tries for a command's name.
-const ENDINGS: [&str; 3] = [".com", ".bat", ".cmd"];
-/// The exit code that a shell of Unix reports after Ctrl-C.
-const INTERRUPTED: u8 = BY_SIGNAL + 2;
-/// The end of the values among which inherited handles are looked for. Handles are multiples of 4, and the
-/// lowest free values are used first.
-const HANDLES_END: usize = 0x4000;
+/// The extensions other than `.exe` that a shell tries when it looks up a command.
+const SCRIPT_EXTENSIONS: [&str; 3] = [".com", ".bat", ".cmd"];
+/// The exit code that a Unix shell reports after Ctrl-C.
+const INTERRUPTED_EXIT_CODE: u8 = BY_SIGNAL + 2;
+/// The handle value at which the search for inherited handles stops. Handles are multiples of 4, and Windows
+/// uses the lowest free values first.
+const HANDLE_SEARCH_END: usize = 0x4000;
 
 #[derive(Debug)]
 pub(in crate::process) struct Foreground {
     child: Child,
-    _job: Option<OwnJob>,
+    _job: Option<KillOnExitJob>,
 }
 
-/// A job object: a set of processes, which their children join.
+/// A job object: a set of processes, which the children of its members join automatically.
 #[derive(Debug)]
-pub(in crate::process) struct Members(OwnedHandle);
+pub(in crate::process) struct ProcessGroup(OwnedHandle);
 
-/// A job with this process, whose members are killed if this process ends before it has dropped the job.
+/// A job object that contains this process. If this process exits without dropping the value, Windows kills
+/// all members of the job.
 #[derive(Debug)]
-struct OwnJob(Members);
+struct KillOnExitJob(ProcessGroup);
 
-struct Available(ChildStdout);
+/// A child's output that fails with `WouldBlock` instead of waiting for data.
+struct NonBlockingOutput(ChildStdout);
 
 impl Foreground {
     pub(in crate::process) fn spawn(
@@ -60,20 +62,22 @@ impl Foreground {
         watcher: Option<&ChildStdin>,
         prepare: impl Fn(&mut Command) -> &mut Command,
     ) -> io::Result<Self> {
-        // The console sends its events to the command, too. Without a handler or a job, the command still
-        // runs.
+        // The console sends events such as Ctrl-C to the child too, so this process ignores them. The child
+        // runs even if the handler or the job can't be set up.
         let _ = add_handler(Box::new(|_| true));
-        let job = OwnJob::enter().ok();
-        let child = prepare(&mut Command::new(program)).spawn().or_else(|error| {
-            // `gradlew` is a script for Unix, beside `gradlew.bat`.
-            let is_other = error.raw_os_error() == Some(ERROR_BAD_EXE_FORMAT.cast_signed());
-            match find_script(program).filter(|_| is_other || error.kind() == ErrorKind::NotFound) {
-                Some(script) => prepare(&mut Command::new(script)).spawn(),
-                None => Err(error),
-            }
-        })?;
+        let job = KillOnExitJob::enter().ok();
 
-        // The job covers the time until this line arrives.
+        let child = match prepare(&mut Command::new(program)).spawn() {
+            Ok(child) => child,
+            Err(error) => match find_script(program) {
+                Some(script) if is_missing_or_not_executable(&error) => {
+                    prepare(&mut Command::new(script)).spawn()?
+                }
+                _ => return Err(error),
+            },
+        };
+
+        // If this process is killed before the watcher has the ID, the job object kills the child.
         if let Some(mut watcher) = watcher {
             let _ = writeln!(watcher, "{}", child.id());
         }
@@ -82,46 +86,61 @@ impl Foreground {
 
     pub(in crate::process) fn wait(mut self) -> io::Result<u8> {
         Ok(match self.child.wait()?.code() {
-            Some(STATUS_CONTROL_C_EXIT) => INTERRUPTED,
+            Some(STATUS_CONTROL_C_EXIT) => INTERRUPTED_EXIT_CODE,
             code => code.and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX),
         })
     }
 }
 
-/// Finds a program such as `mvn.cmd` by its name without the ending. The standard library only tries `.exe`.
-fn find_script(program: &OsStr) -> Option<PathBuf> {
-    let is_bare = Path::new(program).file_name() == Some(program);
-    let folders =
-        if is_bare { env::split_paths(&env::var_os("PATH")?).collect() } else { vec![PathBuf::new()] };
-    let names = ENDINGS.map(|ending| [program, ending.as_ref()].join(OsStr::new("")));
-    // An empty entry of `PATH` must not mean the working directory.
-    let folders = folders.iter().filter(|folder| !is_bare || !folder.as_os_str().is_empty());
-    folders.flat_map(|folder| names.iter().map(|name| folder.join(name))).find(|path| path.is_file())
+/// Returns whether a program failed to start because its file is missing or isn't a Windows executable. For
+/// example, `gradlew` is a Unix script, and Windows must run `gradlew.bat` beside it.
+fn is_missing_or_not_executable(error: &io::Error) -> bool {
+    error.raw_os_error() == Some(ERROR_BAD_EXE_FORMAT.cast_signed()) || error.kind() == ErrorKind::NotFound
 }
 
-impl Members {
+/// Finds a program such as `mvn.cmd` by its name without the extension. The standard library tries only
+/// `.exe`.
+fn find_script(program: &OsStr) -> Option<PathBuf> {
+    let names = SCRIPT_EXTENSIONS.map(|extension| [program, extension.as_ref()].join(OsStr::new("")));
+
+    let has_directory = Path::new(program).file_name() != Some(program);
+    if has_directory {
+        return names.into_iter().map(PathBuf::from).find(|path| path.is_file());
+    }
+
+    let search_path = env::var_os("PATH")?;
+    env::split_paths(&search_path)
+        // An empty entry in `PATH` must not stand for the working directory.
+        .filter(|directory| !directory.as_os_str().is_empty())
+        .flat_map(|directory| names.iter().map(move |name| directory.join(name)))
+        .find(|path| path.is_file())
+}
+
+impl ProcessGroup {
     pub(in crate::process) fn spawn(command: &mut Command) -> io::Result<(Child, Self)> {
-        let members = Self::new()?;
+        let group = Self::new()?;
         let mut child = command.spawn()?;
-        // This fails if the child has ended already, which is no error.
-        match members.add(child.as_raw_handle()) {
+
+        // Adding a child that has already exited fails, which isn't an error.
+        match group.add(child.as_raw_handle()) {
             Err(error) if child.try_wait()?.is_none() => child.kill().and(Err(error)),
-            _ => Ok((child, members)),
+            _ => Ok((child, group)),
         }
     }
 
     pub(in crate::process) fn kill(&self) -> io::Result<()> {
-        // SAFETY: the handle is open.
-        check(unsafe { TerminateJobObject(self.0.as_raw_handle(), KILLED) })
+        // SAFETY: `self` keeps the job's handle open.
+        check(unsafe { TerminateJobObject(self.0.as_raw_handle(), KILLED_EXIT_CODE) })
     }
 
     fn new() -> io::Result<Self> {
-        // SAFETY: both arguments are optional, and the call returns a new handle.
-        unsafe { owned(CreateJobObjectW(null(), null())) }.map(Self)
+        // SAFETY: both arguments may be null. `CreateJobObjectW` returns null or a new handle that nothing
+        // else owns.
+        unsafe { take_handle(CreateJobObjectW(null(), null())) }.map(Self)
     }
 
     fn add(&self, process: HANDLE) -> io::Result<()> {
-        // SAFETY: the job's handle is open, and the system checks the other one.
+        // SAFETY: `self` keeps the job's handle open, and Windows validates `process`.
         check(unsafe { AssignProcessToJobObject(self.0.as_raw_handle(), process) })
     }
 
@@ -130,67 +149,80 @@ impl Members {
         limits.BasicLimitInformation.LimitFlags = flags;
         let class = JobObjectExtendedLimitInformation;
         let size = size_of_val(&limits) as u32;
-        // SAFETY: the handle is open, and the structure is that of the class.
+
+        // SAFETY: `self` keeps the job's handle open. `limits` has `size` bytes, and is the structure that
+        // Windows expects for `class`.
         check(unsafe {
             SetInformationJobObject(self.0.as_raw_handle(), class, (&raw const limits).cast(), size)
         })
     }
 }
 
-impl OwnJob {
-    /// Puts this process into a new job. Adding only the child would miss the processes that it starts at
-    /// once.
+impl KillOnExitJob {
+    /// Puts this process into a new job, which its future children join. Adding a child after its start would
+    /// miss the processes that the child starts immediately.
     fn enter() -> io::Result<Self> {
-        let members = Members::new()?;
-        members.set_limits(JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE | JOB_OBJECT_LIMIT_BREAKAWAY_OK)?;
-        // SAFETY: the call only returns a constant.
-        members.add(unsafe { GetCurrentProcess() })?;
-        Ok(Self(members))
+        let job = ProcessGroup::new()?;
+        job.set_limits(JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE | JOB_OBJECT_LIMIT_BREAKAWAY_OK)?;
+        // SAFETY: `GetCurrentProcess` has no preconditions, and returns a constant pseudo handle.
+        job.add(unsafe { GetCurrentProcess() })?;
+        Ok(Self(job))
     }
 }
 
-impl Drop for OwnJob {
+impl Drop for KillOnExitJob {
     fn drop(&mut self) {
-        // What the command has left running on purpose stays, as on Unix. The same call has succeeded before.
+        // As on Unix, processes that the child has deliberately left running survive a normal exit. The
+        // result is ignored because the same call succeeded in `enter`.
         let _ = self.0.set_limits(JOB_OBJECT_LIMIT_BREAKAWAY_OK);
     }
 }
 
 pub(in crate::process) fn spawn_daemon(command: &mut Command) -> io::Result<Child> {
-    // A child inherits all handles that this process has inherited, and would keep the caller's pipes open.
-    let values = (4..HANDLES_END).step_by(4).map(ptr::without_provenance_mut);
-    let inherited: Vec<HANDLE> = values.filter(|handle| is_inheritable(*handle)).collect();
-    let set_inheritance = |flag| {
-        for handle in &inherited {
-            // SAFETY: the system checks the handle, and the flag doesn't affect its owner.
-            unsafe { SetHandleInformation(*handle, HANDLE_FLAG_INHERIT, flag) };
-        }
-    };
-    set_inheritance(0);
-    // Terminals and launchers end their jobs with the command. Some of those jobs forbid leaving them.
-    let spawned = match command.creation_flags(DETACHED | CREATE_BREAKAWAY_FROM_JOB).spawn() {
+    // The daemon would inherit every handle that this process has inherited, and keep the caller's pipes
+    // open.
+    let candidates = (4..HANDLE_SEARCH_END).step_by(4).map(ptr::without_provenance_mut);
+    let inheritable: Vec<HANDLE> = candidates.filter(|handle| is_inheritable(*handle)).collect();
+    set_inheritable(&inheritable, false);
+
+    // Terminals and launchers kill their job when the command exits, so the daemon leaves the job. Some jobs
+    // forbid that.
+    let result = match command.creation_flags(DETACHED | CREATE_BREAKAWAY_FROM_JOB).spawn() {
         Err(error) if error.kind() == ErrorKind::PermissionDenied => command.creation_flags(DETACHED).spawn(),
-        spawned => spawned,
+        result => result,
     };
-    set_inheritance(HANDLE_FLAG_INHERIT);
-    spawned
+
+    set_inheritable(&inheritable, true);
+    result
+}
+
+fn set_inheritable(handles: &[HANDLE], is_inheritable: bool) {
+    let flags = if is_inheritable { HANDLE_FLAG_INHERIT } else { 0 };
+    for handle in handles {
+        // SAFETY: Windows validates the handle, and the inheritance flag doesn't affect how the handle's
+        // owner can use it.
+        unsafe { SetHandleInformation(*handle, HANDLE_FLAG_INHERIT, flags) };
+    }
 }
 
 fn is_inheritable(handle: HANDLE) -> bool {
     let mut flags = 0;
-    // SAFETY: the call fails for a value that is no handle.
+    // SAFETY: `GetHandleInformation` merely fails for a value that isn't a handle, and `flags` is valid for a
+    // write.
     unsafe { GetHandleInformation(handle, &raw mut flags) != 0 && flags & HANDLE_FLAG_INHERIT != 0 }
 }
 
 pub(in crate::process) fn read_without_waiting(output: ChildStdout) -> io::Result<impl Read> {
-    Ok(Available(output))
+    Ok(NonBlockingOutput(output))
 }
 
-impl Read for Available {
+impl Read for NonBlockingOutput {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let pipe = self.0.as_raw_handle();
         let mut len = 0;
-        // SAFETY: the handle is open, and all other results are optional.
+
+        // SAFETY: `self` keeps the pipe's handle open, `len` is valid for a write, and the other pointers may
+        // be null.
         match check(unsafe { PeekNamedPipe(pipe, null_mut(), 0, null_mut(), &raw mut len, null_mut()) }) {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(0),
             Err(error) => Err(error),

@@ -1,4 +1,4 @@
-//! Processes on Windows.
+//! The implementation of [`crate::process`] for Windows. The parent module documents each function.
 
 #![allow(unsafe_code)]
 
@@ -19,17 +19,17 @@ use windows_sys::Win32::System::Threading::{
 };
 
 pub(super) use self::channel::{ChildChannel, ParentChannel};
-pub(super) use self::children::{Foreground, Members, read_without_waiting, spawn_daemon};
+pub(super) use self::children::{Foreground, ProcessGroup, read_without_waiting, spawn_daemon};
 use super::{LockMemoryError, StopSignal};
 use crate::windows::check;
 
 pub(super) const KILL_COMMAND: &str = "taskkill /f /pid";
-/// The exit code of a killed process, as `taskkill` sets it.
-const KILLED: u32 = 1;
-/// How long a process can go on after its console was closed. Windows may allow less.
-const LAST_MOMENTS: Duration = Duration::from_secs(20);
+/// The exit code of a killed process, the same that `taskkill` sets.
+const KILLED_EXIT_CODE: u32 = 1;
+/// How long this process keeps running to shut down after its console was closed. Windows may allow less.
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
-/// Gets an event of the console, and returns whether the process goes on.
+/// A handler for console events such as Ctrl-C. It returns whether the process keeps running.
 type Handler = Box<dyn FnMut(u32) -> bool + Send>;
 
 static HANDLERS: Mutex<Vec<Handler>> = Mutex::new(Vec::new());
@@ -39,8 +39,8 @@ pub(super) struct Process(OwnedHandle);
 
 impl Process {
     pub(super) fn open(id: u32) -> io::Result<Self> {
-        // SAFETY: the call takes any id, and returns a new handle.
-        unsafe { owned(OpenProcess(PROCESS_SYNCHRONIZE | PROCESS_TERMINATE, 0, id)) }.map(Self)
+        // SAFETY: `OpenProcess` accepts any ID, and returns null or a new handle that nothing else owns.
+        unsafe { take_handle(OpenProcess(PROCESS_SYNCHRONIZE | PROCESS_TERMINATE, 0, id)) }.map(Self)
     }
 
     pub(super) fn terminate(&self) -> io::Result<()> {
@@ -48,16 +48,18 @@ impl Process {
     }
 
     pub(super) fn kill(&self) -> io::Result<()> {
-        // SAFETY: the handle is open.
-        let killed = check(unsafe { TerminateProcess(self.0.as_raw_handle(), KILLED) });
-        // The call refuses a process that has ended.
-        killed.or_else(|error| if self.wait_at_most(Duration::ZERO) { Ok(()) } else { Err(error) })
+        // SAFETY: `self` keeps the process's handle open.
+        match check(unsafe { TerminateProcess(self.0.as_raw_handle(), KILLED_EXIT_CODE) }) {
+            // `TerminateProcess` fails for a process that has already exited.
+            Err(_) if self.wait_at_most(Duration::ZERO) => Ok(()),
+            result => result,
+        }
     }
 
-    pub(super) fn wait_at_most(&self, limit: Duration) -> bool {
-        let limit = u32::try_from(limit.as_millis()).unwrap_or(INFINITE);
-        // SAFETY: the handle is open.
-        unsafe { WaitForSingleObject(self.0.as_raw_handle(), limit) == WAIT_OBJECT_0 }
+    pub(super) fn wait_at_most(&self, timeout: Duration) -> bool {
+        let timeout = u32::try_from(timeout.as_millis()).unwrap_or(INFINITE);
+        // SAFETY: `self` keeps the process's handle open.
+        unsafe { WaitForSingleObject(self.0.as_raw_handle(), timeout) == WAIT_OBJECT_0 }
     }
 }
 
@@ -68,9 +70,9 @@ pub(super) fn exists(id: u32) -> bool {
     }
 }
 
-pub(super) fn on_stop_signals(mut handle: impl FnMut(StopSignal) + Send + 'static) -> io::Result<()> {
+pub(super) fn on_stop_signals(mut handler: impl FnMut(StopSignal) + Send + 'static) -> io::Result<()> {
     add_handler(Box::new(move |event| {
-        handle(StopSignal { number: event.cast_signed(), is_hangup: false });
+        handler(StopSignal { number: event.cast_signed(), is_hangup: false });
         true
     }))
 }
@@ -83,30 +85,34 @@ pub(super) fn flag_first_stop_signal(is_set: &Arc<AtomicBool>) -> io::Result<()>
 fn add_handler(handler: Handler) -> io::Result<()> {
     let mut handlers = HANDLERS.lock().unwrap_or_else(PoisonError::into_inner);
     if handlers.is_empty() {
-        // SAFETY: the function has the signature of a handler, and is a part of the program.
+        // SAFETY: `dispatch` has the signature of a `HandlerRoutine`, and is part of the executable, so it's
+        // never unloaded.
         check(unsafe { SetConsoleCtrlHandler(Some(dispatch), 1) })?;
     }
     handlers.push(handler);
     Ok(())
 }
 
-/// Handles an event of the console. Windows calls this in a new thread.
+/// Passes a console event to all handlers. Windows calls this function in a new thread.
 extern "system" fn dispatch(event: u32) -> i32 {
-    let mut goes_on = true;
+    let mut keeps_running = true;
     for handler in HANDLERS.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
-        goes_on &= handler(event);
+        keeps_running &= handler(event);
     }
-    // After all other events, the process is killed as soon as this returns.
-    if goes_on && ![CTRL_C_EVENT, CTRL_BREAK_EVENT].contains(&event) {
-        thread::sleep(LAST_MOMENTS);
+
+    // For any event other than Ctrl-C and Ctrl-Break, Windows kills the process as soon as this function
+    // returns. Sleeping gives the other threads time to shut down.
+    if keeps_running && ![CTRL_C_EVENT, CTRL_BREAK_EVENT].contains(&event) {
+        thread::sleep(SHUTDOWN_GRACE_PERIOD);
     }
-    goes_on.into()
+    keeps_running.into()
 }
 
 pub(super) fn keep_new_files_private() {}
 
 pub(super) fn disable_core_dumps() -> io::Result<()> {
-    // SAFETY: both calls only take and return flags. This one keeps Windows Error Reporting away.
+    // The flag prevents Windows Error Reporting from being invoked after a crash.
+    // SAFETY: `GetErrorMode` and `SetErrorMode` only take and return flags, and have no preconditions.
     unsafe { SetErrorMode(GetErrorMode() | SEM_NOGPFAULTERRORBOX) };
     Ok(())
 }
@@ -120,7 +126,7 @@ pub(super) fn lock_memory() -> Result<(), LockMemoryError> {
 }
 
 pub(super) fn raise_limit_of_open_files() -> Result<(), (Option<u64>, io::Error)> {
-    // A process can have 16 million handles.
+    // Windows already allows each process 16 million handles.
     Ok(())
 }
 
@@ -134,15 +140,15 @@ pub(super) fn host_name() -> String {
     env::var("COMPUTERNAME").unwrap_or_default()
 }
 
-/// Takes the result of a call that returns a handle.
+/// Takes ownership of the handle that a Win32 function has just returned, or returns the function's error.
 ///
 /// # Safety
 ///
-/// The handle must be null, or open and without another owner.
-unsafe fn owned(handle: HANDLE) -> io::Result<OwnedHandle> {
+/// `handle` must be null, or an open handle that nothing else owns.
+unsafe fn take_handle(handle: HANDLE) -> io::Result<OwnedHandle> {
     if handle.is_null() {
         return Err(io::Error::last_os_error());
     }
-    // SAFETY: the caller gives the handle away.
+    // SAFETY: the caller guarantees that `handle` is open and has no other owner.
     Ok(unsafe { OwnedHandle::from_raw_handle(handle) })
 }

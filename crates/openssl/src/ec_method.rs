@@ -1,7 +1,8 @@
-//! The `EC_KEY_METHOD` that signs with a reference PEM in the cluster, and leaves other keys to OpenSSL.
+//! An `EC_KEY_METHOD` that signs in the cluster for a reference PEM, and leaves software keys to OpenSSL.
 //!
-//! The engine gets all its EC keys this way. The provider gets those that its decoders never see: the method
-//! is a default of the whole process, and OpenSSL's default provider uses it in every library context.
+//! The engine handles all EC keys through this method. The provider needs the method for reference PEMs that
+//! its decoders never see: the method is a process-wide default, which OpenSSL's default provider uses in
+//! every library context.
 
 use std::ffi::c_int;
 use std::ptr;
@@ -13,23 +14,24 @@ use strongroom_reference_pem::{Layout, PublicKey, has_filler};
 use crate::entry_point::{entry_point, entry_points};
 use crate::error::{Error, Reason, Result};
 use crate::hsm::Reference;
-use crate::libcrypto::{Errors, Library, Numbers, Opaque, bytes, functions};
+use crate::libcrypto::{Bignums, ErrorQueue, Library, Opaque, functions, slice_or_empty};
 
-/// The first byte of an uncompressed point.
+/// The first byte of an uncompressed point (SEC 1, section 2.3.3).
 const UNCOMPRESSED: u8 = 4;
-/// The most copies of OpenSSL in one process that get a method.
+/// The maximum number of copies of OpenSSL in one process that can use the method.
 const MAX_COPIES: usize = 4;
 
-/// Signs a digest. It gets the digest, its length, two precomputed numbers and the key, and returns an
-/// `ECDSA_SIG` or null.
+/// The method's `sign_sig` function. It takes a digest, the digest's length, two precomputed numbers and the
+/// key, and returns an `ECDSA_SIG` or null.
 type Sign = unsafe extern "C" fn(*const u8, c_int, Opaque, Opaque, Opaque) -> Opaque;
-/// Agrees on a secret. It gets the places for the secret and its length, the other side's point, and the key.
+/// The method's `compute_key` function for ECDH. It takes output pointers for the shared secret and its
+/// length, the peer's point, and the key.
 type Agree = unsafe extern "C" fn(*mut *mut u8, *mut usize, Opaque, Opaque) -> c_int;
 
 entry_points! {
     fn sign_sig(digest: *const u8, len: c_int, inverse: Opaque, r: Opaque, key: Opaque) -> Opaque,
         else ptr::null_mut();
-    fn compute_key(secret: *mut *mut u8, len: *mut usize, other: Opaque, key: Opaque) -> c_int, else 0;
+    fn compute_key(secret: *mut *mut u8, len: *mut usize, peer: Opaque, key: Opaque) -> c_int, else 0;
 }
 
 functions! {
@@ -55,21 +57,23 @@ functions! {
     }
 }
 
-/// The method of one copy of OpenSSL, and the functions of that copy that it replaces.
+/// The method for one copy of OpenSSL, together with the functions of that copy that the method replaces.
 pub(crate) struct EcMethod {
     library: Library,
     functions: Functions,
-    errors: &'static Errors,
-    numbers: Numbers,
+    errors: &'static ErrorQueue,
+    bignums: Bignums,
+    /// The `EC_KEY_METHOD`, which is never freed.
     pub(crate) method: Opaque,
     software_sign: Sign,
     software_agree: Agree,
     made_default: Once,
 }
 
-// SAFETY: nobody changes or frees the method after its creation.
+// SAFETY: the only raw pointer is `method`. OpenSSL doesn't tie a method to a thread, and it's never freed.
 unsafe impl Send for EcMethod {}
-// SAFETY: as above.
+// SAFETY: the `EC_KEY_METHOD` behind `method` is never modified after `EcMethod::new`, so threads only read
+// it.
 unsafe impl Sync for EcMethod {}
 
 static METHODS: [OnceLock<EcMethod>; MAX_COPIES] = [const { OnceLock::new() }; MAX_COPIES];
@@ -80,139 +84,189 @@ macro_rules! callbacks {
     };
 }
 
-/// The functions of each of [`METHODS`]. No argument tells them which copy of OpenSSL calls.
+/// The callbacks for each slot of [`METHODS`]. No argument of a callback identifies the calling copy of
+/// OpenSSL, so each copy gets its own instances of the functions.
 const CALLBACKS: [(Sign, Agree); MAX_COPIES] = callbacks!(0 1 2 3);
 
 impl EcMethod {
-    /// Returns the method of a copy of OpenSSL. The engine and all instances of the provider share it.
-    pub(crate) fn of(library: Library) -> Result<&'static Self> {
+    /// Returns the method for a copy of OpenSSL, and creates it if necessary. The engine and all instances of
+    /// the provider share the method.
+    pub(crate) fn for_library(library: Library) -> Result<&'static Self> {
         for (slot, callbacks) in METHODS.iter().zip(CALLBACKS) {
             if slot.get().is_none() {
-                // If another thread was first, this method stays unused.
+                // If another thread has filled the slot meanwhile, the new method stays unused.
                 let _ = slot.set(Self::new(library, callbacks)?);
             }
-            if let Some(method) = slot.get().filter(|method| method.library == library) {
+
+            if let Some(method) = slot.get()
+                && method.library == library
+            {
                 return Ok(method);
             }
         }
         Err(Reason::Unsupported.because(format!("the program has more than {MAX_COPIES} copies of OpenSSL")))
     }
 
-    fn at(copy: usize) -> &'static Self {
+    fn for_copy(copy: usize) -> &'static Self {
         METHODS[copy].get().expect("OpenSSL gets a method only after it's stored")
     }
 
+    /// Copies OpenSSL's default method, and replaces its functions for signing and ECDH.
     fn new(library: Library, (sign, agree): (Sign, Agree)) -> Result<Self> {
-        let f = Functions::load(library)?;
-        let errors = Errors::of(library)?;
-        let numbers = Numbers::load(library)?;
-        let failed = || Error::of_openssl("EC_KEY_METHOD_new");
-        // SAFETY: each function gets a method that isn't null. The copy is this function's own.
-        unsafe {
-            let method = (f.EC_KEY_METHOD_new)((f.EC_KEY_get_default_method)());
-            if method.is_null() {
-                return Err(failed());
-            }
-            // OpenSSL's function for a signature in DER calls the one for an `ECDSA_SIG`, so it stays.
-            let mut sign_to_der = ptr::null_mut();
-            let mut prepare = ptr::null_mut();
-            let mut software_sign = None;
-            let mut software_agree = None;
-            (f.EC_KEY_METHOD_get_sign)(method, &mut sign_to_der, &mut prepare, &mut software_sign);
-            (f.EC_KEY_METHOD_set_sign)(method, sign_to_der, prepare, sign);
-            (f.EC_KEY_METHOD_get_compute_key)(method, &mut software_agree);
-            (f.EC_KEY_METHOD_set_compute_key)(method, agree);
-            let (software_sign, software_agree) = software_sign.zip(software_agree).ok_or_else(failed)?;
-            let made_default = Once::new();
-            Ok(Self {
-                library,
-                functions: f,
-                errors,
-                numbers,
-                method,
-                software_sign,
-                software_agree,
-                made_default,
-            })
+        let functions = Functions::load(library)?;
+        let errors = ErrorQueue::for_library(library)?;
+        let bignums = Bignums::load(library)?;
+
+        // SAFETY: `EC_KEY_get_default_method` returns a valid method, which `EC_KEY_METHOD_new` only copies.
+        let method = unsafe { (functions.EC_KEY_METHOD_new)((functions.EC_KEY_get_default_method)()) };
+        if method.is_null() {
+            return Err(Error::from_openssl("EC_KEY_METHOD_new"));
         }
+
+        // OpenSSL's function for DER signatures is kept, because it calls the replaced `sign_sig`.
+        let mut sign_to_der = ptr::null_mut();
+        let mut sign_setup = ptr::null_mut();
+        let mut software_sign = None;
+        let mut software_agree = None;
+        // SAFETY: `method` isn't null, and no other code has it yet. All output pointers refer to locals.
+        unsafe {
+            (functions.EC_KEY_METHOD_get_sign)(method, &mut sign_to_der, &mut sign_setup, &mut software_sign);
+            (functions.EC_KEY_METHOD_set_sign)(method, sign_to_der, sign_setup, sign);
+            (functions.EC_KEY_METHOD_get_compute_key)(method, &mut software_agree);
+            (functions.EC_KEY_METHOD_set_compute_key)(method, agree);
+        }
+
+        let Some((software_sign, software_agree)) = software_sign.zip(software_agree) else {
+            return Err(Error::from_openssl("EC_KEY_METHOD_new"));
+        };
+        let made_default = Once::new();
+        Ok(Self { library, functions, errors, bignums, method, software_sign, software_agree, made_default })
     }
 
-    /// Sets the method of new keys that have no engine. Later calls keep what the program has set since.
+    /// Makes this method the default for new EC keys that have no engine. Only the first call has an effect,
+    /// so a default that the program sets later is kept.
     pub(crate) fn make_default(&self) {
-        // SAFETY: the method lives as long as the process.
+        // SAFETY: OpenSSL keeps the pointer, which stays valid because the method is never freed.
         self.made_default.call_once(|| unsafe { (self.functions.EC_KEY_set_default_method)(self.method) });
     }
-}
 
-/// Returns the handle in a key, or `None` for a software key.
-///
-/// # Safety
-///
-/// `key` is an `EC_KEY`.
-unsafe fn handle(ec: &EcMethod, key: Opaque) -> Option<u64> {
-    // SAFETY: the caller promises a key, whose number is null or valid.
-    unsafe {
-        let number = (ec.functions.EC_KEY_get0_private_key)(key);
-        // Each signature of a software key passes here, and copying its number would add 2% to its time.
-        if number.is_null() || !has_filler(&ec.numbers.leading_bits(number).to_be_bytes()) {
+    /// Returns the handle in a key that was loaded from a reference PEM, or `None` for a software key.
+    ///
+    /// # Safety
+    ///
+    /// `key` must be a valid `EC_KEY`.
+    unsafe fn handle(&self, key: Opaque) -> Option<u64> {
+        // SAFETY: the caller guarantees that `key` is valid, so `private` is null or a `BIGNUM` that the key
+        // owns. `leading_bits` is called only if `private` isn't null.
+        unsafe {
+            let private = (self.functions.EC_KEY_get0_private_key)(key);
+
+            // Every signature with a software key passes through here. Checking the leading bits first avoids
+            // copying the private number, which would add 2% to the signature's time.
+            if private.is_null() || !has_filler(&self.bignums.leading_bits(private).to_be_bytes()) {
+                return None;
+            }
+            Layout::EC.handle(&self.bignums.to_bytes(private))
+        }
+    }
+
+    /// Returns the public part of a key, as a `SubjectPublicKeyInfo`.
+    ///
+    /// # Safety
+    ///
+    /// `key` must be a valid `EC_KEY`.
+    unsafe fn public_key_info(&self, key: Opaque) -> Result<Vec<u8>> {
+        let functions = &self.functions;
+
+        // SAFETY: the caller guarantees that `key` is valid, so its group and point are valid unless they are
+        // null. The `OBJ_*` functions accept null, and return static data for a named curve.
+        unsafe {
+            let group = (functions.EC_KEY_get0_group)(key);
+            let point = (functions.EC_KEY_get0_public_key)(key);
+            if group.is_null() || point.is_null() {
+                return Err(incomplete_key_error());
+            }
+
+            let oid = (functions.OBJ_nid2obj)((functions.EC_GROUP_get_curve_name)(group));
+            let curve = slice_or_empty((functions.OBJ_get0_data)(oid), (functions.OBJ_length)(oid));
+            let point = self.encode_point(group, point).ok_or_else(incomplete_key_error)?;
+            if curve.is_empty() {
+                return Err(incomplete_key_error());
+            }
+            Ok(PublicKey::Ec { curve, point: &point }.to_info())
+        }
+    }
+
+    /// Encodes a point in the uncompressed form. Returns `None` unless the projective coordinate Z is 1, as
+    /// it is in a point that OpenSSL has read from a file.
+    ///
+    /// `EC_POINT_point2oct` would invert Z for every signature, which takes a fifth of the signature's time.
+    ///
+    /// # Safety
+    ///
+    /// `group` must be a valid `EC_GROUP`, and `point` a valid `EC_POINT` in that group.
+    unsafe fn encode_point(&self, group: Opaque, point: Opaque) -> Option<Vec<u8>> {
+        let get_coordinates = self.functions.EC_POINT_get_Jprojective_coordinates_GFp;
+        let outputs @ [x, y, z] = self.bignums.create([&[]; 3]).ok()?;
+
+        // SAFETY: the caller guarantees that `group` and `point` are valid. This function owns the three
+        // `BIGNUM`s, and frees each once, after its last use.
+        let (status, [x, y, z]) = unsafe {
+            let status = get_coordinates(group, point, x, y, z, ptr::null_mut());
+            let coordinates = outputs.map(|number| self.bignums.to_bytes(number));
+            for number in outputs {
+                (self.bignums.BN_clear_free)(number);
+            }
+            (status, coordinates)
+        };
+        if status != 1 || *z != [1] {
             return None;
         }
-        Layout::EC.handle(&ec.numbers.bytes(number))
+
+        // SAFETY: the caller guarantees that `group` is valid.
+        let field_bits = unsafe { (self.functions.EC_GROUP_get_degree)(group) };
+        let coordinate_len = usize::try_from(field_bits).ok()?.div_ceil(8);
+
+        let mut encoded = vec![UNCOMPRESSED];
+        for coordinate in [x, y] {
+            let leading_zeros = coordinate_len.checked_sub(coordinate.len())?;
+            encoded.resize(encoded.len() + leading_zeros, 0);
+            encoded.extend_from_slice(&coordinate);
+        }
+        Some(encoded)
+    }
+
+    /// Converts a PKCS#11 ECDSA signature, which is `r` followed by `s`, to an `ECDSA_SIG` that the caller
+    /// owns.
+    fn to_ecdsa_sig(&self, signature: &[u8]) -> Result<Opaque> {
+        let [r, s] = self.bignums.create(signature.split_at(signature.len() / 2).into())?;
+
+        // SAFETY: this function owns `r` and `s`. It either frees them, or passes them to the new
+        // `ECDSA_SIG`, which isn't null.
+        unsafe {
+            let ecdsa_sig = (self.functions.ECDSA_SIG_new)();
+            if ecdsa_sig.is_null() {
+                (self.bignums.BN_clear_free)(r);
+                (self.bignums.BN_clear_free)(s);
+                return Err(Error::from_openssl("ECDSA_SIG_new"));
+            }
+
+            (self.functions.ECDSA_SIG_set0)(ecdsa_sig, r, s);
+            Ok(ecdsa_sig)
+        }
     }
 }
 
-/// Returns the public part of a key, as a `SubjectPublicKeyInfo`.
+fn incomplete_key_error() -> Error {
+    Reason::Unsupported.because("the reference PEM lacks a named prime curve or its public key")
+}
+
+/// Signs a digest: in the cluster for a reference PEM, and with OpenSSL's own function for a software key.
 ///
 /// # Safety
 ///
-/// `key` is an `EC_KEY`.
-unsafe fn public_key_info(ec: &EcMethod, key: Opaque) -> Result<Vec<u8>> {
-    let f = &ec.functions;
-    let incomplete =
-        || Reason::Unsupported.because("the reference PEM lacks a named prime curve or its public key");
-    // SAFETY: the caller promises a key. Its parts aren't null where they are used, and the functions for
-    // objects accept null.
-    unsafe {
-        let group = (f.EC_KEY_get0_group)(key);
-        let point = (f.EC_KEY_get0_public_key)(key);
-        if group.is_null() || point.is_null() {
-            return Err(incomplete());
-        }
-        let name = (f.OBJ_nid2obj)((f.EC_GROUP_get_curve_name)(group));
-        let curve = bytes((f.OBJ_get0_data)(name), (f.OBJ_length)(name));
-        let point = uncompressed(ec, group, point).filter(|_| !curve.is_empty()).ok_or_else(incomplete)?;
-        Ok(PublicKey::Ec { curve, point: &point }.to_info())
-    }
-}
-
-/// Encodes a point that OpenSSL has read from a file, so that its Z is 1. `EC_POINT_point2oct` would invert Z
-/// for each signature, which takes a fifth of its time.
-///
-/// # Safety
-///
-/// `point` is an `EC_POINT` of `group`.
-unsafe fn uncompressed(ec: &EcMethod, group: Opaque, point: Opaque) -> Option<Vec<u8>> {
-    let f = &ec.functions;
-    let numbers = &ec.numbers;
-    let places @ [x, y, z] = numbers.create([&[]; 3]).ok()?;
-    // SAFETY: the caller promises the point, and the numbers are this function's own.
-    let (status, [x, y, z], bits) = unsafe {
-        let status = (f.EC_POINT_get_Jprojective_coordinates_GFp)(group, point, x, y, z, ptr::null_mut());
-        let coordinates = places.map(|number| numbers.bytes(number));
-        for number in places {
-            (numbers.BN_clear_free)(number);
-        }
-        (status, coordinates, (f.EC_GROUP_get_degree)(group))
-    };
-    let len = usize::try_from(bits).ok().filter(|_| status == 1 && *z == [1])?.div_ceil(8);
-    let mut encoded = vec![UNCOMPRESSED];
-    for coordinate in [x, y] {
-        encoded.resize(encoded.len() + len.checked_sub(coordinate.len())?, 0);
-        encoded.extend_from_slice(&coordinate);
-    }
-    Some(encoded)
-}
-
+/// `digest` must point to `len` bytes, and `key` must be a valid `EC_KEY`. `inverse` and `r` must each be
+/// null or a valid `BIGNUM`.
 unsafe fn sign<const COPY: usize>(
     digest: *const u8,
     len: c_int,
@@ -220,47 +274,47 @@ unsafe fn sign<const COPY: usize>(
     r: Opaque,
     key: Opaque,
 ) -> Opaque {
-    let ec = EcMethod::at(COPY);
-    let f = &ec.functions;
-    // SAFETY: OpenSSL passes a digest and a key. The new signature takes the new numbers.
-    unsafe {
-        let Some(handle) = handle(ec, key) else {
-            return (ec.software_sign)(digest, len, inverse, r, key);
-        };
-        ec.errors.guard(ptr::null_mut(), || {
-            let reference = Reference { public_key_info: public_key_info(ec, key)?, handle };
-            let digest = bytes(digest, usize::try_from(len).unwrap_or(0));
-            let numbers = reference.sign(&Mechanism::plain(MechanismType::ECDSA), digest, false)?;
-            let [r, s] = ec.numbers.create(numbers.split_at(numbers.len() / 2).into())?;
-            let signature = (f.ECDSA_SIG_new)();
-            if signature.is_null() {
-                (ec.numbers.BN_clear_free)(r);
-                (ec.numbers.BN_clear_free)(s);
-                return Err(Error::of_openssl("ECDSA_SIG_new"));
-            }
-            (f.ECDSA_SIG_set0)(signature, r, s);
-            Ok(signature)
-        })
-    }
+    let method = EcMethod::for_copy(COPY);
+
+    // SAFETY: the caller guarantees that `key` is a valid `EC_KEY`.
+    let Some(handle) = (unsafe { method.handle(key) }) else {
+        // SAFETY: OpenSSL's own function has the same requirements as this one, and gets the same arguments.
+        return unsafe { (method.software_sign)(digest, len, inverse, r, key) };
+    };
+
+    method.errors.guard(ptr::null_mut(), || {
+        // SAFETY: the caller guarantees that `key` is a valid `EC_KEY`.
+        let public_key_info = unsafe { method.public_key_info(key) }?;
+        // SAFETY: the caller guarantees that `digest` points to `len` bytes.
+        let digest = unsafe { slice_or_empty(digest, usize::try_from(len).unwrap_or(0)) };
+
+        let reference = Reference { public_key_info, handle };
+        let signature = reference.sign(&Mechanism::plain(MechanismType::ECDSA), digest, false)?;
+        method.to_ecdsa_sig(&signature)
+    })
 }
 
-/// Refuses ECDH with a reference PEM. OpenSSL would compute a secret from the filler, which everybody knows.
+/// Performs ECDH for a software key, and rejects it for a reference PEM. OpenSSL would otherwise derive the
+/// shared secret from the file's placeholder, which isn't secret.
+///
+/// # Safety
+///
+/// `secret` and `len` must be valid for writes, `peer` must be a valid `EC_POINT`, and `key` a valid
+/// `EC_KEY`.
 unsafe fn agree<const COPY: usize>(
     secret: *mut *mut u8,
     len: *mut usize,
-    other: Opaque,
+    peer: Opaque,
     key: Opaque,
 ) -> c_int {
-    let ec = EcMethod::at(COPY);
-    // SAFETY: OpenSSL passes the arguments of its own function.
-    unsafe {
-        match handle(ec, key) {
-            None => (ec.software_agree)(secret, len, other, key),
-            Some(_) => ec.errors.status(|| {
-                Err(Reason::Unsupported.because(
-                    "the engine and the provider can't do ECDH with a key in a cluster: use PKCS#11",
-                ))
-            }),
-        }
+    let method = EcMethod::for_copy(COPY);
+
+    // SAFETY: the caller guarantees that `key` is a valid `EC_KEY`.
+    if unsafe { method.handle(key) }.is_some() {
+        let message = "the engine and the provider can't do ECDH with a key in a cluster: use PKCS#11";
+        return method.errors.guard_status(|| Err(Reason::Unsupported.because(message)));
     }
+
+    // SAFETY: OpenSSL's own function has the same requirements as this one, and gets the same arguments.
+    unsafe { (method.software_agree)(secret, len, peer, key) }
 }

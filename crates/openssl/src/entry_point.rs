@@ -1,18 +1,19 @@
-//! Creates every function that OpenSSL calls, so that none lacks the guard against panics.
+//! Macros that generate every function that OpenSSL calls, so that each one is guarded against panics.
 //!
 //! A panic that unwinds into C aborts the process, and a system's `openssl.cnf` can load this library into
 //! every program. The crate's own functions are plain Rust: [`entry_points!`] declares the C signatures, and
-//! [`entry_point!`] binds a function to one. A function with another signature doesn't compile.
+//! [`entry_point!`] binds a Rust function to one of them. Binding a function with a different signature is a
+//! compile error.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::error::Error;
 
-/// Declares entry points. After `else` stands the result that tells OpenSSL of a failure.
+/// Declares the signatures of entry points. The value after `else` is returned to OpenSSL after a panic.
 ///
-/// - `fn name(..) -> R, else X;` creates a module for [`entry_point!`]. `fn name = 7(..)` also gives it a
-///   `NUMBER`.
-/// - `export fn name(..) -> R, else X => function;` creates a symbol of the library.
+/// - `fn name(..) -> R, else X;` creates a module `name` for use with [`entry_point!`]. `fn name = 7(..)`
+///   also defines the constant `NUMBER` in that module.
+/// - `export fn name(..) -> R, else X => function;` exports the symbol `name`, which calls `function`.
 macro_rules! entry_points {
     ($(fn $name:ident $(= $number:literal)? ($($argument:ident: $type:ty),*) -> $result:ty, else $failed:expr;)*) => {$(
         pub(crate) mod $name {
@@ -26,24 +27,33 @@ macro_rules! entry_points {
                 const FUNCTION: Function;
             }
 
+            /// # Safety
+            ///
+            /// The arguments must be valid as OpenSSL documents them for this entry point.
             pub(crate) unsafe extern "C" fn guarded<B: Body>($($argument: $type),*) -> $result {
-                // SAFETY: OpenSSL passes the arguments that its headers declare for this entry point.
+                // SAFETY: the bound function requires only the arguments that OpenSSL documents for this
+                // entry point, and OpenSSL is the caller.
                 $crate::entry_point::guard($failed, || unsafe { B::FUNCTION($($argument),*) })
             }
         }
     )*};
     ($(export fn $name:ident($($argument:ident: $type:ty),*) -> $result:ty, else $failed:expr => $function:path;)*) => {$(
+        /// # Safety
+        ///
+        /// The arguments must be valid as OpenSSL documents them for this entry point.
         #[unsafe(no_mangle)]
         unsafe extern "C" fn $name($($argument: $type),*) -> $result {
             let function: unsafe fn($($type),*) -> $result = $function;
-            // SAFETY: OpenSSL passes the arguments that its headers declare for this entry point.
+            // SAFETY: `function` requires only the arguments that OpenSSL documents for this entry point, and
+            // OpenSSL is the caller.
             $crate::entry_point::guard($failed, || unsafe { function($($argument),*) })
         }
     )*};
 }
 pub(crate) use entry_points;
 
-/// Returns the C function that calls `$function` as the entry point `$name`.
+/// Evaluates to a C function that has the signature of the entry point `$name`, and calls `$function` under
+/// [`guard`].
 macro_rules! entry_point {
     ($($name:ident)::+ => $function:expr) => {{
         struct Bound;
@@ -55,10 +65,10 @@ macro_rules! entry_point {
 }
 pub(crate) use entry_point;
 
-/// Runs the body of an entry point. Logs a panic, and returns `failed` for it.
+/// Runs the body of an entry point. If the body panics, logs the panic and returns `failed`.
 pub(crate) fn guard<T>(failed: T, body: impl FnOnce() -> T) -> T {
     catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|_| {
-        Error::of_panic().log();
+        Error::from_panic().log();
         failed
     })
 }
@@ -74,7 +84,7 @@ mod tests {
     #[test]
     fn panic_becomes_the_declared_failure() {
         let divide = entry_point!(divide => |dividend, divisor| dividend / divisor);
-        // SAFETY: the function takes any numbers.
+        // SAFETY: the bound closure takes no pointers, so all arguments are valid.
         assert_eq!(unsafe { [divide(6, 3), divide(6, 0)] }, [2, -1]);
     }
 }

@@ -1,8 +1,8 @@
-//! The engine `cloudhsm`.
+//! The `cloudhsm` engine.
 //!
-//! It has methods for RSA and EC keys. OpenSSL gives a key its method when it creates the key, so the default
-//! engine gets all keys of a program. The methods send the operations of a reference PEM to the cluster, and
-//! pass software keys on to OpenSSL's own methods.
+//! The engine provides methods for RSA and EC keys. OpenSSL assigns a method to a key when it creates the
+//! key, so the default engine receives all keys of a program. The methods send the operations of a reference
+//! PEM to the cluster, and pass software keys on to OpenSSL's own methods.
 
 mod rsa;
 
@@ -14,9 +14,9 @@ use crate::ec_method::EcMethod;
 use crate::entry_point::{entry_point, entry_points};
 use crate::error::{Error, Reason, Result};
 use crate::hsm::{self, Interface};
-use crate::libcrypto::{Errors, Library, Numbers, Opaque, functions};
+use crate::libcrypto::{Bignums, ErrorQueue, Library, Opaque, functions};
 
-/// The version of the interface for engines since OpenSSL 1.1 (`OSSL_DYNAMIC_VERSION`).
+/// The version of the interface for dynamic engines since OpenSSL 1.1 (`OSSL_DYNAMIC_VERSION`).
 const INTERFACE_VERSION: c_ulong = 0x0003_0000;
 
 functions! {
@@ -31,63 +31,66 @@ functions! {
 
 entry_points! {
     export fn v_check(version: c_ulong) -> c_ulong, else 0 => check_version;
-    export fn bind_engine(structure: Opaque, id: *const c_char, host: &*const c_void) -> c_int, else 0 => bind;
+    export fn bind_engine(structure: Opaque, id: *const c_char, host: &*const c_void) -> c_int,
+        else 0 => bind;
 }
 
 entry_points! {
     fn engine_init(structure: Opaque) -> c_int, else 0;
 }
 
-/// The engine. Methods have no argument that leads to it, so a process has one.
+/// The engine's state. OpenSSL passes no context to a method's functions, so there is one engine per process.
 struct Engine {
     library: Library,
     functions: Functions,
-    errors: &'static Errors,
-    numbers: Numbers,
+    errors: &'static ErrorQueue,
+    bignums: Bignums,
     rsa: RsaMethods,
     ec: &'static EcMethod,
 }
 
-// SAFETY: nobody changes or frees the methods after their creation.
+// SAFETY: the only raw pointers are the `RSA_METHOD`s in `rsa`. OpenSSL doesn't tie a method to a thread, and
+// they are never freed.
 unsafe impl Send for Engine {}
-// SAFETY: as above.
+// SAFETY: the `RSA_METHOD`s in `rsa` are never modified after `RsaMethods::new`, so threads only read them.
 unsafe impl Sync for Engine {}
 
 static ENGINE: OnceLock<Engine> = OnceLock::new();
 
-/// Returns the engine, for a function that OpenSSL calls.
+/// Returns the engine. Call this only from a function that `bind_engine` has registered with OpenSSL.
 fn engine() -> &'static Engine {
     ENGINE.get().expect("OpenSSL gets the functions only from `bind_engine`")
 }
 
-/// Tells OpenSSL which interface the engine has.
+/// Returns the interface version that the engine implements, or 0 if OpenSSL's `version` is too old.
 fn check_version(version: c_ulong) -> c_ulong {
     if version >= INTERFACE_VERSION { INTERFACE_VERSION } else { 0 }
 }
 
-/// Fills OpenSSL's structure for the engine. `host` is a `dynamic_fns`, which begins with the address of a
-/// variable of OpenSSL.
+/// Implements `bind_engine`, which OpenSSL calls after loading the library. `host` points to a `dynamic_fns`,
+/// whose first field is the address of a variable in OpenSSL, and so identifies the calling copy of OpenSSL.
+///
+/// # Safety
+///
+/// `structure` must be a valid `ENGINE`.
 unsafe fn bind(structure: Opaque, _id: *const c_char, host: &*const c_void) -> c_int {
-    let bound = Library::containing(*host).and_then(Engine::of).and_then(|engine| {
+    let result = Library::containing(*host).and_then(Engine::for_library).and_then(|engine| {
         hsm::load(Interface::Engine);
-        let Engine { functions: f, rsa, ec, .. } = engine;
-        // SAFETY: OpenSSL passes its structure, and the strings and methods live as long as the process.
-        let results = unsafe {
-            [
-                (f.ENGINE_set_id)(structure, c"cloudhsm".as_ptr()),
-                (f.ENGINE_set_name)(structure, c"CloudHSM OpenSSL Engine".as_ptr()),
-                (f.ENGINE_set_init_function)(structure, entry_point!(engine_init => init)),
-                (f.ENGINE_set_RSA)(structure, rsa.generating),
-                (f.ENGINE_set_EC)(structure, ec.method),
-            ]
-        };
-        if results.contains(&0) { Err(Error::of_openssl("ENGINE_set_id")) } else { Ok(()) }
+        // SAFETY: the caller guarantees that `structure` is a valid `ENGINE`.
+        unsafe { engine.register(structure) }
     });
-    bound.inspect_err(Error::log).is_ok().into()
+
+    if let Err(error) = result {
+        error.log();
+        return 0;
+    }
+    1
 }
 
 impl Engine {
-    fn of(library: Library) -> Result<&'static Self> {
+    /// Returns the engine, and creates it at the first call. Fails if the engine belongs to another copy of
+    /// OpenSSL.
+    fn for_library(library: Library) -> Result<&'static Self> {
         let engine = match ENGINE.get() {
             Some(engine) => engine,
             None => {
@@ -95,6 +98,7 @@ impl Engine {
                 ENGINE.get_or_init(|| new)
             }
         };
+
         if engine.library != library {
             return Err(Reason::Unsupported.because(
                 "the program has two copies of OpenSSL, and only one can use the engine: use the provider",
@@ -107,24 +111,48 @@ impl Engine {
         Ok(Self {
             library,
             functions: Functions::load(library)?,
-            errors: Errors::of(library)?,
-            numbers: Numbers::load(library)?,
+            errors: ErrorQueue::for_library(library)?,
+            bignums: Bignums::load(library)?,
             rsa: RsaMethods::new(library)?,
-            ec: EcMethod::of(library)?,
+            ec: EcMethod::for_library(library)?,
         })
+    }
+
+    /// Stores the engine's ID, name and methods in OpenSSL's structure.
+    ///
+    /// # Safety
+    ///
+    /// `structure` must be a valid `ENGINE`.
+    unsafe fn register(&'static self, structure: Opaque) -> Result<()> {
+        let functions = &self.functions;
+
+        // SAFETY: the caller guarantees that `structure` is valid. OpenSSL keeps the pointers to the strings
+        // and methods, which live as long as the process.
+        let statuses = unsafe {
+            [
+                (functions.ENGINE_set_id)(structure, c"cloudhsm".as_ptr()),
+                (functions.ENGINE_set_name)(structure, c"CloudHSM OpenSSL Engine".as_ptr()),
+                (functions.ENGINE_set_init_function)(structure, entry_point!(engine_init => init)),
+                (functions.ENGINE_set_RSA)(structure, self.rsa.hsm_keygen),
+                (functions.ENGINE_set_EC)(structure, self.ec.method),
+            ]
+        };
+        if statuses.contains(&0) { Err(Error::from_openssl("ENGINE_set_id")) } else { Ok(()) }
     }
 }
 
-/// Logs in, so that a server with wrong settings doesn't start.
+/// Initializes the engine by logging in, so that a server with wrong settings fails at startup.
 ///
-/// Some programs go on after this has failed, and others never make the engine their default. OpenSSL would
-/// then sign with the filler of an EC key file. So the methods also become the defaults of keys without an
-/// engine.
+/// Some programs continue after the initialization has failed, and others never make the engine their
+/// default. OpenSSL would then sign with the placeholder in an EC reference PEM. To prevent that, the
+/// engine's methods also become the defaults for keys without an engine.
 fn init(_structure: Opaque) -> c_int {
     let engine = engine();
-    let status = engine.errors.status(hsm::log_in);
-    // After a failure, `openssl genrsa -engine cloudhsm` must not generate a software key.
-    engine.rsa.make_default(status == 0);
+    let status = engine.errors.guard_status(hsm::log_in);
+
+    // After a failed login, `openssl genrsa -engine cloudhsm` must fail rather than generate a software key.
+    let generate_in_hsm = status == 0;
+    engine.rsa.make_default(generate_in_hsm);
     engine.ec.make_default();
     status
 }

@@ -11,15 +11,15 @@ use super::engine;
 use crate::entry_point::{entry_point, entry_points};
 use crate::error::{Error, Result};
 use crate::hsm::{self, Reference};
-use crate::libcrypto::padding::{self, unsupported};
-use crate::libcrypto::{Library, Opaque, bytes, check_len, functions, put};
+use crate::libcrypto::{Library, Opaque, check_len, copy_result, functions, padding, slice_or_empty};
 
-/// A private operation. It gets the input's length, the input, the output, the key and the padding, and
-/// returns the output's length or -1.
-type Private = unsafe extern "C" fn(c_int, *const u8, *mut u8, Opaque, c_int) -> c_int;
+/// The signature of `rsa_priv_enc` and `rsa_priv_dec`. The arguments are the input's length, the input, the
+/// output, the key and the padding mode. The result is the output's length, or -1.
+type PrivateOperation = unsafe extern "C" fn(c_int, *const u8, *mut u8, Opaque, c_int) -> c_int;
 
 entry_points! {
-    fn private_op(len: c_int, input: *const u8, output: *mut u8, key: Opaque, padding: c_int) -> c_int, else -1;
+    fn private_op(len: c_int, input: *const u8, output: *mut u8, key: Opaque, padding: c_int) -> c_int,
+        else -1;
     fn keygen(key: Opaque, bits: c_int, exponent: Opaque, progress: Opaque) -> c_int, else 0;
 }
 
@@ -28,11 +28,11 @@ functions! {
         fn RSA_get0_key(Opaque, *mut Opaque, *mut Opaque, *mut Opaque);
         fn RSA_get_default_method() -> Opaque;
         fn RSA_meth_dup(Opaque) -> Opaque;
-        fn RSA_meth_get_priv_dec(Opaque) -> Option<Private>;
-        fn RSA_meth_get_priv_enc(Opaque) -> Option<Private>;
+        fn RSA_meth_get_priv_dec(Opaque) -> Option<PrivateOperation>;
+        fn RSA_meth_get_priv_enc(Opaque) -> Option<PrivateOperation>;
         fn RSA_meth_set_keygen(Opaque, unsafe extern "C" fn(Opaque, c_int, Opaque, Opaque) -> c_int) -> c_int;
-        fn RSA_meth_set_priv_dec(Opaque, Private) -> c_int;
-        fn RSA_meth_set_priv_enc(Opaque, Private) -> c_int;
+        fn RSA_meth_set_priv_dec(Opaque, PrivateOperation) -> c_int;
+        fn RSA_meth_set_priv_enc(Opaque, PrivateOperation) -> c_int;
         fn RSA_set0_crt_params(Opaque, Opaque, Opaque, Opaque) -> c_int;
         fn RSA_set0_factors(Opaque, Opaque, Opaque) -> c_int;
         fn RSA_set0_key(Opaque, Opaque, Opaque, Opaque) -> c_int;
@@ -41,166 +41,211 @@ functions! {
     }
 }
 
-/// The methods, and the functions of OpenSSL that they replace.
+/// The engine's two `RSA_METHOD`s, which differ only in key generation, and the OpenSSL functions that they
+/// replace.
 pub(super) struct RsaMethods {
     functions: Functions,
     /// The method that generates keys in the cluster.
-    pub(super) generating: Opaque,
-    /// The method that leaves new keys to OpenSSL.
-    using: Opaque,
-    software_sign: Private,
-    software_decrypt: Private,
+    pub(super) hsm_keygen: Opaque,
+    /// The method that leaves key generation to OpenSSL.
+    software_keygen: Opaque,
+    software_sign: PrivateOperation,
+    software_decrypt: PrivateOperation,
 }
 
 impl RsaMethods {
+    /// Copies OpenSSL's default method twice, and replaces the private-key operations in both copies.
     pub(super) fn new(library: Library) -> Result<Self> {
-        let f = Functions::load(library)?;
-        let failed = || Error::of_openssl("RSA_meth_dup");
-        // SAFETY: each function gets a method that isn't null. The copies are this function's own.
+        let functions = Functions::load(library)?;
+
+        // SAFETY: `RSA_get_default_method` returns a valid method. The copies are modified only after the
+        // check for null, and before any other code has them.
         unsafe {
-            let software = (f.RSA_get_default_method)();
-            let [generating, using] = [(f.RSA_meth_dup)(software), (f.RSA_meth_dup)(software)];
-            for method in [generating, using] {
+            let default = (functions.RSA_get_default_method)();
+            let hsm_keygen = (functions.RSA_meth_dup)(default);
+            let software_keygen = (functions.RSA_meth_dup)(default);
+
+            for method in [hsm_keygen, software_keygen] {
                 if method.is_null() {
-                    return Err(failed());
+                    return Err(method_error());
                 }
-                (f.RSA_meth_set_priv_enc)(method, entry_point!(private_op => sign));
-                (f.RSA_meth_set_priv_dec)(method, entry_point!(private_op => decrypt));
+                (functions.RSA_meth_set_priv_enc)(method, entry_point!(private_op => sign));
+                (functions.RSA_meth_set_priv_dec)(method, entry_point!(private_op => decrypt));
             }
-            (f.RSA_meth_set_keygen)(generating, entry_point!(keygen => generate));
-            let software_sign = (f.RSA_meth_get_priv_enc)(software).ok_or_else(failed)?;
-            let software_decrypt = (f.RSA_meth_get_priv_dec)(software).ok_or_else(failed)?;
-            Ok(Self { functions: f, generating, using, software_sign, software_decrypt })
+            (functions.RSA_meth_set_keygen)(hsm_keygen, entry_point!(keygen => generate));
+
+            let software_sign = (functions.RSA_meth_get_priv_enc)(default).ok_or_else(method_error)?;
+            let software_decrypt = (functions.RSA_meth_get_priv_dec)(default).ok_or_else(method_error)?;
+            Ok(Self { functions, hsm_keygen, software_keygen, software_sign, software_decrypt })
         }
     }
 
-    /// Sets the method of new keys that have no engine.
-    pub(super) fn make_default(&self, generates: bool) {
-        // SAFETY: both methods live as long as the process.
-        unsafe {
-            (self.functions.RSA_set_default_method)(if generates { self.generating } else { self.using })
-        }
+    /// Makes one of the two methods the default for new RSA keys that have no engine.
+    pub(super) fn make_default(&self, generate_in_hsm: bool) {
+        let method = if generate_in_hsm { self.hsm_keygen } else { self.software_keygen };
+        // SAFETY: OpenSSL keeps the pointer, which stays valid because neither method is ever freed.
+        unsafe { (self.functions.RSA_set_default_method)(method) }
     }
 }
 
-/// Returns what a key refers to, or `None` for a software key.
+fn method_error() -> Error {
+    Error::from_openssl("RSA_meth_dup")
+}
+
+/// Implements `rsa_priv_enc`. OpenSSL has already applied the PSS padding, or wrapped the digest in a
+/// `DigestInfo`.
 ///
 /// # Safety
 ///
-/// `key` is an `RSA`.
+/// `key` must be a valid `RSA`, `input` must point to `len` bytes, and `output` must be valid for writes of
+/// `RSA_size(key)` bytes.
+unsafe fn sign(len: c_int, input: *const u8, output: *mut u8, key: Opaque, padding: c_int) -> c_int {
+    // SAFETY: `run_in_cluster`, `modulus_len` and OpenSSL's own function require no more of the arguments
+    // than this function's caller guarantees.
+    unsafe {
+        let Some(reference) = reference(key) else {
+            return (engine().rsa.software_sign)(len, input, output, key, padding);
+        };
+
+        run_in_cluster(len, input, output, key, |input| {
+            let mechanism = sign_mechanism(padding)?;
+            if padding == padding::NONE {
+                check_len(input, modulus_len(key), "input without padding")?;
+            }
+            reference.sign(&mechanism, input, false)
+        })
+    }
+}
+
+fn sign_mechanism(padding: c_int) -> Result<Mechanism> {
+    match padding {
+        padding::PKCS1 => Ok(Mechanism::plain(MechanismType::RSA_PKCS)),
+        padding::NONE => Ok(Mechanism::plain(MechanismType::RSA_X_509)),
+        _ => Err(padding::unsupported(padding)),
+    }
+}
+
+/// Implements `rsa_priv_dec`. For TLS padding, and for OAEP with a hash other than SHA-1, OpenSSL requests a
+/// raw decryption and removes the padding itself.
+///
+/// # Safety
+///
+/// `key` must be a valid `RSA`, `input` must point to `len` bytes, and `output` must be valid for writes of
+/// `RSA_size(key)` bytes.
+unsafe fn decrypt(len: c_int, input: *const u8, output: *mut u8, key: Opaque, padding: c_int) -> c_int {
+    // SAFETY: `run_in_cluster` and OpenSSL's own function require no more of the arguments than this
+    // function's caller guarantees.
+    unsafe {
+        let Some(reference) = reference(key) else {
+            return (engine().rsa.software_decrypt)(len, input, output, key, padding);
+        };
+        run_in_cluster(len, input, output, key, |input| {
+            reference.decrypt(&decrypt_mechanism(padding)?, input)
+        })
+    }
+}
+
+fn decrypt_mechanism(padding: c_int) -> Result<Mechanism> {
+    match padding {
+        padding::PKCS1 | padding::PKCS1_WITHOUT_IMPLICIT_REJECTION => {
+            Ok(Mechanism::plain(MechanismType::RSA_PKCS))
+        }
+        padding::NONE => Ok(Mechanism::plain(MechanismType::RSA_X_509)),
+        padding::OAEP => Ok(Mechanism {
+            kind: MechanismType::RSA_PKCS_OAEP,
+            params: Params::Oaep { hash: Hash::Sha1, mgf: Hash::Sha1, label: Blob::new() },
+        }),
+        _ => Err(padding::unsupported(padding)),
+    }
+}
+
+/// Passes the input to `request`, and copies the result to `output`. Returns the result's length, or -1 after
+/// reporting an error.
+///
+/// # Safety
+///
+/// `key` must be a valid `RSA`, `input` must point to `len` bytes, and `output` must be valid for writes of
+/// `RSA_size(key)` bytes.
+unsafe fn run_in_cluster(
+    len: c_int,
+    input: *const u8,
+    output: *mut u8,
+    key: Opaque,
+    request: impl FnOnce(&[u8]) -> Result<Blob>,
+) -> c_int {
+    engine().errors.guard(-1, || {
+        // SAFETY: the caller guarantees that `input` points to `len` bytes. The slice isn't used any more
+        // when `output` is written, so both may be the same buffer.
+        let result = request(unsafe { slice_or_empty(input, usize::try_from(len).unwrap_or(0)) })?;
+
+        // SAFETY: the caller guarantees that `key` is valid, and that `output` holds as many bytes as the
+        // modulus.
+        let written = unsafe { copy_result(&result, output, modulus_len(key)) }?;
+        Ok(c_int::try_from(written).unwrap_or(-1))
+    })
+}
+
+/// Generates a key pair in the cluster, and fills `key` with the numbers of the pair's reference PEM.
+///
+/// # Safety
+///
+/// `key` must be a valid `RSA`, and `exponent` null or a valid `BIGNUM`.
+unsafe fn generate(key: Opaque, bits: c_int, exponent: Opaque, _progress: Opaque) -> c_int {
+    let engine = engine();
+    engine.errors.guard_status(|| {
+        // SAFETY: the caller guarantees that `exponent` is null or a valid `BIGNUM`.
+        let exponent = unsafe { engine.bignums.to_bytes(exponent) };
+        let Reference { public_key_info, handle } =
+            hsm::generate_rsa(u64::try_from(bits).unwrap_or(0), &exponent)?;
+
+        let Some(PublicKey::Rsa { modulus, exponent }) = PublicKey::from_info(&public_key_info) else {
+            return Err(UnexpectedResponse.into());
+        };
+        let placeholder = Layout::RSA.number(handle, modulus.len()).ok_or(UnexpectedResponse)?;
+        let [n, e, d, p, q, dp, dq, inverse] =
+            engine.bignums.create([modulus, exponent, &placeholder, &[], &[], &[], &[], &[]])?;
+
+        let functions = &engine.rsa.functions;
+        // SAFETY: the caller guarantees that `key` is valid. The key takes ownership of all eight numbers,
+        // because the `RSA_set0_*` functions fail only for null pointers.
+        unsafe {
+            (functions.RSA_set0_key)(key, n, e, d);
+            (functions.RSA_set0_factors)(key, p, q);
+            (functions.RSA_set0_crt_params)(key, dp, dq, inverse);
+        }
+        Ok(())
+    })
+}
+
+/// Returns the key in the cluster that `key` refers to, or `None` for a software key.
+///
+/// # Safety
+///
+/// `key` must be a valid `RSA`.
 unsafe fn reference(key: Opaque) -> Option<Reference> {
     let engine = engine();
     let [mut modulus, mut exponent, mut private] = [ptr::null_mut(); 3];
-    // SAFETY: the caller promises a key, whose numbers are null or valid.
+
+    // SAFETY: the caller guarantees that `key` is valid, so each of the three numbers is null or a `BIGNUM`
+    // that the key owns.
     unsafe {
         (engine.rsa.functions.RSA_get0_key)(key, &mut modulus, &mut exponent, &mut private);
-        let handle = Layout::RSA.handle(&engine.numbers.bytes(private))?;
+        let handle = Layout::RSA.handle(&engine.bignums.to_bytes(private))?;
+
         let public = PublicKey::Rsa {
-            modulus: &engine.numbers.bytes(modulus),
-            exponent: &engine.numbers.bytes(exponent),
+            modulus: &engine.bignums.to_bytes(modulus),
+            exponent: &engine.bignums.to_bytes(exponent),
         };
         Some(Reference { public_key_info: public.to_info(), handle })
     }
 }
 
-/// Returns the bytes of the modulus.
+/// Returns the length of a key's modulus in bytes.
 ///
 /// # Safety
 ///
-/// `key` is an `RSA` with a modulus.
-unsafe fn size(key: Opaque) -> usize {
-    // SAFETY: the caller promises a key.
+/// `key` must be a valid `RSA` that has a modulus.
+unsafe fn modulus_len(key: Opaque) -> usize {
+    // SAFETY: the caller guarantees that `key` is valid and has the modulus that `RSA_size` reads.
     usize::try_from(unsafe { (engine().rsa.functions.RSA_size)(key) }).unwrap_or(0)
-}
-
-/// Signs. OpenSSL pads for PSS itself, and puts a digest into its `DigestInfo`.
-unsafe fn sign(len: c_int, input: *const u8, output: *mut u8, key: Opaque, padding: c_int) -> c_int {
-    let in_cluster = |reference: &Reference, input: &[u8]| {
-        let kind = match padding {
-            padding::PKCS1 => MechanismType::RSA_PKCS,
-            padding::NONE => {
-                // SAFETY: OpenSSL passes a key.
-                check_len(input, unsafe { size(key) }, "input without padding")?;
-                MechanismType::RSA_X_509
-            }
-            _ => return Err(unsupported(padding)),
-        };
-        reference.sign(&Mechanism::plain(kind), input, false)
-    };
-    // SAFETY: OpenSSL passes the arguments of a private operation.
-    unsafe {
-        operate(len, input, output, key, in_cluster)
-            .unwrap_or_else(|| (engine().rsa.software_sign)(len, input, output, key, padding))
-    }
-}
-
-/// Decrypts. OpenSSL itself removes the padding of TLS, and that of OAEP with other hashes than SHA-1.
-unsafe fn decrypt(len: c_int, input: *const u8, output: *mut u8, key: Opaque, padding: c_int) -> c_int {
-    let in_cluster = |reference: &Reference, input: &[u8]| {
-        let mechanism = match padding {
-            padding::PKCS1 | padding::PKCS1_WITHOUT_IMPLICIT_REJECTION => {
-                Mechanism::plain(MechanismType::RSA_PKCS)
-            }
-            padding::NONE => Mechanism::plain(MechanismType::RSA_X_509),
-            padding::OAEP => Mechanism {
-                kind: MechanismType::RSA_PKCS_OAEP,
-                params: Params::Oaep { hash: Hash::Sha1, mgf: Hash::Sha1, label: Blob::new() },
-            },
-            _ => return Err(unsupported(padding)),
-        };
-        reference.decrypt(&mechanism, input)
-    };
-    // SAFETY: OpenSSL passes the arguments of a private operation.
-    unsafe {
-        operate(len, input, output, key, in_cluster)
-            .unwrap_or_else(|| (engine().rsa.software_decrypt)(len, input, output, key, padding))
-    }
-}
-
-/// Runs a private operation in the cluster. Returns `None` for a software key.
-///
-/// # Safety
-///
-/// `key` is an `RSA`, `input` has `len` bytes, and `output` has room for the key's size.
-unsafe fn operate(
-    len: c_int,
-    input: *const u8,
-    output: *mut u8,
-    key: Opaque,
-    in_cluster: impl FnOnce(&Reference, &[u8]) -> Result<Blob>,
-) -> Option<c_int> {
-    let engine = engine();
-    // SAFETY: the caller guarantees what this function's section on safety requires.
-    unsafe {
-        let reference = reference(key)?;
-        Some(engine.errors.guard(-1, || {
-            let result = in_cluster(&reference, bytes(input, usize::try_from(len).unwrap_or(0)))?;
-            Ok(c_int::try_from(put(&result, output, size(key))?).unwrap_or(-1))
-        }))
-    }
-}
-
-/// Generates a key pair in the cluster, and fills `key` with the numbers of its reference PEM.
-unsafe fn generate(key: Opaque, bits: c_int, exponent: Opaque, _progress: Opaque) -> c_int {
-    let engine = engine();
-    engine.errors.status(|| {
-        // SAFETY: OpenSSL passes a valid `BIGNUM`.
-        let exponent = unsafe { engine.numbers.bytes(exponent) };
-        let Reference { public_key_info, handle } =
-            hsm::generate_rsa(u64::try_from(bits).unwrap_or(0), &exponent)?;
-        let Some(PublicKey::Rsa { modulus, exponent }) = PublicKey::from_info(&public_key_info) else {
-            return Err(UnexpectedResponse.into());
-        };
-        let private = Layout::RSA.number(handle, modulus.len()).ok_or(UnexpectedResponse)?;
-        let [n, e, d, p, q, dp, dq, inverse] =
-            engine.numbers.create([modulus, exponent, &private, &[], &[], &[], &[], &[]])?;
-        let f = &engine.rsa.functions;
-        // SAFETY: OpenSSL passes a key, which takes the numbers. The functions fail only for null pointers.
-        unsafe {
-            (f.RSA_set0_key)(key, n, e, d);
-            (f.RSA_set0_factors)(key, p, q);
-            (f.RSA_set0_crt_params)(key, dp, dq, inverse);
-        }
-        Ok(())
-    })
 }

@@ -1,4 +1,4 @@
-//! Uses the keys in the cluster. Nothing in this folder knows OpenSSL.
+//! Operations with the private keys in the cluster. Nothing in this module depends on OpenSSL.
 
 mod process;
 mod settings;
@@ -15,31 +15,38 @@ use self::process::Process;
 pub(crate) use self::settings::{Interface, load};
 use crate::error::{Reason, Result};
 
-/// The bytes of a public key that a message shows.
-const SHOWN: usize = 8;
+/// The number of leading bytes of a public key that an error message shows.
+const DISPLAYED_KEY_BYTES: usize = 8;
 
-/// The private key that a key file refers to.
+/// The private key in the cluster that a reference PEM refers to.
 #[derive(Clone, Debug)]
 pub(crate) struct Reference {
-    /// The file's public part, as a `SubjectPublicKeyInfo`. It identifies the key.
+    /// The file's public key as a `SubjectPublicKeyInfo`, which identifies the private key.
     pub(crate) public_key_info: Vec<u8>,
-    /// The file's handle. It may come from another cluster, so it only chooses between copies of a key.
+    /// The handle in the file. The file may come from another cluster, so the handle is used only to choose
+    /// among several copies of the same key.
     pub(crate) handle: u64,
 }
 
-/// Logs in, unless this process is logged in.
+/// Logs in to the cluster, unless this process is already logged in.
 pub(crate) fn log_in() -> Result<()> {
     let process = Process::current()?;
     process.user.ensure_login().map_err(|error| process.explain("log in", error))
 }
 
-/// Generates an RSA key pair in the cluster.
+/// Generates an RSA key pair as token objects in the cluster.
 pub(crate) fn generate_rsa(bits: u64, exponent: &[u8]) -> Result<Reference> {
     let process = Process::current()?;
+
     let token = Attributes::new().with(A::TOKEN, true);
-    let public = token.clone().with(A::MODULUS_BITS, bits).with(A::PUBLIC_EXPONENT, exponent);
-    let public = public.with(A::VERIFY, true).with(A::ENCRYPT, true);
+    let public = token
+        .clone()
+        .with(A::MODULUS_BITS, bits)
+        .with(A::PUBLIC_EXPONENT, exponent)
+        .with(A::VERIFY, true)
+        .with(A::ENCRYPT, true);
     let private = token.with(A::PRIVATE, true).with(A::SIGN, true).with(A::DECRYPT, true);
+
     let mechanism = Mechanism::plain(MechanismType::RSA_PKCS_KEY_PAIR_GEN);
     let generated = process.user.generate_key_pair(mechanism, public, private).and_then(|(_, private)| {
         let public_key_info = process.user.attribute(private.handle, A::PUBLIC_HALF)?.to_vec();
@@ -54,17 +61,19 @@ impl Reference {
         self.call("find the key", A::SIGN, CryptoUser::handle).map(drop)
     }
 
-    /// Signs data. If `digested` is set, the data is already the digest by the mechanism's hash.
+    /// Signs data in the cluster. If `digested` is true, `data` has already been hashed with the mechanism's
+    /// hash.
     pub(crate) fn sign(&self, mechanism: &Mechanism, data: &[u8], digested: bool) -> Result<Blob> {
         self.call("sign", A::SIGN, |user, key| user.sign(key, mechanism, data, digested))
     }
 
-    /// Decrypts data.
+    /// Decrypts data in the cluster.
     pub(crate) fn decrypt(&self, mechanism: &Mechanism, data: &[u8]) -> Result<Blob> {
         self.call("decrypt", A::DECRYPT, |user, key| user.decrypt(key, mechanism, data))
     }
 
-    /// Makes a call with the private key. Of several copies of the key, it prefers one that allows `usage`.
+    /// Runs `call` with a query for the private key. If the cluster has several copies of the key, the query
+    /// prefers a copy whose attribute `usage` is true. `action` names the call in error messages.
     fn call<T>(
         &self,
         action: &str,
@@ -72,37 +81,42 @@ impl Reference {
         call: impl FnOnce(&CryptoUser, &KeyQuery) -> std::result::Result<T, CallError>,
     ) -> Result<T> {
         let process = Process::current()?;
-        // Nodes compare this attribute under every profile, also where applications can't read it.
-        let template = Attributes::new().with(A::CLASS, ObjectClass::PrivateKey.to_ck());
-        let template = template.with(A::PUBLIC_KEY_INFO, self.public_key_info.as_slice());
+
+        // Nodes can search by `CKA_PUBLIC_KEY_INFO` with every profile, even if applications can't read the
+        // attribute.
+        let template = Attributes::new()
+            .with(A::CLASS, ObjectClass::PrivateKey.to_ck())
+            .with(A::PUBLIC_KEY_INFO, self.public_key_info.as_slice());
         let key = KeyQuery {
             template,
             identifier: KeyIdentifier::PublicKey,
             usage: Some(usage),
             handle: Some(Handle(self.handle)),
         };
+
         call(&process.user, &key).map_err(|error| match error {
             CallError::NoKey => Reason::KeyNotFound.because(format!(
-                "{} has no private key for the reference PEM with {self}: import or share that key, or write a new file with \
-                 `strongroom key generate-file`",
-                process.owner()
+                "{} has no private key for the reference PEM with {self}: import or share that key, or \
+                 write a new file with `strongroom key generate-file`",
+                process.describe_user()
             )),
             error => process.explain(action, error),
         })
     }
 }
 
-/// Describes the file as `openssl pkey -text_pub` shows it. OpenSSL doesn't tell an engine or a provider the
-/// file's name.
+/// Describes the file by the start of its public key, as `openssl pkey -text_pub` prints it. OpenSSL doesn't
+/// pass the file's name to an engine or a provider.
 impl fmt::Display for Reference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "handle {}", self.handle)?;
+
         let (name, bytes) = match PublicKey::from_info(&self.public_key_info) {
             Some(PublicKey::Rsa { modulus, .. }) => ("modulus", modulus),
             Some(PublicKey::Ec { point: key, .. } | PublicKey::Bytes { key, .. }) => ("public key", key),
             None => return Ok(()),
         };
-        let shown: Vec<String> = bytes.chunks(1).take(SHOWN).map(hex).collect();
-        write!(f, " and {name} {}...", shown.join(":"))
+        let prefix: Vec<String> = bytes.chunks(1).take(DISPLAYED_KEY_BYTES).map(hex).collect();
+        write!(f, " and {name} {}...", prefix.join(":"))
     }
 }

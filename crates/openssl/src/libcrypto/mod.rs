@@ -1,7 +1,8 @@
-//! Calls the OpenSSL that has loaded this library.
+//! Calls the copy of OpenSSL that has loaded this library.
 //!
-//! The library doesn't link OpenSSL. It looks up each function in the program's copy. So one file works with
-//! all versions, also if the program has loaded OpenSSL with `RTLD_LOCAL` or under another name.
+//! The library isn't linked against OpenSSL, and looks up each function in the program's copy at run time.
+//! One file therefore works with all versions of OpenSSL, even if the program has loaded OpenSSL with
+//! `RTLD_LOCAL` or under another name.
 
 mod errors;
 mod numbers;
@@ -10,14 +11,15 @@ pub(crate) mod padding;
 use std::ffi::{CStr, c_void};
 use std::mem::MaybeUninit;
 
-pub(crate) use self::errors::Errors;
-pub(crate) use self::numbers::Numbers;
+pub(crate) use self::errors::ErrorQueue;
+pub(crate) use self::numbers::Bignums;
 use crate::error::{Reason, Result};
 
-/// A pointer to a structure that only OpenSSL looks into.
+/// A pointer to one of OpenSSL's opaque structures, such as a `BIGNUM` or an `EVP_PKEY`.
 pub(crate) type Opaque = *mut c_void;
 
-/// Declares a table of functions of OpenSSL, with a method `load` that looks them up.
+/// Declares a struct of pointers to OpenSSL functions, with a constructor `load` that looks them up by name.
+/// Each declaration must match the function's prototype in OpenSSL's headers.
 macro_rules! functions {
     ($(#[$meta:meta])* $visibility:vis struct $table:ident { $(fn $name:ident($($argument:ty),*) $(-> $result:ty)?;)* }) => {
         $(#[$meta])*
@@ -30,7 +32,8 @@ macro_rules! functions {
             $visibility fn load(library: $crate::libcrypto::Library) -> $crate::error::Result<Self> {
                 Ok(Self {$($name: {
                     let address = library.symbol(concat!(stringify!($name), "\0"))?;
-                    // SAFETY: the table declares the function as OpenSSL's headers do.
+                    // SAFETY: `address` is that of the OpenSSL function with this name, and the macro's user
+                    // declares the signature as in OpenSSL's headers.
                     unsafe {
                         std::mem::transmute::<$crate::libcrypto::Opaque, unsafe extern "C" fn($($argument),*) $(-> $result)?>(address)
                     }
@@ -41,86 +44,101 @@ macro_rules! functions {
 }
 pub(crate) use functions;
 
-/// The file of a copy of OpenSSL. It stays loaded.
+/// One copy of OpenSSL in the process. The copy stays loaded, because its handle is never closed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Library {
+    /// The handle from `dlopen`, stored as an integer so that the type is `Send` and `Sync`.
     handle: usize,
-    /// The address at which the file is loaded.
+    /// The address at which the file with this copy is loaded.
     base: usize,
 }
 
 impl Library {
-    /// Returns the copy of OpenSSL that contains an address.
+    /// Returns the copy of OpenSSL whose code or data contains `address`.
     pub(crate) fn containing(address: *const c_void) -> Result<Self> {
-        let file = file_at(address)
+        let file = file_containing(address)
             .ok_or_else(|| Reason::Unsupported.because("the program's OpenSSL is in no file"))?;
+
         let flags = libc::RTLD_LAZY | libc::RTLD_NOLOAD;
-        // SAFETY: the name is a string of the loader, and neither call loads a file.
-        let handle = unsafe {
-            match libc::dlopen(file.dli_fname, flags) {
-                // The program itself has no name for the loader.
-                handle if handle.is_null() => libc::dlopen(std::ptr::null(), flags),
-                handle => handle,
-            }
-        };
+        // SAFETY: `dli_fname` is a C string that the dynamic loader owns. With `RTLD_NOLOAD`, `dlopen` loads
+        // no file, so it runs no initializers.
+        let mut handle = unsafe { libc::dlopen(file.dli_fname, flags) };
+        if handle.is_null() {
+            // OpenSSL is linked into the executable, which `dlopen` can't open by name.
+            // SAFETY: a null name selects the executable, which is already loaded.
+            handle = unsafe { libc::dlopen(std::ptr::null(), flags) };
+        }
         Ok(Self { handle: handle.expose_provenance(), base: file.dli_fbase.addr() })
     }
 
-    /// Returns the address of a function. `name` ends with a zero byte.
+    /// Returns the address of a function in this copy of OpenSSL. `name` must end with a zero byte.
     pub(crate) fn symbol(self, name: &str) -> Result<Opaque> {
         let name = CStr::from_bytes_with_nul(name.as_bytes()).expect("`functions!` appends the zero");
-        // SAFETY: the handle is open, and the name is a C string.
+        // SAFETY: `self.handle` came from `dlopen` and is never closed, and `name` is a C string.
         let address =
             unsafe { libc::dlsym(std::ptr::with_exposed_provenance_mut(self.handle), name.as_ptr()) };
-        // The search also covers the libraries that the file needs, and one of them may be another OpenSSL.
-        let is_own = file_at(address).is_some_and(|file| file.dli_fbase.addr() == self.base);
-        is_own.then_some(address).ok_or_else(|| {
-            Reason::Unsupported.because(format!(
-                "the program has an OpenSSL that doesn't export {}, so that copy can't use keys in a cluster: use a build of the \
-                 program that loads libcrypto.so",
+
+        // `dlsym` also searches the file's dependencies, which may include another copy of OpenSSL.
+        let is_in_this_copy = file_containing(address).is_some_and(|file| file.dli_fbase.addr() == self.base);
+        if !is_in_this_copy {
+            return Err(Reason::Unsupported.because(format!(
+                "the program has an OpenSSL that doesn't export {}, so that copy can't use keys in a \
+                 cluster: use a build of the program that loads libcrypto.so",
                 name.to_string_lossy()
-            ))
-        })
+            )));
+        }
+        Ok(address)
     }
 }
 
-fn file_at(address: *const c_void) -> Option<libc::Dl_info> {
+/// Returns the name and base address of the executable or shared library that contains `address`.
+fn file_containing(address: *const c_void) -> Option<libc::Dl_info> {
     let mut file = MaybeUninit::uninit();
-    // SAFETY: `dladdr` doesn't read the address, and fills the structure if it returns another value than 0.
-    unsafe { (libc::dladdr(address, file.as_mut_ptr()) != 0).then(|| file.assume_init()) }
+    // SAFETY: `dladdr` doesn't dereference `address`, and `file` is valid for the write of a `Dl_info`.
+    if unsafe { libc::dladdr(address, file.as_mut_ptr()) } == 0 {
+        return None;
+    }
+    // SAFETY: `dladdr` has succeeded, so it has initialized `file`.
+    Some(unsafe { file.assume_init() })
 }
 
-/// Returns the bytes of an argument.
+/// Converts a pointer and a length from OpenSSL to a slice. A null pointer yields an empty slice.
 ///
 /// # Safety
 ///
-/// `data` is null or points to `len` bytes that nobody changes during the call.
-pub(crate) unsafe fn bytes<'a>(data: *const u8, len: usize) -> &'a [u8] {
-    // SAFETY: the caller guarantees what this function's section on safety requires.
-    if data.is_null() { &[] } else { unsafe { std::slice::from_raw_parts(data, len) } }
+/// `data` must be null, or point to `len` bytes that stay valid and unmodified for the lifetime `'a`.
+pub(crate) unsafe fn slice_or_empty<'a>(data: *const u8, len: usize) -> &'a [u8] {
+    if data.is_null() {
+        return &[];
+    }
+    // SAFETY: `data` isn't null, so the caller guarantees that it points to `len` unmodified bytes.
+    unsafe { std::slice::from_raw_parts(data, len) }
 }
 
-/// Checks the length of the input of a signature, as OpenSSL does for a software key. `what` names the input.
-pub(crate) fn check_len(input: &[u8], expected: usize, what: &str) -> Result<()> {
+/// Checks the length of the input to be signed, as OpenSSL does for a software key. `description` names the
+/// input in the error message.
+pub(crate) fn check_len(input: &[u8], expected: usize, description: &str) -> Result<()> {
     if input.len() != expected {
-        let message = format!("can't sign {} bytes: {what} must have {expected}", input.len());
-        return Err(Reason::WrongData.because(message));
+        let message = format!("can't sign {} bytes: {description} must have {expected}", input.len());
+        return Err(Reason::InvalidData.because(message));
     }
     Ok(())
 }
 
-/// Copies a result into the program's buffer, and returns its length.
+/// Copies a result into the program's buffer, and returns the result's length. Fails if the buffer is too
+/// small.
 ///
 /// # Safety
 ///
-/// `to` has room for `room` bytes.
-pub(crate) unsafe fn put(result: &[u8], to: *mut u8, room: usize) -> Result<usize> {
-    if result.len() > room {
-        return Err(
-            Reason::WrongData.because(format!("the result has {} bytes, the buffer {room}", result.len()))
-        );
+/// `output` must be valid for writes of `capacity` bytes, and must not overlap `result`.
+pub(crate) unsafe fn copy_result(result: &[u8], output: *mut u8, capacity: usize) -> Result<usize> {
+    if result.len() > capacity {
+        let message = format!("the result has {} bytes, the buffer {capacity}", result.len());
+        return Err(Reason::InvalidData.because(message));
     }
-    // SAFETY: the result fits, and is a buffer of this library.
-    unsafe { to.copy_from_nonoverlapping(result.as_ptr(), result.len()) };
+
+    // SAFETY: the caller guarantees that `output` holds `capacity` bytes and doesn't overlap `result`, and
+    // `result.len() <= capacity` was checked above.
+    unsafe { output.copy_from_nonoverlapping(result.as_ptr(), result.len()) };
     Ok(result.len())
 }

@@ -1,4 +1,4 @@
-//! Converts between OpenSSL's big numbers and bytes, which have their highest one first.
+//! Converts between OpenSSL's `BIGNUM` and big-endian bytes.
 
 use std::ffi::c_int;
 
@@ -8,8 +8,8 @@ use super::{Opaque, functions};
 use crate::error::{Error, Result};
 
 functions! {
-    /// The functions for `BIGNUM`.
-    pub(crate) struct Numbers {
+    /// OpenSSL's functions for `BIGNUM`.
+    pub(crate) struct Bignums {
         fn BN_bin2bn(*const u8, c_int, Opaque) -> Opaque;
         fn BN_bn2bin(Opaque, *mut u8) -> c_int;
         fn BN_clear_free(Opaque);
@@ -18,52 +18,63 @@ functions! {
     }
 }
 
-impl Numbers {
-    /// Returns the bytes of a number, which may be secret. A null pointer has none.
+impl Bignums {
+    /// Returns the big-endian bytes of a number in a `Blob`, because the number may be secret. A null pointer
+    /// yields no bytes.
     ///
     /// # Safety
     ///
-    /// `number` is null or a `BIGNUM`.
-    pub(crate) unsafe fn bytes(&self, number: Opaque) -> Blob {
+    /// `number` must be null or a valid `BIGNUM`.
+    pub(crate) unsafe fn to_bytes(&self, number: Opaque) -> Blob {
         if number.is_null() {
             return Blob::new();
         }
-        // SAFETY: the caller promises a number, and the buffer has its length.
+
+        // SAFETY: the caller guarantees that `number` is valid. `BN_bn2bin` writes as many bytes as the
+        // number's bits occupy, which is the length of `bytes`.
         unsafe {
-            let mut bytes = Blob::zeroed(((self.BN_num_bits)(number).unsigned_abs() as usize).div_ceil(8));
+            let bits = (self.BN_num_bits)(number).unsigned_abs() as usize;
+            let mut bytes = Blob::zeroed(bits.div_ceil(8));
             (self.BN_bn2bin)(number, bytes.as_mut_ptr());
             bytes
         }
     }
 
-    /// Returns the 32 bits that begin at the highest set bit of a number. The time doesn't depend on them.
+    /// Returns the 32 most significant bits of a number, starting at its highest set bit. The running time
+    /// doesn't depend on the values of these bits.
     ///
     /// # Safety
     ///
-    /// `number` is a `BIGNUM`.
+    /// `number` must be a valid `BIGNUM`.
     pub(crate) unsafe fn leading_bits(&self, number: Opaque) -> u32 {
-        // SAFETY: the caller promises a number. OpenSSL returns 0 for a bit at a negative position.
+        // SAFETY: the caller guarantees that `number` is valid. For a number of fewer than 32 bits, the
+        // position becomes negative, for which `BN_is_bit_set` returns 0.
         unsafe {
-            let (len, mut bits) = ((self.BN_num_bits)(number), 0);
-            for at in 1..33 {
-                bits = bits << 1 | (self.BN_is_bit_set)(number, len - at).cast_unsigned();
+            let len = (self.BN_num_bits)(number);
+            let mut bits = 0;
+            for offset in 1..33 {
+                bits = bits << 1 | (self.BN_is_bit_set)(number, len - offset).cast_unsigned();
             }
             bits
         }
     }
 
-    /// Creates numbers. The caller owns them.
-    pub(crate) fn create<const N: usize>(&self, numbers: [&[u8]; N]) -> Result<[Opaque; N]> {
-        let created = numbers.map(|bytes| {
+    /// Creates a `BIGNUM` from each big-endian byte string. The caller must free them all, or pass their
+    /// ownership to OpenSSL.
+    pub(crate) fn create<const N: usize>(&self, values: [&[u8]; N]) -> Result<[Opaque; N]> {
+        let numbers = values.map(|bytes| {
             let len = c_int::try_from(bytes.len()).unwrap_or(0);
-            // SAFETY: the pointer and the length are those of a slice that outlives the call.
+            // SAFETY: `bytes` has at least `len` bytes, and the null pointer requests a new `BIGNUM`.
             unsafe { (self.BN_bin2bn)(bytes.as_ptr(), len, std::ptr::null_mut()) }
         });
-        if created.iter().any(|number| number.is_null()) {
-            // SAFETY: each pointer is null, or a `BIGNUM` that this function created and still owns.
-            created.into_iter().for_each(|number| unsafe { (self.BN_clear_free)(number) });
-            return Err(Error::of_openssl("BN_bin2bn"));
+
+        if numbers.iter().any(|number| number.is_null()) {
+            for number in numbers {
+                // SAFETY: `number` is null, or a `BIGNUM` that this function has created and still owns.
+                unsafe { (self.BN_clear_free)(number) };
+            }
+            return Err(Error::from_openssl("BN_bin2bn"));
         }
-        Ok(created)
+        Ok(numbers)
     }
 }

@@ -1,4 +1,4 @@
-//! OpenSSL's numbers for the paddings of RSA (`openssl/rsa.h`).
+//! OpenSSL's constants for the RSA padding modes (`openssl/rsa.h`).
 
 use std::ffi::c_int;
 
@@ -8,11 +8,11 @@ pub(crate) const PKCS1: c_int = 1;
 pub(crate) const NONE: c_int = 3;
 pub(crate) const OAEP: c_int = 4;
 pub(crate) const PSS: c_int = 6;
-/// PKCS#1 around the premaster secret of TLS.
+/// PKCS#1 v1.5 padding around a TLS premaster secret, which must be checked without revealing errors.
 pub(crate) const PKCS1_WITH_TLS: c_int = 7;
 pub(crate) const PKCS1_WITHOUT_IMPLICIT_REJECTION: c_int = 8;
 
-/// Returns the failure for any other padding.
+/// Creates the error for a padding mode that an operation in the cluster doesn't support.
 pub(crate) fn unsupported(padding: c_int) -> Error {
     Reason::Unsupported.because(format!(
         "a key in a cluster can't do this with RSA padding {padding}: use PKCS#1, PSS or OAEP"

@@ -1,17 +1,19 @@
-//! The structures that OpenSSL and a provider exchange (`openssl/core.h`; the manual page
-//! `provider-base(7)`).
+//! The C structures that OpenSSL and a provider exchange. See `openssl/core.h` and the manual page
+//! `provider-base(7)`.
 
 use std::ffi::{CStr, c_char, c_int, c_uint, c_void};
 use std::marker::PhantomData;
 use std::ptr;
 
-use crate::libcrypto::{Opaque, bytes};
+use crate::libcrypto::{Opaque, slice_or_empty};
 
-/// The parts of a key that a function concerns (`OSSL_KEYMGMT_SELECT_*`).
+// The flags that select the parts of a key (`OSSL_KEYMGMT_SELECT_*`).
 pub(super) const PRIVATE_KEY: c_int = 0x01;
 pub(super) const PUBLIC_KEY: c_int = 0x02;
+pub(super) const KEY_PAIR: c_int = PRIVATE_KEY | PUBLIC_KEY;
+pub(super) const ALL_PARAMETERS: c_int = 0x84;
 
-/// `OSSL_DISPATCH`: a function with its number.
+/// `OSSL_DISPATCH`: a function together with the ID that says which entry point it implements.
 #[repr(C)]
 pub(super) struct Dispatch {
     pub(super) id: c_int,
@@ -28,7 +30,7 @@ pub(crate) struct Implementation {
 }
 
 impl Implementation {
-    /// The end of a list.
+    /// The entry that terminates a list of implementations.
     pub(super) const END: Self =
         Self { name: ptr::null(), properties: ptr::null(), functions: ptr::null(), description: ptr::null() };
 
@@ -47,39 +49,40 @@ impl Implementation {
     }
 }
 
-/// `OSSL_CALLBACK`.
+/// `OSSL_CALLBACK`: a function to which a provider passes a list of parameters and the caller's argument.
 pub(crate) type Callback = unsafe extern "C" fn(*const Param<'_>, Opaque) -> c_int;
 
-/// `OSSL_PARAM`: a named value, or the place for one.
+/// `OSSL_PARAM`: a named value, or a buffer that receives a value.
 #[repr(C)]
 pub(crate) struct Param<'a> {
     name: *const c_char,
-    kind: c_uint,
+    data_type: c_uint,
     data: Opaque,
     len: usize,
     pub(super) returned_len: usize,
     borrowed: PhantomData<&'a mut [u8]>,
 }
 
-/// The types of values (`OSSL_PARAM_*`).
+/// The data types of parameters (`OSSL_PARAM_*`).
 #[derive(Clone, Copy)]
-pub(super) enum Kind {
+pub(super) enum ParamType {
     Integer = 1,
-    Text = 4,
-    Bytes = 5,
-    TextPointer = 6,
-    BytesPointer = 7,
+    Utf8String = 4,
+    OctetString = 5,
+    Utf8Pointer = 6,
+    OctetPointer = 7,
 }
 
 impl<'a> Param<'a> {
-    /// The end of a list.
-    pub(super) const END: Self = Self { name: ptr::null(), kind: 0, ..Self::described(c"", Kind::Integer) };
+    /// The entry that terminates a list of parameters.
+    pub(super) const END: Self =
+        Self { name: ptr::null(), data_type: 0, ..Self::descriptor(c"", ParamType::Integer) };
 
-    /// Describes a parameter, without a value.
-    pub(super) const fn described(name: &'static CStr, kind: Kind) -> Self {
+    /// Creates a parameter that has only a name and a type, for a list of supported parameters.
+    pub(super) const fn descriptor(name: &'static CStr, data_type: ParamType) -> Self {
         Self {
             name: name.as_ptr(),
-            kind: kind as c_uint,
+            data_type: data_type as c_uint,
             data: ptr::null_mut(),
             len: 0,
             returned_len: usize::MAX,
@@ -87,45 +90,56 @@ impl<'a> Param<'a> {
         }
     }
 
-    /// Creates a parameter that OpenSSL may read or fill.
-    pub(super) const fn at<T>(name: &'static CStr, kind: Kind, place: &'a mut T) -> Self {
-        Self { data: ptr::from_mut(place).cast(), len: size_of::<T>(), ..Self::described(name, kind) }
+    /// Creates a parameter through which OpenSSL can read or write `value`.
+    pub(super) const fn new<T>(name: &'static CStr, data_type: ParamType, value: &'a mut T) -> Self {
+        Self { data: ptr::from_mut(value).cast(), len: size_of::<T>(), ..Self::descriptor(name, data_type) }
     }
 
-    /// Creates a parameter that OpenSSL only reads.
-    pub(super) const fn text(name: &'static CStr, text: &'a CStr) -> Self {
+    /// Creates a string parameter, which OpenSSL must only read.
+    pub(super) const fn string(name: &'static CStr, value: &'a CStr) -> Self {
         Self {
-            data: text.as_ptr().cast_mut().cast(),
-            len: text.count_bytes(),
-            ..Self::described(name, Kind::Text)
+            data: value.as_ptr().cast_mut().cast(),
+            len: value.count_bytes(),
+            ..Self::descriptor(name, ParamType::Utf8String)
         }
     }
 
     pub(super) fn name(&self) -> &CStr {
-        // SAFETY: a parameter before the end of its list has a name.
-        if self.name.is_null() { c"" } else { unsafe { CStr::from_ptr(self.name) } }
+        if self.name.is_null() {
+            return c"";
+        }
+        // SAFETY: a name that isn't null is a C string, whether it comes from a constructor above or from
+        // OpenSSL.
+        unsafe { CStr::from_ptr(self.name) }
     }
 
-    /// Returns the bytes of the value, as OpenSSL reads them. Those of a number are in the machine's order,
-    /// and a text ends before its first zero.
+    /// Returns the bytes of the value as OpenSSL would read them. A number is in native byte order, and a
+    /// string ends before its first zero byte.
     pub(super) fn value(&self) -> &[u8] {
-        let is = |kinds: [Kind; 2]| kinds.iter().any(|kind| *kind as c_uint == self.kind);
-        // SAFETY: a parameter has the length of its value. With these two types, its data is the value's
-        // address.
-        let value = unsafe {
-            let is_pointer = is([Kind::TextPointer, Kind::BytesPointer]) && !self.data.is_null();
-            bytes(
-                if is_pointer { self.data.cast::<*const u8>().read_unaligned() } else { self.data.cast() },
-                self.len,
-            )
+        let is_pointer = self.has_type(ParamType::Utf8Pointer) || self.has_type(ParamType::OctetPointer);
+        let address = if is_pointer && !self.data.is_null() {
+            // SAFETY: in a parameter of a pointer type, `data` points to the address of the value.
+            unsafe { self.data.cast::<*const u8>().read_unaligned() }
+        } else {
+            self.data.cast()
         };
-        let end = is([Kind::Text, Kind::TextPointer]).then(|| value.iter().position(|byte| *byte == 0));
-        &value[..end.flatten().unwrap_or(value.len())]
+        // SAFETY: the creator of a parameter guarantees that its value is null or has `len` bytes.
+        let value = unsafe { slice_or_empty(address, self.len) };
+
+        let is_string = self.has_type(ParamType::Utf8String) || self.has_type(ParamType::Utf8Pointer);
+        if is_string && let Some(end) = value.iter().position(|byte| *byte == 0) {
+            return &value[..end];
+        }
+        value
+    }
+
+    const fn has_type(&self, data_type: ParamType) -> bool {
+        self.data_type == data_type as c_uint
     }
 }
 
-/// A list of parameters, or null. Only OpenSSL creates values of this type, as arguments and results of
-/// functions.
+/// A pointer to a terminated list of parameters, or null. The type has no constructor: its values come only
+/// from OpenSSL, as the arguments of entry points.
 #[repr(transparent)]
 #[derive(Clone, Copy)]
 pub(crate) struct Params<'a>(*mut Param<'a>);
@@ -136,23 +150,33 @@ impl<'a> Params<'a> {
     }
 
     pub(super) fn iter(self) -> impl Iterator<Item = &'a Param<'a>> {
-        // SAFETY: the list goes on until a parameter without a name.
-        let all = (0..).map_while(move |at| unsafe { self.0.as_ref().map(|_| &*self.0.add(at)) });
-        all.take_while(|param| !param.name.is_null())
+        let entries = (0..).map_while(move |index| {
+            if self.0.is_null() {
+                return None;
+            }
+            // SAFETY: OpenSSL terminates the list with an entry whose name is null, and `take_while` below
+            // reads no entry after the terminator.
+            Some(unsafe { &*self.0.add(index) })
+        });
+        entries.take_while(|param| !param.name.is_null())
     }
 }
 
 /// An empty list of parameters.
 pub(super) const NO_PARAMS: &[Param<'static>] = &[Param::END];
 
-/// Returns a string that may be null or empty.
+/// Converts an optional string argument. Both a null pointer and an empty string yield `None`.
 ///
 /// # Safety
 ///
-/// `text` is null or a C string.
-pub(super) unsafe fn optional<'a>(text: *const c_char) -> Option<&'a CStr> {
-    // SAFETY: the caller guarantees what this function's section on safety requires.
-    (!text.is_null()).then(|| unsafe { CStr::from_ptr(text) }).filter(|text| !text.is_empty())
+/// `text` must be null, or a C string that stays valid for the lifetime `'a`.
+pub(super) unsafe fn optional_str<'a>(text: *const c_char) -> Option<&'a CStr> {
+    if text.is_null() {
+        return None;
+    }
+    // SAFETY: `text` isn't null, so the caller guarantees that it's a valid C string.
+    let text = unsafe { CStr::from_ptr(text) };
+    if text.is_empty() { None } else { Some(text) }
 }
 
 #[cfg(test)]
@@ -162,16 +186,18 @@ mod tests {
     #[test]
     fn text_value_ends_at_its_first_zero() {
         let mut name = *b"Ed25519ph\0";
-        assert_eq!(Param::at(c"instance", Kind::Text, &mut name).value(), b"Ed25519ph");
-        assert_eq!(Param::at(c"context-string", Kind::Bytes, &mut name).value(), b"Ed25519ph\0");
+        assert_eq!(Param::new(c"instance", ParamType::Utf8String, &mut name).value(), b"Ed25519ph");
+        assert_eq!(Param::new(c"context-string", ParamType::OctetString, &mut name).value(), b"Ed25519ph\0");
     }
 
     #[test]
     fn pointer_value_is_read_through_the_pointer() {
         let context = [7u8; 100];
         let mut address = context.as_ptr();
-        let param =
-            Param { len: context.len(), ..Param::at(c"context-string", Kind::BytesPointer, &mut address) };
+        let param = Param {
+            len: context.len(),
+            ..Param::new(c"context-string", ParamType::OctetPointer, &mut address)
+        };
         assert_eq!(param.value(), context);
     }
 }

@@ -1,11 +1,12 @@
 //! The algorithms that the provider offers.
 //!
-//! OpenSSL uses the first key management that it has registered for a name, and tries the last decoder first.
-//! The order in `openssl.cnf` would decide both. If this provider came first, it would get the program's
-//! software keys, and OpenSSL's decoder would take the filler for a key. So the provider makes OpenSSL
-//! register the others before it answers.
+//! For each algorithm, OpenSSL uses the key management that was registered first, and tries the decoder that
+//! was registered last before the others. Normally the order of providers in `openssl.cnf` would decide both.
+//! If this provider came first, it would receive the program's software keys, and OpenSSL's own decoder would
+//! load a reference PEM's placeholder as a real key. The provider therefore makes OpenSSL register the
+//! algorithms of the other providers before it returns its own.
 //!
-//! For the same reason its operations have names of their own, and no algorithm has the property
+//! For the same reason, the provider's operations have names of their own, and no algorithm has the property
 //! `provider=cloudhsm`, which a program could prefer.
 
 use std::cell::Cell;
@@ -17,15 +18,16 @@ use strongroom_reference_pem::Algorithm;
 use super::abi::Implementation;
 use super::{Provider, cipher, decoder, digest_signature, keys, message_signature};
 
-/// The numbers of operations (`OSSL_OP_*`).
+// The IDs of the operations (`OSSL_OP_*`).
 const KEY_MANAGEMENT: c_int = 10;
 const SIGNATURE: c_int = 12;
 const CIPHER: c_int = 13;
 const DECODER: c_int = 21;
 
-/// OpenSSL accepts a new property only if its name has a dot.
+/// The property that marks this provider's algorithms. OpenSSL accepts a new property only if its name
+/// contains a dot.
 const PROPERTIES: &CStr = c"x.cloudhsm=yes";
-/// The query that leaves out this provider.
+/// The property query that matches every provider except this one.
 pub(super) const OTHER_PROVIDERS: &CStr = c"x.cloudhsm!=yes";
 const DIGEST_SIGNATURE: &CStr = c"CLOUDHSM-DIGEST-SIGNATURE";
 const MESSAGE_SIGNATURE: &CStr = c"CLOUDHSM-MESSAGE-SIGNATURE";
@@ -39,7 +41,8 @@ const SIGNATURES: &[Implementation] = &[
 const CIPHERS: &[Implementation] =
     &[Implementation::new(RSA_CIPHER, PROPERTIES, cipher::FUNCTIONS), Implementation::END];
 
-/// The lists that depend on the other providers.
+/// The lists of implementations that depend on which algorithms the other providers have. Each list is built
+/// at its first use.
 #[derive(Default)]
 pub(super) struct Catalog {
     key_managements: OnceLock<Vec<Implementation>>,
@@ -47,23 +50,25 @@ pub(super) struct Catalog {
 }
 
 impl Catalog {
-    /// Returns the implementations of an operation, or `None` if OpenSSL must ask again later.
+    /// Returns the implementations of an operation, or `None` if OpenSSL must query them again later.
     pub(super) fn list(&self, provider: &'static Provider, operation: c_int) -> Option<&[Implementation]> {
         match operation {
-            KEY_MANAGEMENT => after_others(&self.key_managements, || {
-                let implementation =
-                    |algorithm| Implementation::new(name(algorithm), PROPERTIES, keys::functions(algorithm));
-                in_software(provider).map(implementation).collect()
+            KEY_MANAGEMENT => get_or_collect(&self.key_managements, || {
+                software_algorithms(provider).map(key_management).collect()
             }),
-            DECODER => after_others(&self.decoders, || {
-                let has_decoder = |algorithm: &Algorithm| provider.has_decoder(name(*algorithm));
-                in_software(provider).filter(has_decoder).flat_map(decoders).collect()
+            DECODER => get_or_collect(&self.decoders, || {
+                software_algorithms(provider)
+                    .filter(|algorithm| provider.has_decoder(openssl_name(*algorithm)))
+                    .flat_map(decoders)
+                    .collect()
             }),
             SIGNATURE | CIPHER => {
-                // An operation makes OpenSSL cache this provider's key management. A fetch without a provider
-                // takes the first entry of the cache, so another one must be there before. OpenSSL asks for
-                // the operation again whenever it has emptied the cache.
-                in_software(provider).for_each(|algorithm| provider.cache_key_management(name(algorithm)));
+                // An operation makes OpenSSL cache this provider's key management. A fetch that names no
+                // provider takes the first entry in the cache, so another provider's entry must be cached
+                // first. OpenSSL queries the operation again whenever it has emptied the cache.
+                for algorithm in software_algorithms(provider) {
+                    provider.cache_key_management(openssl_name(algorithm));
+                }
                 Some(if operation == SIGNATURE { SIGNATURES } else { CIPHERS })
             }
             _ => Some(const { &[Implementation::END] }),
@@ -71,17 +76,22 @@ impl Catalog {
     }
 }
 
-/// Fills a list. `collect` fetches algorithms, so OpenSSL registers those of the other providers, and asks
-/// this one again meanwhile.
-fn after_others(
+/// Returns a list of implementations, and builds it with `collect` if necessary.
+///
+/// `collect` fetches algorithms, which makes OpenSSL register those of the other providers. During the fetch,
+/// OpenSSL queries this provider again, and that nested call returns `None`.
+fn get_or_collect(
     list: &OnceLock<Vec<Implementation>>,
     collect: impl FnOnce() -> Vec<Implementation>,
 ) -> Option<&[Implementation]> {
     thread_local!(static IS_COLLECTING: Cell<bool> = const { Cell::new(false) });
+
     if list.get().is_none() && !IS_COLLECTING.replace(true) {
         let mut collected = collect();
         IS_COLLECTING.set(false);
-        // Without any, the program has yet to load the default provider.
+
+        // An empty list isn't stored, because it means that the program hasn't loaded the default provider
+        // yet.
         if !collected.is_empty() {
             collected.push(Implementation::END);
             let _ = list.set(collected);
@@ -90,26 +100,36 @@ fn after_others(
     list.get().map(Vec::as_slice)
 }
 
-/// Returns the algorithms that another provider has.
-fn in_software(provider: &'static Provider) -> impl Iterator<Item = Algorithm> {
-    Algorithm::ALL.into_iter().filter(|algorithm| provider.gettable_key_params(name(*algorithm)).is_some())
+/// Returns the algorithms for which another provider has a key management.
+fn software_algorithms(provider: &'static Provider) -> impl Iterator<Item = Algorithm> {
+    Algorithm::ALL
+        .into_iter()
+        .filter(|algorithm| provider.gettable_key_params(openssl_name(*algorithm)).is_some())
 }
 
-/// Returns the decoders of an algorithm. They have the properties of the default provider's decoders.
-/// Otherwise a query could prefer those, and OpenSSL would sign with the filler.
+fn key_management(algorithm: Algorithm) -> Implementation {
+    Implementation::new(openssl_name(algorithm), PROPERTIES, keys::functions(algorithm))
+}
+
+/// Returns the decoders for an algorithm.
+///
+/// The decoders claim the properties of the default provider's decoders. Otherwise a property query could
+/// prefer the default provider's decoders, and OpenSSL would sign with a reference PEM's placeholder.
 fn decoders(algorithm: Algorithm) -> impl Iterator<Item = Implementation> {
-    let structures = [
-        c"provider=default,fips=yes,input=der,structure=PrivateKeyInfo",
-        c"provider=default,fips=yes,input=der,structure=type-specific",
-    ];
-    let count = if matches!(algorithm, Algorithm::Rsa | Algorithm::Ec) { 2 } else { 1 };
-    structures.into_iter().take(count).map(move |properties| {
-        Implementation::new(name(algorithm), properties, decoder::functions(algorithm))
+    const PKCS8: &CStr = c"provider=default,fips=yes,input=der,structure=PrivateKeyInfo";
+    const TYPE_SPECIFIC: &CStr = c"provider=default,fips=yes,input=der,structure=type-specific";
+
+    let structures: &[&CStr] = match algorithm {
+        Algorithm::Rsa | Algorithm::Ec => &[PKCS8, TYPE_SPECIFIC],
+        _ => &[PKCS8],
+    };
+    structures.iter().map(move |properties| {
+        Implementation::new(openssl_name(algorithm), properties, decoder::functions(algorithm))
     })
 }
 
-/// Returns OpenSSL's name of an algorithm.
-pub(super) const fn name(algorithm: Algorithm) -> &'static CStr {
+/// Returns the name by which OpenSSL knows an algorithm.
+pub(super) const fn openssl_name(algorithm: Algorithm) -> &'static CStr {
     match algorithm {
         Algorithm::Rsa => c"RSA",
         Algorithm::Ec => c"EC",
@@ -120,7 +140,7 @@ pub(super) const fn name(algorithm: Algorithm) -> &'static CStr {
     }
 }
 
-/// Returns the name of the implementation that does an operation with a key.
+/// Returns the name of this provider's implementation of an operation for keys of an algorithm.
 pub(super) const fn operation_name(algorithm: Algorithm, operation: c_int) -> Option<&'static CStr> {
     match (operation, algorithm) {
         (SIGNATURE, Algorithm::Rsa | Algorithm::Ec) => Some(DIGEST_SIGNATURE),
@@ -130,11 +150,13 @@ pub(super) const fn operation_name(algorithm: Algorithm, operation: c_int) -> Op
     }
 }
 
-/// Evaluates `$table` with the constant `$number` as the number of an algorithm. Some functions of OpenSSL's
-/// interface have no argument that tells the algorithm, so each algorithm gets its own copies of them.
-macro_rules! of_algorithm {
+/// Evaluates to `$table` with the constant `$number` set to the index of `$algorithm` in `Algorithm::ALL`.
+///
+/// Some functions in OpenSSL's provider interface have no argument that identifies the algorithm, so each
+/// algorithm needs its own instances of those functions.
+macro_rules! per_algorithm {
     ($algorithm:expr, $number:ident => $table:expr) => {
-        of_algorithm!($algorithm, $number => $table, 0 1 2 3 4 5)
+        per_algorithm!($algorithm, $number => $table, 0 1 2 3 4 5)
     };
     ($algorithm:expr, $number:ident => $table:expr, $($value:literal)*) => {{
         let tables: [_; Algorithm::ALL.len()] = [$({
@@ -144,4 +166,4 @@ macro_rules! of_algorithm {
         tables[$algorithm as usize]
     }};
 }
-pub(super) use of_algorithm;
+pub(super) use per_algorithm;

@@ -1,6 +1,6 @@
-//! Decryption with RSA (the manual page `provider-asym_cipher(7)`).
+//! RSA decryption in the cluster, and encryption in software. See the manual page `provider-asym_cipher(7)`.
 
-use std::ffi::{CStr, c_int};
+use std::ffi::c_int;
 
 use rustix::rand::{GetRandomFlags, getrandom};
 use strongroom_model::{self as model, Blob, Hash, Mechanism, MechanismType};
@@ -10,14 +10,15 @@ use super::abi::{Dispatch, Params};
 use super::dispatch::table;
 use super::keys::Key;
 use super::operation::{self, Operation};
-use super::software::Purpose;
+use super::software::{Purpose, SoftwareOperation};
 use crate::error::{Reason, Result};
-use crate::libcrypto::{bytes, padding};
+use crate::libcrypto::{padding, slice_or_empty};
 
-/// The bytes of the premaster secret of TLS.
+/// The length of a TLS premaster secret in bytes.
 const SECRET_LEN: usize = 48;
-/// The fewest bytes of padding before the zero that ends it.
-const MIN_PADDING: usize = 10;
+/// The minimum offset of the zero byte that ends PKCS#1 v1.5 padding: two header bytes and eight random
+/// bytes.
+const MIN_SEPARATOR_OFFSET: usize = 10;
 
 pub(super) const FUNCTIONS: &[Dispatch] = table![
     asym_cipher_newctx => operation::create,
@@ -34,75 +35,99 @@ pub(super) const FUNCTIONS: &[Dispatch] = table![
 ];
 
 fn encrypt_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
-    operation.begin(key, Purpose::Encrypt, params, |_| Ok(()))
+    operation.init(key, Purpose::Encrypt, params, |_| Ok(()))
 }
 
 fn decrypt_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
-    operation.begin(key, Purpose::Decrypt, params, |_| Ok(()))
+    operation.init(key, Purpose::Decrypt, params, |_| Ok(()))
 }
 
+/// Decrypts `input` in the cluster. If `output` is null, only returns the maximum length of the plaintext.
+///
+/// # Safety
+///
+/// `input` must point to `len` bytes, `output` must be null or valid for writes of `capacity` bytes, and
+/// `output_len` must be valid for a write.
 unsafe fn decrypt(
     operation: &mut Operation,
     output: *mut u8,
     output_len: *mut usize,
-    room: usize,
+    capacity: usize,
     input: *const u8,
     len: usize,
 ) -> c_int {
-    // SAFETY: OpenSSL passes both buffers with their lengths.
-    unsafe { operation.answer(output, output_len, room, |operation| plaintext(operation, bytes(input, len))) }
-}
-
-fn plaintext(operation: &Operation, ciphertext: &[u8]) -> Result<Blob> {
-    let (private, software) = (operation.private()?, operation.software()?);
-    let raw = Mechanism::plain(MechanismType::RSA_X_509);
-    match software.integer(c"pad-mode")? {
-        padding::NONE => private.decrypt(&raw, ciphertext),
-        padding::PKCS1 => private.decrypt(&Mechanism::plain(MechanismType::RSA_PKCS), ciphertext),
-        padding::OAEP => {
-            let hash = |name: &'static CStr, default| {
-                software.name(name)?.map_or(Ok(default), |name| operation.provider.hash(&name))
-            };
-            let of_label = hash(c"digest", Hash::Sha1)?;
-            let params = model::Params::Oaep {
-                hash: of_label,
-                mgf: hash(c"mgf1-digest", of_label)?,
-                label: software.bytes(c"oaep-label")?.into(),
-            };
-            private.decrypt(&Mechanism { kind: MechanismType::RSA_PKCS_OAEP, params }, ciphertext)
-        }
-        padding::PKCS1_WITH_TLS => {
-            let versions =
-                [software.integer(c"tls-client-version")?, software.integer(c"tls-negotiated-version")?];
-            let versions: Vec<u16> = versions
-                .into_iter()
-                .filter_map(|version| u16::try_from(version).ok().filter(|version| *version != 0))
-                .collect();
-            let mut random = Blob::zeroed(SECRET_LEN);
-            if rustix::io::retry_on_intr(|| getrandom(&mut *random, GetRandomFlags::empty()))
-                != Ok(SECRET_LEN)
-            {
-                return Err(
-                    Reason::Internal.because("the operating system provides no random bytes (getrandom)")
-                );
-            }
-            Ok(premaster_secret(&private.decrypt(&raw, ciphertext)?, &versions, random))
-        }
-        other => Err(padding::unsupported(other)),
+    // SAFETY: the caller guarantees that `input` has `len` bytes, and that `output` and `output_len` are
+    // valid as `write_output` requires.
+    unsafe {
+        operation.write_output(output, output_len, capacity, |operation| {
+            decrypt_in_cluster(operation, slice_or_empty(input, len))
+        })
     }
 }
 
-/// Returns the secret in a decrypted block, or `random` if its padding or its version is wrong. The time
-/// doesn't depend on that, so a client learns nothing about the plaintext (RFC 5246, section 7.4.7.1).
+fn decrypt_in_cluster(operation: &Operation, ciphertext: &[u8]) -> Result<Blob> {
+    let private = operation.private()?;
+    let software = operation.software()?;
+    let raw_rsa = Mechanism::plain(MechanismType::RSA_X_509);
+
+    match software.integer_param(c"pad-mode")? {
+        padding::NONE => private.decrypt(&raw_rsa, ciphertext),
+        padding::PKCS1 => private.decrypt(&Mechanism::plain(MechanismType::RSA_PKCS), ciphertext),
+        padding::OAEP => private.decrypt(&oaep_mechanism(software)?, ciphertext),
+        padding::PKCS1_WITH_TLS => {
+            let versions = accepted_tls_versions(software)?;
+            let random = random_premaster_secret()?;
+            let block = private.decrypt(&raw_rsa, ciphertext)?;
+            Ok(premaster_secret(&block, &versions, random))
+        }
+        unknown => Err(padding::unsupported(unknown)),
+    }
+}
+
+fn oaep_mechanism(software: &SoftwareOperation) -> Result<Mechanism> {
+    let hash = software.hash_param(c"digest")?.unwrap_or(Hash::Sha1);
+    let mgf = software.hash_param(c"mgf1-digest")?.unwrap_or(hash);
+    let label = software.bytes_param(c"oaep-label")?.into();
+    Ok(Mechanism { kind: MechanismType::RSA_PKCS_OAEP, params: model::Params::Oaep { hash, mgf, label } })
+}
+
+/// Returns the protocol versions with which a premaster secret may start.
+fn accepted_tls_versions(software: &SoftwareOperation) -> Result<Vec<u16>> {
+    let client = software.integer_param(c"tls-client-version")?;
+    let negotiated = software.integer_param(c"tls-negotiated-version")?;
+
+    // A version of 0 means that the parameter isn't set.
+    let versions = [client, negotiated].into_iter().filter_map(|version| u16::try_from(version).ok());
+    Ok(versions.filter(|version| *version != 0).collect())
+}
+
+fn random_premaster_secret() -> Result<Blob> {
+    let mut random = Blob::zeroed(SECRET_LEN);
+    let filled = rustix::io::retry_on_intr(|| getrandom(&mut *random, GetRandomFlags::empty()));
+    if filled != Ok(SECRET_LEN) {
+        return Err(Reason::Internal.because("the operating system provides no random bytes (getrandom)"));
+    }
+    Ok(random)
+}
+
+/// Returns the premaster secret in a decrypted block, or `random` if the block's padding or version is wrong.
+///
+/// The running time doesn't depend on whether the block is valid, so a TLS client learns nothing about the
+/// plaintext (RFC 5246, section 7.4.7.1).
 fn premaster_secret(block: &[u8], versions: &[u16], mut random: Blob) -> Blob {
-    let Some(end) = block.len().checked_sub(SECRET_LEN + 1).filter(|end| *end >= MIN_PADDING) else {
+    // The block's length is public, so this branch reveals nothing.
+    if block.len() < MIN_SEPARATOR_OFFSET + 1 + SECRET_LEN {
         return random;
-    };
-    let secret = &block[end + 1..];
-    let has_frame = block[..2].ct_eq(&[0, 2]) & block[end].ct_eq(&0);
-    let is_padded = block[2..end].iter().fold(has_frame, |all, byte| all & !byte.ct_eq(&0));
+    }
+    let separator = block.len() - SECRET_LEN - 1;
+    let secret = &block[separator + 1..];
+
+    // A valid block is `00 02`, nonzero padding bytes, `00`, and the secret, which starts with the version.
+    let has_frame = block[..2].ct_eq(&[0, 2]) & block[separator].ct_eq(&0);
+    let is_padded = block[2..separator].iter().fold(has_frame, |all, byte| all & !byte.ct_eq(&0));
     let has_version =
         versions.iter().fold(Choice::from(0), |any, version| any | secret[..2].ct_eq(&version.to_be_bytes()));
+
     for (result, byte) in random.iter_mut().zip(secret) {
         result.conditional_assign(byte, is_padded & has_version);
     }

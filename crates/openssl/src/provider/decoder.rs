@@ -1,4 +1,4 @@
-//! The provider's decoders, which load key files (the manual page `provider-decoder(7)`).
+//! The provider's decoders, which load reference PEMs. See the manual page `provider-decoder(7)`.
 
 use std::cell::Cell;
 use std::ffi::c_int;
@@ -9,8 +9,8 @@ use strongroom_reference_pem::der::SEQUENCE;
 use strongroom_reference_pem::{Algorithm, Layout, has_filler, with_public_key};
 
 use super::Provider;
-use super::abi::{Callback, Dispatch, Kind, PRIVATE_KEY, PUBLIC_KEY, Param};
-use super::catalog::{name, of_algorithm};
+use super::abi::{ALL_PARAMETERS, Callback, Dispatch, PRIVATE_KEY, PUBLIC_KEY, Param, ParamType};
+use super::catalog::{openssl_name, per_algorithm};
 use super::dispatch::table;
 use super::keys::{self, Key};
 use super::software::SoftwareKey;
@@ -18,18 +18,20 @@ use crate::error::Result;
 use crate::hsm::Reference;
 use crate::libcrypto::Opaque;
 
-/// `OSSL_OBJECT_PKEY`.
-const OBJECT_IS_KEY: c_int = 2;
-/// `OSSL_KEYMGMT_SELECT_ALL_PARAMETERS`.
-const PARAMETERS: c_int = 0x84;
+/// `OSSL_OBJECT_PKEY`: the type of a decoded object that is a key.
+const OBJECT_PKEY: c_int = 2;
+/// The result with which a decoder that doesn't recognize its input lets OpenSSL try the next decoder.
+const TRY_NEXT_DECODER: c_int = 1;
 
 thread_local! {
-    /// True while this thread lets OpenSSL's own decoders read a file. OpenSSL asks this provider's first.
+    /// Whether this thread is having OpenSSL's own decoders parse a file. OpenSSL tries this provider's
+    /// decoders first, so they must decline the file to avoid endless recursion.
     static IS_DELEGATING: Cell<bool> = const { Cell::new(false) };
 }
 
+/// Returns the dispatch table of the decoder for an algorithm.
 pub(super) fn functions(algorithm: Algorithm) -> &'static [Dispatch] {
-    of_algorithm!(algorithm, ALGORITHM => table![
+    per_algorithm!(algorithm, ALGORITHM => table![
         decoder_newctx => create,
         decoder_freectx => free,
         decoder_does_selection => does_selection,
@@ -38,57 +40,72 @@ pub(super) fn functions(algorithm: Algorithm) -> &'static [Dispatch] {
     ])
 }
 
-/// Passes the key of a reference PEM to `callback`. For any other file it returns 1, and OpenSSL asks the
+/// Reads a reference PEM's DER from `input`, and passes its key to `callback`. Any other input is left to the
 /// next decoder.
+///
+/// # Safety
+///
+/// `input` must be a valid `OSSL_CORE_BIO`, and `callback` must be safe to call with `argument`.
 unsafe fn decode<const ALGORITHM: usize>(
     provider: &'static Provider,
     input: Opaque,
     _selection: c_int,
     callback: Callback,
     argument: Opaque,
-    _ask_for_password: Opaque,
+    _password_callback: Opaque,
     _password_argument: Opaque,
 ) -> c_int {
     if IS_DELEGATING.get() {
-        return 1;
+        return TRY_NEXT_DECODER;
     }
+
     let algorithm = Algorithm::ALL[ALGORITHM];
     provider.errors.guard(0, || {
-        // SAFETY: OpenSSL passes a valid `OSSL_CORE_BIO` to read from.
-        let file = provider
-            .errors
-            .quietly(|| unsafe { read_sequence(provider, input) })
-            .filter(|file| has_filler(file));
-        let Some(reference) = file.map(|file| reference(provider, algorithm, &file)).transpose()?.flatten()
-        else {
-            return Ok(1);
+        // SAFETY: the caller guarantees that `input` is a valid `OSSL_CORE_BIO`.
+        let Some(file) = provider.errors.suppress(|| unsafe { read_sequence(provider, input) }) else {
+            return Ok(TRY_NEXT_DECODER);
         };
-        let public = Some(SoftwareKey::public(provider, &reference.public_key_info)?);
-        let (mut object, mut key) =
-            (OBJECT_IS_KEY, Key { provider, algorithm, public, private: Some(Arc::new(reference)) });
+        let Some(reference) = parse_reference(provider, algorithm, file)? else {
+            return Ok(TRY_NEXT_DECODER);
+        };
+
+        let public = SoftwareKey::decode_public(provider, &reference.public_key_info)?;
+        let mut key = Key { provider, algorithm, public: Some(public), private: Some(Arc::new(reference)) };
+
+        // OpenSSL passes the parameter `reference` to `keys::load`, which clones the key.
+        let mut object_type = OBJECT_PKEY;
         let params = [
-            Param::at(c"type", Kind::Integer, &mut object),
-            Param::text(c"data-type", name(algorithm)),
-            Param::at(c"reference", Kind::Bytes, &mut key),
+            Param::new(c"type", ParamType::Integer, &mut object_type),
+            Param::string(c"data-type", openssl_name(algorithm)),
+            Param::new(c"reference", ParamType::OctetString, &mut key),
             Param::END,
         ];
-        // SAFETY: OpenSSL passes a callback with its argument, and the list has an end.
+        // SAFETY: the caller guarantees that `callback` accepts `argument`. `params` is terminated, and its
+        // values outlive the call.
         Ok(unsafe { callback(params.as_ptr(), argument) })
     })
 }
 
-/// Returns the state of a decoder. It needs only the provider.
+/// Returns the context for a decoder. A decoder has no state of its own, so the provider serves as its
+/// context.
 fn create(provider: &Provider) -> Option<&Provider> {
     Some(provider)
 }
 
 fn free(_provider: Opaque) {}
 
+/// Returns 1 if the decoder can produce the selected parts of a key. A selection of 0 accepts any parts.
 fn does_selection(_provider: Opaque, selection: c_int) -> c_int {
     (selection == 0 || selection & PRIVATE_KEY != 0).into()
 }
 
-/// Passes the public key on, if OpenSSL has chosen another provider's key management.
+/// Exports the public part of a decoded key. OpenSSL calls this if it has chosen another provider's key
+/// management for the key.
+///
+/// # Safety
+///
+/// `key` and `len` must be the parameter `reference` that [`decode`] is passing to OpenSSL, and `callback`
+/// must be safe to call with `argument`.
 unsafe fn export_object(
     _provider: Opaque,
     key: *const Key,
@@ -96,64 +113,95 @@ unsafe fn export_object(
     callback: Callback,
     argument: Opaque,
 ) -> c_int {
-    // SAFETY: OpenSSL passes what `decode` gave it, and a callback with its argument.
-    unsafe {
-        keys::load(key, len).map_or(0, |key| keys::export(&key, PUBLIC_KEY | PARAMETERS, callback, argument))
-    }
+    // SAFETY: the caller guarantees that `key` and `len` come from a running call of `decode`.
+    let Some(key) = (unsafe { keys::load(key, len) }) else { return 0 };
+    // SAFETY: the caller guarantees that `callback` accepts `argument`.
+    unsafe { keys::export(&key, PUBLIC_KEY | ALL_PARAMETERS, callback, argument) }
 }
 
-/// Reads one SEQUENCE of less than 64 KiB, and nothing after it.
+/// Reads one DER SEQUENCE with less than 64 KiB of content, and leaves any data after it unread.
 ///
 /// # Safety
 ///
-/// `input` is an `OSSL_CORE_BIO`.
+/// `input` must be a valid `OSSL_CORE_BIO`.
 unsafe fn read_sequence(provider: &Provider, input: Opaque) -> Option<Blob> {
-    let mut file = Blob::new();
-    let read = |file: &mut Blob, len: usize| {
-        let (mut part, mut filled) = (Blob::zeroed(len), 0);
-        while filled < len {
-            let (rest, mut got) = (&mut part[filled..], 0);
-            // SAFETY: the caller promises the input, and the buffer has this length.
-            if unsafe { (provider.read)(input, rest.as_mut_ptr(), rest.len(), &mut got) } != 1 || got == 0 {
-                return None;
-            }
-            filled += got;
-        }
-        file.extend(&part);
-        Some(())
-    };
-    read(&mut file, 2)?;
-    let len = match file[..] {
+    // SAFETY: the caller guarantees that `input` is a valid `OSSL_CORE_BIO`.
+    let read = |len| unsafe { read_exact(provider, input, len) };
+
+    let mut file = read(2)?;
+    let content_len = match file[..] {
         [SEQUENCE, short @ 0..=0x7f] => short.into(),
         [SEQUENCE, long @ (0x81 | 0x82)] => {
-            read(&mut file, usize::from(long - 0x80))?;
-            file[2..].iter().fold(0, |len, byte| len << 8 | usize::from(*byte))
+            let length_bytes = read(usize::from(long - 0x80))?;
+            file.extend(&length_bytes);
+            length_bytes.iter().fold(0, |len, byte| len << 8 | usize::from(*byte))
         }
         _ => return None,
     };
-    read(&mut file, len).map(|()| file)
+
+    file.extend(&read(content_len)?);
+    Some(file)
 }
 
-/// Returns what a file refers to, or `None` if it's no reference PEM of this algorithm.
-fn reference(provider: &'static Provider, algorithm: Algorithm, file: &[u8]) -> Result<Option<Reference>> {
-    if let Some((public, handle)) = with_public_key::decode(file) {
-        let reference = || Reference { public_key_info: public.to_info(), handle };
-        return Ok((public.algorithm() == algorithm).then(reference));
+/// Reads exactly `len` bytes, or returns `None` if the input fails or ends first.
+///
+/// # Safety
+///
+/// `input` must be a valid `OSSL_CORE_BIO`.
+unsafe fn read_exact(provider: &Provider, input: Opaque, len: usize) -> Option<Blob> {
+    let mut buffer = Blob::zeroed(len);
+    let mut filled = 0;
+
+    while filled < len {
+        let rest = &mut buffer[filled..];
+        let mut received = 0;
+        // SAFETY: the caller guarantees that `input` is valid, and `rest` is writable for its whole length.
+        let status = unsafe { (provider.read_bio)(input, rest.as_mut_ptr(), rest.len(), &mut received) };
+        if status != 1 || received == 0 {
+            return None;
+        }
+        filled += received;
     }
-    let (layout, number) = match algorithm {
+    Some(buffer)
+}
+
+/// Returns the key in the cluster that a file refers to, or `None` if the file isn't a reference PEM for
+/// `algorithm`.
+fn parse_reference(
+    provider: &'static Provider,
+    algorithm: Algorithm,
+    file: Blob,
+) -> Result<Option<Reference>> {
+    if !has_filler(&file) {
+        return Ok(None);
+    }
+
+    if let Some((public, handle)) = with_public_key::decode(&file) {
+        if public.algorithm() != algorithm {
+            return Ok(None);
+        }
+        return Ok(Some(Reference { public_key_info: public.to_info(), handle }));
+    }
+
+    let (layout, private_param) = match algorithm {
         Algorithm::Rsa => (Layout::RSA, c"d"),
         Algorithm::Ec => (Layout::EC, c"priv"),
         _ => return Ok(None),
     };
-    // OpenSSL parses the file, so that the provider takes every form that OpenSSL would sign with.
-    provider.errors.quietly(|| {
+
+    // OpenSSL's own decoders parse the file, so that the provider recognizes every encoding that OpenSSL
+    // would otherwise load as a software key.
+    provider.errors.suppress(|| {
         IS_DELEGATING.set(true);
-        let parsed = SoftwareKey::private(provider, file);
+        let parsed = SoftwareKey::decode_private(provider, &file);
         IS_DELEGATING.set(false);
-        let key = parsed.ok().filter(|key| key.is_a(name(algorithm)));
-        let Some((handle, key)) = key.and_then(|key| Some((layout.handle(&key.number(number))?, key))) else {
-            return Ok(None);
-        };
-        Ok(Some(Reference { public_key_info: key.into_public_key_info()?, handle }))
+
+        if let Ok(key) = parsed
+            && key.is_a(openssl_name(algorithm))
+            && let Some(handle) = layout.handle(&key.bignum_param(private_param))
+        {
+            return Ok(Some(Reference { public_key_info: key.into_public_key_info()?, handle }));
+        }
+        Ok(None)
     })
 }

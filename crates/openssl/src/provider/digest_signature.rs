@@ -1,22 +1,22 @@
-//! Signatures of a digest: RSA and ECDSA (the manual page `provider-signature(7)`).
+//! RSA and ECDSA signatures, which sign a digest. See the manual page `provider-signature(7)`.
 
 use std::ffi::{CStr, c_char, c_int};
 
 use strongroom_model::{self as model, Blob, Hash, MECHANISMS, Mechanism, MechanismType};
 use strongroom_reference_pem::{Algorithm, der};
 
-use super::abi::{Dispatch, Params, optional};
+use super::abi::{Dispatch, Params, optional_str};
 use super::dispatch::table;
 use super::keys::Key;
-use super::operation::{self, Operation, not_begun};
+use super::operation::{self, Operation, uninitialized_error};
 use super::software::{Digest, Purpose};
 use crate::error::{Reason, Result};
-use crate::libcrypto::{bytes, check_len, padding};
+use crate::libcrypto::{check_len, padding, slice_or_empty};
 
-/// The lengths of a salt that depend on the key or the hash (`RSA_PSS_SALTLEN_*`). The other negative ones
-/// mean the longest salt.
-const SALT_AS_DIGEST: c_int = -1;
-const SALT_AT_MOST_DIGEST: c_int = -4;
+// Special values for the length of a PSS salt (`RSA_PSS_SALTLEN_*`). All other negative values select the
+// maximum length.
+const SALT_LEN_DIGEST: c_int = -1;
+const SALT_LEN_AT_MOST_DIGEST: c_int = -4;
 
 pub(super) const FUNCTIONS: &[Dispatch] = table![
     signature_newctx => operation::create_signature,
@@ -41,169 +41,229 @@ pub(super) const FUNCTIONS: &[Dispatch] = table![
 ];
 
 fn sign_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
-    operation.begin(key, Purpose::Sign, params, |_| Ok(()))
+    operation.init(key, Purpose::Sign, params, |_| Ok(()))
 }
 
 fn verify_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
-    operation.begin(key, Purpose::Verify, params, |_| Ok(()))
+    operation.init(key, Purpose::Verify, params, |_| Ok(()))
 }
 
 fn recover_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
-    operation.begin(key, Purpose::Recover, params, |_| Ok(()))
+    operation.init(key, Purpose::Recover, params, |_| Ok(()))
 }
 
+/// Starts a signature over data that the provider hashes first.
+///
+/// # Safety
+///
+/// `hash` must be null or a C string.
 unsafe fn digest_sign_init(
     operation: &mut Operation,
     hash: *const c_char,
     key: Option<&Key>,
     params: Params<'_>,
 ) -> c_int {
-    // SAFETY: OpenSSL passes the digest's name as a C string, or a null pointer.
-    operation
-        .begin(key, Purpose::Sign, params, |operation| begin_digest(operation, unsafe { optional(hash) }))
+    // SAFETY: the caller guarantees that `hash` is null or a C string.
+    let hash = unsafe { optional_str(hash) };
+    operation.init(key, Purpose::Sign, params, |operation| start_digest(operation, hash))
 }
 
+/// Starts the verification of a signature over data that the provider hashes first.
+///
+/// # Safety
+///
+/// `hash` must be null or a C string.
 unsafe fn digest_verify_init(
     operation: &mut Operation,
     hash: *const c_char,
     key: Option<&Key>,
     params: Params<'_>,
 ) -> c_int {
-    // SAFETY: OpenSSL passes the digest's name as a C string, or a null pointer.
-    operation
-        .begin(key, Purpose::Verify, params, |operation| begin_digest(operation, unsafe { optional(hash) }))
+    // SAFETY: the caller guarantees that `hash` is null or a C string.
+    let hash = unsafe { optional_str(hash) };
+    operation.init(key, Purpose::Verify, params, |operation| start_digest(operation, hash))
 }
 
-fn begin_digest(operation: &mut Operation, hash: Option<&CStr>) -> Result<()> {
+fn start_digest(operation: &mut Operation, hash: Option<&CStr>) -> Result<()> {
     let hash = hash.unwrap_or(c"SHA256");
-    operation.software_mut()?.set_text(c"digest", hash)?;
-    operation.digest = Some((hash.to_owned(), Digest::begin(operation.provider, hash)?));
+    operation.software_mut()?.set_string_param(c"digest", hash)?;
+    operation.digest = Some((hash.to_owned(), Digest::new(operation.provider, hash)?));
     Ok(())
 }
 
+/// Adds data to the digest that is being computed.
+///
+/// # Safety
+///
+/// `data` must be null or point to `len` bytes.
 unsafe fn update(operation: &mut Operation, data: *const u8, len: usize) -> c_int {
-    // SAFETY: OpenSSL passes the data with its length.
-    let data = unsafe { bytes(data, len) };
-    operation.provider.errors.status(|| operation.digest.as_mut().ok_or_else(not_begun)?.1.update(data))
+    // SAFETY: the caller guarantees that `data` is null or points to `len` bytes.
+    let data = unsafe { slice_or_empty(data, len) };
+
+    operation.provider.errors.guard_status(|| {
+        let (_, digest) = operation.digest.as_mut().ok_or_else(uninitialized_error)?;
+        digest.update(data)
+    })
 }
 
+/// Returns the digest of all data. Fails if the program has selected a different hash since the digest was
+/// started.
 fn finish_digest(operation: &mut Operation) -> Result<Vec<u8>> {
-    let (hash, digest) = operation.digest.take().ok_or_else(not_begun)?;
-    let named = operation.software()?.name(c"digest")?.unwrap_or_default();
-    if named != hash && operation.provider.hash(&named)? != operation.provider.hash(&hash)? {
-        return Err(Reason::Unsupported
-            .because(format!("the signature began with the hash {hash:?}, so it can't use {named:?}")));
+    let (initial, digest) = operation.digest.take().ok_or_else(uninitialized_error)?;
+    let current = operation.software()?.name_param(c"digest")?.unwrap_or_default();
+
+    // Two different names can be aliases of the same hash.
+    if current != initial && operation.provider.hash(&current)? != operation.provider.hash(&initial)? {
+        let message = format!("the signature began with the hash {initial:?}, so it can't use {current:?}");
+        return Err(Reason::Unsupported.because(message));
     }
     digest.finish()
 }
 
+/// Signs a digest that the program has computed. If `signature` is null, only returns the maximum length of a
+/// signature.
+///
+/// # Safety
+///
+/// `digest` must point to `len` bytes, `signature` must be null or valid for writes of `capacity` bytes, and
+/// `signature_len` must be valid for a write.
 unsafe fn sign(
     operation: &mut Operation,
     signature: *mut u8,
     signature_len: *mut usize,
-    room: usize,
+    capacity: usize,
     digest: *const u8,
     len: usize,
 ) -> c_int {
-    let compute = |operation: &mut Operation| {
-        // SAFETY: OpenSSL passes the digest with its length.
-        let digest = unsafe { bytes(digest, len) };
-        check_ecdsa_digest(operation, digest)?;
-        sign_digest(operation, digest)
-    };
-    // SAFETY: OpenSSL passes the buffer with its length.
-    unsafe { operation.answer(signature, signature_len, room, compute) }
+    // SAFETY: the caller guarantees that `digest` has `len` bytes, and that `signature` and `signature_len`
+    // are valid as `write_output` requires.
+    unsafe {
+        operation.write_output(signature, signature_len, capacity, |operation| {
+            let digest = slice_or_empty(digest, len);
+            check_ecdsa_digest(operation, digest)?;
+            sign_digest(operation, digest)
+        })
+    }
 }
 
-/// Checks that a digest fits the hash, if the program has named one. The node doesn't learn that hash.
+/// Checks the length of an ECDSA digest, if the program has named a hash. The node can't check the length,
+/// because `CKM_ECDSA` doesn't include the hash.
 fn check_ecdsa_digest(operation: &Operation, digest: &[u8]) -> Result<()> {
     if operation.key()?.algorithm != Algorithm::Ec {
         return Ok(());
     }
-    match usize::try_from(operation.software()?.integer(c"digest-size")?) {
+
+    match usize::try_from(operation.software()?.integer_param(c"digest-size")?) {
         Ok(expected @ 1..) => check_len(digest, expected, "a digest of this hash"),
         _ => Ok(()),
     }
 }
 
+/// Finishes the digest, and signs it. If `signature` is null, only returns the maximum length of a signature.
+///
+/// # Safety
+///
+/// `signature` must be null or valid for writes of `capacity` bytes, and `signature_len` must be valid for a
+/// write.
 unsafe fn digest_sign_final(
     operation: &mut Operation,
     signature: *mut u8,
-    len: *mut usize,
-    room: usize,
+    signature_len: *mut usize,
+    capacity: usize,
 ) -> c_int {
-    let compute = |operation: &mut Operation| {
-        finish_digest(operation).and_then(|digest| sign_digest(operation, &digest))
-    };
-    // SAFETY: OpenSSL passes the buffer with its length.
-    unsafe { operation.answer(signature, len, room, compute) }
+    // SAFETY: the caller guarantees that `signature` and `signature_len` are valid as `write_output`
+    // requires.
+    unsafe {
+        operation.write_output(signature, signature_len, capacity, |operation| {
+            let digest = finish_digest(operation)?;
+            sign_digest(operation, &digest)
+        })
+    }
 }
 
+/// Finishes the digest, and verifies a signature over it in software.
+///
+/// # Safety
+///
+/// `signature` must be null or point to `len` bytes.
 unsafe fn digest_verify_final(operation: &mut Operation, signature: *const u8, len: usize) -> c_int {
+    // SAFETY: the caller guarantees that `signature` is null or points to `len` bytes.
+    let signature = unsafe { slice_or_empty(signature, len) };
+
     operation.provider.errors.guard(0, || {
         let digest = finish_digest(operation)?;
-        // SAFETY: OpenSSL passes the signature with its length.
-        Ok(operation.software_mut()?.verifies(unsafe { bytes(signature, len) }, &digest).into())
+        Ok(operation.software_mut()?.verify(signature, &digest).into())
     })
 }
 
+/// Signs a digest in the cluster, and returns the signature in OpenSSL's format.
 fn sign_digest(operation: &Operation, digest: &[u8]) -> Result<Blob> {
     let private = operation.private()?;
+
     if operation.key()?.algorithm == Algorithm::Rsa {
         let mechanism = rsa_mechanism(operation, digest)?;
-        return private.sign(
-            &mechanism,
-            digest,
-            mechanism.kind.spec().is_some_and(|spec| spec.hash.is_some()),
-        );
+        let includes_hash = mechanism.kind.spec().is_some_and(|spec| spec.hash.is_some());
+        return private.sign(&mechanism, digest, includes_hash);
     }
-    let numbers = private.sign(&Mechanism::plain(MechanismType::ECDSA), digest, false)?;
-    let (r, s) = numbers.split_at(numbers.len() / 2);
+
+    // PKCS#11 returns `r` and `s` concatenated, but OpenSSL expects them in a DER SEQUENCE.
+    let signature = private.sign(&Mechanism::plain(MechanismType::ECDSA), digest, false)?;
+    let (r, s) = signature.split_at(signature.len() / 2);
     Ok(der::sequence(&[&der::unsigned(r), &der::unsigned(s)]).into())
 }
 
-/// Chooses the mechanism. It also checks the input's length where the mechanism has no hash that fixes it.
+/// Translates an operation's padding mode and hash to a PKCS#11 mechanism. Where the mechanism has no hash
+/// from which the node could check the input's length, this function checks the length.
 fn rsa_mechanism(operation: &Operation, input: &[u8]) -> Result<Mechanism> {
-    let (provider, software) = (operation.provider, operation.software()?);
-    let mut hash = software.name(c"digest")?;
-    // TLS before 1.2 signs its two digests without a DigestInfo.
-    if hash.take_if(|name| name.as_bytes().eq_ignore_ascii_case(b"MD5-SHA1")).is_some() {
-        check_len(input, Hash::Md5.len() + Hash::Sha1.len(), "a digest of MD5-SHA1")?;
-    }
-    let hash = hash.map(|name| provider.hash(&name)).transpose()?;
-    match (software.integer(c"pad-mode")?, hash) {
-        (padding::NONE, None) => {
-            check_len(input, operation.public()?.max_result(), "input without padding")?;
+    let software = operation.software()?;
+
+    let hash = match software.name_param(c"digest")? {
+        // TLS before version 1.2 signs an MD5 and a SHA-1 digest together, without a `DigestInfo`.
+        Some(name) if name.as_bytes().eq_ignore_ascii_case(b"MD5-SHA1") => {
+            check_len(input, Hash::Md5.len() + Hash::Sha1.len(), "a digest of MD5-SHA1")?;
+            None
+        }
+        Some(name) => Some(operation.provider.hash(&name)?),
+        None => None,
+    };
+
+    match software.integer_param(c"pad-mode")? {
+        padding::NONE if hash.is_none() => {
+            check_len(input, operation.public()?.max_output_len(), "input without padding")?;
             Ok(Mechanism::plain(MechanismType::RSA_X_509))
         }
-        (padding::PKCS1, hash) => {
-            let spec = MECHANISMS
-                .iter()
-                .find(|spec| spec.algorithm == model::Algorithm::RsaPkcs && spec.hash == hash);
-            let missing = || {
-                Reason::Unsupported.because("a key in a cluster can't use this hash with PKCS#1: use SHA-256")
-            };
-            Ok(Mechanism::plain(spec.ok_or_else(missing)?.kind))
-        }
-        (padding::PSS, Some(hash)) => {
-            let mgf = software.name(c"mgf1-digest")?.map_or(Ok(hash), |name| provider.hash(&name))?;
-            let salt = salt_len(software.integer(c"saltlen")?, hash, operation.public()?.bits());
+        padding::PKCS1 => pkcs1_mechanism(hash),
+        padding::PSS if let Some(hash) = hash => {
+            let mgf = software.hash_param(c"mgf1-digest")?.unwrap_or(hash);
+            let salt = salt_len(software.integer_param(c"saltlen")?, hash, operation.public()?.bits());
             Ok(Mechanism {
                 kind: MechanismType::RSA_PKCS_PSS,
                 params: model::Params::Pss { hash, mgf, salt },
             })
         }
-        (other, _) => Err(padding::unsupported(other)),
+        mode => Err(padding::unsupported(mode)),
     }
 }
 
-/// Returns the bytes of the salt for OpenSSL's parameter (RFC 8017, section 9.1.1).
-fn salt_len(wanted: c_int, hash: Hash, key_bits: usize) -> u32 {
-    let longest = key_bits.saturating_sub(1).div_ceil(8).saturating_sub(hash.len() + 2);
-    let len = match wanted {
-        SALT_AS_DIGEST => hash.len(),
-        SALT_AT_MOST_DIGEST => hash.len().min(longest),
-        _ => usize::try_from(wanted).unwrap_or(longest),
+fn pkcs1_mechanism(hash: Option<Hash>) -> Result<Mechanism> {
+    let spec = MECHANISMS
+        .iter()
+        .find(|spec| spec.algorithm == model::Algorithm::RsaPkcs && spec.hash == hash)
+        .ok_or_else(|| {
+            Reason::Unsupported.because("a key in a cluster can't use this hash with PKCS#1: use SHA-256")
+        })?;
+    Ok(Mechanism::plain(spec.kind))
+}
+
+/// Resolves OpenSSL's parameter `saltlen` to the length of the PSS salt in bytes (RFC 8017, section 9.1.1).
+fn salt_len(requested: c_int, hash: Hash, key_bits: usize) -> u32 {
+    let encoded_len = key_bits.saturating_sub(1).div_ceil(8);
+    let max_len = encoded_len.saturating_sub(hash.len() + 2);
+
+    let len = match requested {
+        SALT_LEN_DIGEST => hash.len(),
+        SALT_LEN_AT_MOST_DIGEST => hash.len().min(max_len),
+        _ => usize::try_from(requested).unwrap_or(max_len),
     };
     u32::try_from(len).unwrap_or(u32::MAX)
 }

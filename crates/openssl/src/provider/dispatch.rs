@@ -1,4 +1,5 @@
-//! The functions that OpenSSL calls in a provider, by their names and numbers in `openssl/core_dispatch.h`.
+//! The signatures of the functions that OpenSSL calls in a provider, with their names and numbers from
+//! `openssl/core_dispatch.h`.
 //!
 //! `tests/openssl/test_dispatch.py` compares each number and signature with that header.
 
@@ -12,7 +13,7 @@ use super::operation::Operation;
 use crate::entry_point::entry_points;
 use crate::libcrypto::Opaque;
 
-/// Returns an `OSSL_DISPATCH` table that binds functions to the entry points below.
+/// Builds a terminated `OSSL_DISPATCH` table that binds Rust functions to the entry points declared below.
 macro_rules! table {
     ($($name:ident => $function:expr),* $(,)?) => {{
         use $crate::provider::abi::Dispatch;
@@ -30,13 +31,15 @@ macro_rules! table {
 pub(super) use table;
 
 entry_points! {
+    // The provider itself: `provider-base(7)`.
     fn provider_teardown = 1024(provider: Box<Provider>) -> (), else ();
     fn provider_gettable_params = 1025(provider: &'static Provider) -> *const Param<'static>, else null();
     fn provider_get_params = 1026(provider: &'static Provider, params: Params<'_>) -> c_int, else 0;
     fn provider_query_operation = 1027(
-        provider: &'static Provider, operation: c_int, ask_again: &mut c_int
+        provider: &'static Provider, operation: c_int, no_cache: &mut c_int
     ) -> *const Implementation, else null();
 
+    // Key management: `provider-keymgmt(7)`.
     fn keymgmt_new = 1(provider: &'static Provider) -> Option<Box<Key>>, else None;
     fn keymgmt_load = 8(key: *const Key, len: usize) -> Option<Box<Key>>, else None;
     fn keymgmt_free = 10(key: Option<Box<Key>>) -> (), else ();
@@ -45,7 +48,7 @@ entry_points! {
     fn keymgmt_query_operation_name = 20(operation: c_int) -> *const c_char, else null();
     fn keymgmt_has = 21(key: Option<&Key>, selection: c_int) -> c_int, else 0;
     fn keymgmt_validate = 22(key: &Key, selection: c_int, check_type: c_int) -> c_int, else 0;
-    fn keymgmt_match = 23(one: &Key, other: &Key, selection: c_int) -> c_int, else 0;
+    fn keymgmt_match = 23(left: &Key, right: &Key, selection: c_int) -> c_int, else 0;
     fn keymgmt_import = 40(key: &mut Key, selection: c_int, params: Params<'_>) -> c_int, else 0;
     fn keymgmt_import_types = 41(selection: c_int) -> *const Param<'static>, else null();
     fn keymgmt_export = 42(
@@ -54,6 +57,7 @@ entry_points! {
     fn keymgmt_export_types = 43(selection: c_int) -> *const Param<'static>, else null();
     fn keymgmt_dup = 44(key: &Key, selection: c_int) -> Option<Box<Key>>, else None;
 
+    // Signatures: `provider-signature(7)`.
     fn signature_newctx = 1(
         provider: &'static Provider, properties: *const c_char
     ) -> Option<Box<Operation>>, else None;
@@ -61,7 +65,7 @@ entry_points! {
         operation: &mut Operation, key: Option<&Key>, params: Params<'_>
     ) -> c_int, else 0;
     fn signature_sign = 3(
-        operation: &mut Operation, output: *mut u8, output_len: *mut usize, room: usize, input: *const u8,
+        operation: &mut Operation, output: *mut u8, output_len: *mut usize, capacity: usize, input: *const u8,
         len: usize
     ) -> c_int, else 0;
     fn signature_verify_init = 4(
@@ -74,7 +78,7 @@ entry_points! {
         operation: &mut Operation, key: Option<&Key>, params: Params<'_>
     ) -> c_int, else 0;
     fn signature_verify_recover = 7(
-        operation: &mut Operation, output: *mut u8, output_len: *mut usize, room: usize, input: *const u8,
+        operation: &mut Operation, output: *mut u8, output_len: *mut usize, capacity: usize, input: *const u8,
         len: usize
     ) -> c_int, else 0;
     fn signature_digest_sign_init = 8(
@@ -84,10 +88,10 @@ entry_points! {
         operation: &mut Operation, data: *const u8, len: usize
     ) -> c_int, else 0;
     fn signature_digest_sign_final = 10(
-        operation: &mut Operation, output: *mut u8, output_len: *mut usize, room: usize
+        operation: &mut Operation, output: *mut u8, output_len: *mut usize, capacity: usize
     ) -> c_int, else 0;
     fn signature_digest_sign = 11(
-        operation: &mut Operation, output: *mut u8, output_len: *mut usize, room: usize, input: *const u8,
+        operation: &mut Operation, output: *mut u8, output_len: *mut usize, capacity: usize, input: *const u8,
         len: usize
     ) -> c_int, else 0;
     fn signature_digest_verify_init = 12(
@@ -113,19 +117,20 @@ entry_points! {
         operation: Option<&Operation>, provider: Opaque
     ) -> *const Param<'static>, else null();
 
+    // Asymmetric ciphers: `provider-asym_cipher(7)`.
     fn asym_cipher_newctx = 1(provider: &'static Provider) -> Option<Box<Operation>>, else None;
     fn asym_cipher_encrypt_init = 2(
         operation: &mut Operation, key: Option<&Key>, params: Params<'_>
     ) -> c_int, else 0;
     fn asym_cipher_encrypt = 3(
-        operation: &mut Operation, output: *mut u8, output_len: *mut usize, room: usize, input: *const u8,
+        operation: &mut Operation, output: *mut u8, output_len: *mut usize, capacity: usize, input: *const u8,
         len: usize
     ) -> c_int, else 0;
     fn asym_cipher_decrypt_init = 4(
         operation: &mut Operation, key: Option<&Key>, params: Params<'_>
     ) -> c_int, else 0;
     fn asym_cipher_decrypt = 5(
-        operation: &mut Operation, output: *mut u8, output_len: *mut usize, room: usize, input: *const u8,
+        operation: &mut Operation, output: *mut u8, output_len: *mut usize, capacity: usize, input: *const u8,
         len: usize
     ) -> c_int, else 0;
     fn asym_cipher_freectx = 6(operation: Option<Box<Operation>>) -> (), else ();
@@ -139,12 +144,13 @@ entry_points! {
         operation: Option<&Operation>, provider: Opaque
     ) -> *const Param<'static>, else null();
 
+    // Decoders: `provider-decoder(7)`.
     fn decoder_newctx = 1(provider: &'static Provider) -> Option<&'static Provider>, else None;
     fn decoder_freectx = 2(provider: Opaque) -> (), else ();
     fn decoder_does_selection = 10(provider: Opaque, selection: c_int) -> c_int, else 0;
     fn decoder_decode = 11(
         provider: &'static Provider, input: Opaque, selection: c_int, callback: Callback, argument: Opaque,
-        ask_for_password: Opaque, password_argument: Opaque
+        password_callback: Opaque, password_argument: Opaque
     ) -> c_int, else 0;
     fn decoder_export_object = 20(
         provider: Opaque, key: *const Key, len: usize, callback: Callback, argument: Opaque

@@ -1,4 +1,4 @@
-//! The provider's key management (the manual page `provider-keymgmt(7)`).
+//! The provider's key management. See the manual page `provider-keymgmt(7)`.
 
 use std::ffi::{CStr, c_char, c_int};
 use std::ptr;
@@ -7,26 +7,36 @@ use std::sync::Arc;
 use strongroom_reference_pem::Algorithm;
 
 use super::Provider;
-use super::abi::{Callback, Dispatch, NO_PARAMS, PRIVATE_KEY, PUBLIC_KEY, Param, Params};
-use super::catalog::{name, of_algorithm, operation_name};
+use super::abi::{Callback, Dispatch, KEY_PAIR, NO_PARAMS, PRIVATE_KEY, Param, Params};
+use super::catalog::{openssl_name, operation_name, per_algorithm};
 use super::dispatch::table;
 use super::software::SoftwareKey;
 use crate::hsm::Reference;
 use crate::libcrypto::Opaque;
 
-/// A key of the provider.
+/// A key that the provider manages: a public key in software, and a reference to the private key in the
+/// cluster.
 #[derive(Clone)]
 pub(crate) struct Key {
     pub(super) provider: &'static Provider,
     pub(super) algorithm: Algorithm,
-    /// `None` in a new key, until OpenSSL imports one.
+    /// The public key. A newly created key has none until OpenSSL imports one.
     pub(super) public: Option<SoftwareKey>,
-    /// `None` in a key that OpenSSL has imported to compare it.
+    /// The private key. A key that OpenSSL has imported only for a comparison has none.
     pub(super) private: Option<Arc<Reference>>,
 }
 
+impl Key {
+    /// Returns false, and reports the error, if this key refers to a private key that can't be found in the
+    /// cluster.
+    fn is_in_cluster(&self) -> bool {
+        self.private.as_ref().is_none_or(|private| self.provider.errors.guard_status(|| private.check()) == 1)
+    }
+}
+
+/// Returns the dispatch table of the key management for an algorithm.
 pub(super) fn functions(algorithm: Algorithm) -> &'static [Dispatch] {
-    of_algorithm!(algorithm, ALGORITHM => table![
+    per_algorithm!(algorithm, ALGORITHM => table![
         keymgmt_new => create::<ALGORITHM>,
         keymgmt_load => load,
         keymgmt_free => free,
@@ -49,76 +59,94 @@ fn create<const ALGORITHM: usize>(provider: &'static Provider) -> Option<Box<Key
 }
 
 fn gettable_params<const ALGORITHM: usize>(provider: &Provider) -> *const Param<'static> {
-    provider.gettable_key_params(name(Algorithm::ALL[ALGORITHM])).unwrap_or(NO_PARAMS.as_ptr())
+    provider.gettable_key_params(openssl_name(Algorithm::ALL[ALGORITHM])).unwrap_or(NO_PARAMS.as_ptr())
 }
 
 fn query_operation_name<const ALGORITHM: usize>(operation: c_int) -> *const c_char {
     operation_name(Algorithm::ALL[ALGORITHM], operation).map_or(ptr::null(), CStr::as_ptr)
 }
 
-/// Copies the key that the decoder has passed to OpenSSL.
+/// Clones the key that the decoder is passing to OpenSSL.
+///
+/// # Safety
+///
+/// `key` and `len` must be the parameter `reference` from this provider's decoder, and the decoder's call
+/// must not have returned yet.
 pub(super) unsafe fn load(key: *const Key, len: usize) -> Option<Box<Key>> {
-    // SAFETY: OpenSSL passes what the decoder of this provider gave it, while the decoder runs.
-    (len == size_of::<Key>()).then(|| Box::new(unsafe { &*key }.clone()))
+    if len != size_of::<Key>() {
+        return None;
+    }
+    // SAFETY: the caller guarantees that `key` points to the `Key` on the stack of the running decoder.
+    Some(Box::new(unsafe { &*key }.clone()))
 }
 
 fn free(_key: Option<Box<Key>>) {}
 
 fn duplicate(key: &Key, selection: c_int) -> Option<Box<Key>> {
-    Some(Box::new(Key {
-        private: key.private.clone().filter(|_| selection & PRIVATE_KEY != 0),
-        ..key.clone()
-    }))
+    let mut copy = key.clone();
+    if selection & PRIVATE_KEY == 0 {
+        copy.private = None;
+    }
+    Some(Box::new(copy))
 }
 
 fn get_params(key: &Key, params: Params<'_>) -> c_int {
     key.public.as_ref().map_or(0, |public| public.get_params(params))
 }
 
+/// Returns 1 if the key has the parts that `selection` names.
 fn has(key: Option<&Key>, selection: c_int) -> c_int {
-    key.is_some_and(|key| key.public.is_some() && (selection & PRIVATE_KEY == 0 || key.private.is_some()))
-        .into()
+    let Some(key) = key else { return 0 };
+    let needs_private = selection & PRIVATE_KEY != 0;
+    (key.public.is_some() && (!needs_private || key.private.is_some())).into()
 }
 
-/// Checks that the cluster has the private key, as `openssl pkey -check` asks.
-fn validate(key: &Key, selection: c_int, _thoroughness: c_int) -> c_int {
-    (has(Some(key), selection) == 1 && (selection & PRIVATE_KEY == 0 || key.is_in_cluster())).into()
-}
-
-/// Compares keys. Servers compare key and certificate when they start, and name the file if that fails. So
-/// this also checks that the cluster has the private key. The decoder can't do that: after its failure,
-/// OpenSSL would load the filler as a software key.
-fn matches(one: &Key, other: &Key, selection: c_int) -> c_int {
-    let only_parameters = selection & (PRIVATE_KEY | PUBLIC_KEY) == 0;
-    let are_equal = one
-        .public
-        .as_ref()
-        .zip(other.public.as_ref())
-        .is_some_and(|(one, other)| one.equals(other, only_parameters));
-    (are_equal && (only_parameters || one.is_in_cluster() && other.is_in_cluster())).into()
-}
-
-impl Key {
-    /// Reports whether the cluster has the private key, if this key refers to one.
-    fn is_in_cluster(&self) -> bool {
-        self.private.as_ref().is_none_or(|private| self.provider.errors.status(|| private.check()) == 1)
+/// Validates a key for `openssl pkey -check`. A private key is valid if the cluster has it.
+fn validate(key: &Key, selection: c_int, _check_type: c_int) -> c_int {
+    if has(Some(key), selection) != 1 {
+        return 0;
     }
+    (selection & PRIVATE_KEY == 0 || key.is_in_cluster()).into()
 }
 
+/// Compares two keys, and checks that the cluster has their private keys.
+///
+/// Servers compare their key with their certificate at startup, and name the file if the comparison fails, so
+/// a missing key is reported early. The decoder can't check for the private key: if the decoder failed,
+/// OpenSSL would load the placeholder as a software key.
+fn matches(left: &Key, right: &Key, selection: c_int) -> c_int {
+    let Some(left_public) = &left.public else { return 0 };
+    let Some(right_public) = &right.public else { return 0 };
+
+    if selection & KEY_PAIR == 0 {
+        return left_public.has_same_parameters(right_public).into();
+    }
+    (left_public.equals(right_public) && left.is_in_cluster() && right.is_in_cluster()).into()
+}
+
+/// Imports the public part of a key. The provider can't import private keys.
 fn import(key: &mut Key, selection: c_int, params: Params<'_>) -> c_int {
-    key.public = SoftwareKey::import(key.provider, name(key.algorithm), selection, params);
+    key.public = SoftwareKey::import(key.provider, openssl_name(key.algorithm), selection, params);
     key.private = None;
     key.public.is_some().into()
 }
 
-/// Exports the public key, also if OpenSSL asks for more. Another provider never gets the filler.
+/// Exports the public key, even if OpenSSL selects the private key too. Another provider therefore never
+/// receives a reference PEM's placeholder.
+///
+/// # Safety
+///
+/// `callback` must be safe to call with `argument`.
 pub(super) unsafe fn export(key: &Key, selection: c_int, callback: Callback, argument: Opaque) -> c_int {
-    // Only EC keys have parameters. For the others an encoder would get an empty key, and read its numbers.
-    if selection & (PRIVATE_KEY | PUBLIC_KEY) == 0 && key.algorithm != Algorithm::Ec {
+    // Only EC keys have domain parameters. For any other key, exporting only the parameters would hand an
+    // encoder an empty key, whose missing numbers the encoder would try to read.
+    if selection & KEY_PAIR == 0 && key.algorithm != Algorithm::Ec {
         return 0;
     }
-    // SAFETY: OpenSSL passes a callback with its argument.
-    key.public.as_ref().map_or(0, |public| unsafe { public.export(selection, callback, argument) })
+
+    let Some(public) = &key.public else { return 0 };
+    // SAFETY: the caller guarantees that `callback` accepts `argument`.
+    unsafe { public.export(selection, callback, argument) }
 }
 
 fn param_types(_selection: c_int) -> *const Param<'static> {

@@ -1,17 +1,17 @@
-//! Signatures of a whole message: Ed25519 and ML-DSA (the manual page `provider-signature(7)`).
+//! Ed25519 and ML-DSA signatures, which sign a whole message. See the manual page `provider-signature(7)`.
 
-use std::ffi::{c_char, c_int};
+use std::ffi::{CStr, c_char, c_int};
 
 use strongroom_model::{self as model, Blob, Hedge, Mechanism, MechanismType, SignContext};
 use strongroom_reference_pem::Algorithm;
 
-use super::abi::{Dispatch, Param, Params, optional};
+use super::abi::{Dispatch, Param, Params, optional_str};
 use super::dispatch::table;
 use super::keys::Key;
 use super::operation::{self, Operation};
 use super::software::Purpose;
-use crate::error::{Reason, Result};
-use crate::libcrypto::bytes;
+use crate::error::{Error, Reason, Result};
+use crate::libcrypto::slice_or_empty;
 
 pub(super) const FUNCTIONS: &[Dispatch] = table![
     signature_newctx => operation::create_signature,
@@ -27,126 +27,136 @@ pub(super) const FUNCTIONS: &[Dispatch] = table![
     signature_settable_ctx_params => operation::settable_params,
 ];
 
-/// The parameters that OpenSSL accepts but doesn't tell again.
+/// The signature parameters that OpenSSL's own providers accept but don't return, so that this provider must
+/// record them itself.
 #[derive(Clone, Default)]
 pub(super) struct MessageOptions {
     context: Blob,
     is_deterministic: bool,
-    /// True for Ed25519ph.
+    /// Whether the instance is Ed25519ph.
     prehashes: bool,
-    /// True for Ed25519ctx.
+    /// Whether the instance is Ed25519ctx.
     needs_context: bool,
 }
 
 impl MessageOptions {
-    /// Notes a parameter of any operation. Refuses one that a node would ignore, so that the signature would
-    /// be another than the program wants.
-    pub(super) fn note(&mut self, param: &Param<'_>) -> Result<()> {
+    /// Records a parameter that the program sets on any operation. Rejects a parameter that a node would
+    /// ignore, because the signature would then differ from the one that the program requested.
+    pub(super) fn record(&mut self, param: &Param<'_>) -> Result<()> {
         let value = param.value();
-        let is_on = value.iter().any(|byte| *byte != 0);
-        let is_refused = match param.name().to_bytes() {
-            b"context-string" => {
-                self.context = value.into();
-                false
-            }
-            b"deterministic" => {
-                self.is_deterministic = is_on;
-                false
-            }
+        let is_nonzero = value.iter().any(|byte| *byte != 0);
+
+        match param.name().to_bytes() {
+            b"context-string" => self.context = value.into(),
+            b"deterministic" => self.is_deterministic = is_nonzero,
             b"instance" => {
                 self.prehashes = value.eq_ignore_ascii_case(b"Ed25519ph");
                 self.needs_context = value.eq_ignore_ascii_case(b"Ed25519ctx");
-                false
             }
-            b"nonce-type" | b"mu" | b"test-entropy" => is_on,
-            b"message-encoding" => !is_on,
-            _ => false,
-        };
-        if is_refused {
-            return Err(Reason::Unsupported.because(format!(
-                "a key in a cluster can't sign with this value of the parameter {:?}",
-                param.name()
-            )));
+            b"nonce-type" | b"mu" | b"test-entropy" if is_nonzero => return Err(unsupported_param(param)),
+            b"message-encoding" if !is_nonzero => return Err(unsupported_param(param)),
+            _ => {}
         }
         Ok(())
     }
 
     fn mechanism(&self, algorithm: Algorithm) -> Result<Mechanism> {
-        let context = self.context.clone();
-        Ok(match algorithm {
-            // PKCS#11 tells the two instances apart only by the context, so a node would use the other.
-            Algorithm::Ed25519 if !self.prehashes && self.needs_context == context.is_empty() => {
-                return Err(Reason::WrongData.because(
-                    "can't sign: the instance Ed25519ctx needs a context-string, and Ed25519 takes none",
-                ));
-            }
-            Algorithm::Ed25519 if context.is_empty() && !self.prehashes => {
-                Mechanism::plain(MechanismType::EDDSA)
-            }
-            Algorithm::Ed25519 => Mechanism {
-                kind: MechanismType::EDDSA,
-                params: model::Params::Eddsa { prehash: self.prehashes, context },
-            },
-            _ => {
-                let hedge = if self.is_deterministic { Hedge::Deterministic } else { Hedge::Preferred };
-                Mechanism {
-                    kind: MechanismType::ML_DSA,
-                    params: model::Params::Context(SignContext { hedge, context, hash: None }),
-                }
-            }
-        })
+        if algorithm == Algorithm::Ed25519 { self.eddsa_mechanism() } else { Ok(self.ml_dsa_mechanism()) }
+    }
+
+    fn eddsa_mechanism(&self) -> Result<Mechanism> {
+        let has_context = !self.context.is_empty();
+
+        // PKCS#11 distinguishes Ed25519 from Ed25519ctx only by the presence of a context. After a mismatch,
+        // the node would sign with the wrong instance.
+        if !self.prehashes && self.needs_context != has_context {
+            return Err(Reason::InvalidData.because(
+                "can't sign: the instance Ed25519ctx needs a context-string, and Ed25519 takes none",
+            ));
+        }
+
+        if !self.prehashes && !has_context {
+            return Ok(Mechanism::plain(MechanismType::EDDSA));
+        }
+        let params = model::Params::Eddsa { prehash: self.prehashes, context: self.context.clone() };
+        Ok(Mechanism { kind: MechanismType::EDDSA, params })
+    }
+
+    fn ml_dsa_mechanism(&self) -> Mechanism {
+        let hedge = if self.is_deterministic { Hedge::Deterministic } else { Hedge::Preferred };
+        let context = SignContext { hedge, context: self.context.clone(), hash: None };
+        Mechanism { kind: MechanismType::ML_DSA, params: model::Params::Context(context) }
     }
 }
 
+fn unsupported_param(param: &Param<'_>) -> Error {
+    let name = param.name();
+    Reason::Unsupported
+        .because(format!("a key in a cluster can't sign with this value of the parameter {name:?}"))
+}
+
+/// Starts a signature over a whole message.
+///
+/// # Safety
+///
+/// `hash` must be null or a C string.
 unsafe fn sign_init(
     operation: &mut Operation,
     hash: *const c_char,
     key: Option<&Key>,
     params: Params<'_>,
 ) -> c_int {
-    // SAFETY: OpenSSL passes the digest's name as a C string, or a null pointer.
-    operation.begin(key, Purpose::SignMessage, params, |_| unsafe { refuse_hash(hash) })
+    // SAFETY: the caller guarantees that `hash` is null or a C string.
+    let hash = unsafe { optional_str(hash) };
+    operation.init(key, Purpose::SignMessage, params, |_| reject_hash(hash))
 }
 
+/// Starts the verification of a signature over a whole message.
+///
+/// # Safety
+///
+/// `hash` must be null or a C string.
 unsafe fn verify_init(
     operation: &mut Operation,
     hash: *const c_char,
     key: Option<&Key>,
     params: Params<'_>,
 ) -> c_int {
-    // SAFETY: OpenSSL passes the digest's name as a C string, or a null pointer.
-    operation.begin(key, Purpose::VerifyMessage, params, |_| unsafe { refuse_hash(hash) })
+    // SAFETY: the caller guarantees that `hash` is null or a C string.
+    let hash = unsafe { optional_str(hash) };
+    operation.init(key, Purpose::VerifyMessage, params, |_| reject_hash(hash))
 }
 
+fn reject_hash(hash: Option<&CStr>) -> Result<()> {
+    let Some(hash) = hash else { return Ok(()) };
+
+    // OpenSSL probes a key with hashes to learn that the key takes none. That isn't the user's mistake, so
+    // the error has the one reason that `Error::log` doesn't print.
+    Err(Reason::InvalidData
+        .because(format!("Ed25519 and ML-DSA sign a message without a hash, not with {hash:?}")))
+}
+
+/// Signs a message in the cluster. If `signature` is null, only returns the maximum length of a signature.
+///
 /// # Safety
 ///
-/// `hash` is null or a C string.
-unsafe fn refuse_hash(hash: *const c_char) -> Result<()> {
-    // SAFETY: the caller guarantees what this function's section on safety requires.
-    match unsafe { optional(hash) } {
-        // OpenSSL asks with hashes to learn that a key takes none, so this is no mistake of the user.
-        Some(hash) => Err(Reason::WrongData
-            .because(format!("Ed25519 and ML-DSA sign a message without a hash, not with {hash:?}"))),
-        None => Ok(()),
-    }
-}
-
+/// `message` must point to `len` bytes, `signature` must be null or valid for writes of `capacity` bytes, and
+/// `signature_len` must be valid for a write.
 unsafe fn sign(
     operation: &mut Operation,
     signature: *mut u8,
     signature_len: *mut usize,
-    room: usize,
+    capacity: usize,
     message: *const u8,
     len: usize,
 ) -> c_int {
-    // SAFETY: OpenSSL passes both buffers with their lengths.
+    // SAFETY: the caller guarantees that `message` has `len` bytes, and that `signature` and `signature_len`
+    // are valid as `write_output` requires.
     unsafe {
-        operation.answer(signature, signature_len, room, |operation| {
-            operation.private()?.sign(
-                &operation.options.mechanism(operation.key()?.algorithm)?,
-                bytes(message, len),
-                false,
-            )
+        operation.write_output(signature, signature_len, capacity, |operation| {
+            let private = operation.private()?;
+            let mechanism = operation.options.mechanism(operation.key()?.algorithm)?;
+            private.sign(&mechanism, slice_or_empty(message, len), false)
         })
     }
 }

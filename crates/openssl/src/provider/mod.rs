@@ -1,9 +1,9 @@
-//! The provider `cloudhsm`.
+//! The `cloudhsm` provider.
 //!
-//! Its decoders take the key files that have filler, and load them as keys of its key management. Such a key
-//! is a public key of OpenSSL with a [`Reference`](crate::hsm::Reference). Operations leave parameters,
-//! digests, verification and encryption to OpenSSL (`software.rs`). They send only the private part to the
-//! cluster.
+//! The provider's decoders recognize reference PEMs, and load them as keys of the provider's own key
+//! management. Such a key consists of an OpenSSL public key and a [`Reference`](crate::hsm::Reference) to the
+//! private key. Only the private-key operations go to the cluster. Parameters, digests, verification and
+//! encryption are left to OpenSSL's other providers (`software/`).
 
 mod abi;
 mod catalog;
@@ -19,17 +19,17 @@ mod software;
 use std::ffi::{CStr, c_int, c_void};
 use std::ptr;
 
-use self::abi::{Dispatch, Implementation, Kind, Param, Params};
+use self::abi::{Dispatch, Implementation, Param, ParamType, Params};
 use self::catalog::Catalog;
 use self::dispatch::table;
 use self::software::Evp;
 use crate::ec_method::EcMethod;
 use crate::entry_point::entry_points;
-use crate::error::{Error, Reason, Result};
+use crate::error::{Reason, Result};
 use crate::hsm::{self, Interface};
-use crate::libcrypto::{Errors, Library, Numbers, Opaque};
+use crate::libcrypto::{Bignums, ErrorQueue, Library, Opaque};
 
-/// The numbers of the functions that OpenSSL's core passes.
+// The IDs of the core's functions that the provider calls (`OSSL_FUNC_*` in `openssl/core_dispatch.h`).
 const CORE_GET_LIBCTX: c_int = 4;
 const BIO_READ_EX: c_int = 42;
 
@@ -38,19 +38,19 @@ const VERSION: &CStr = match CStr::from_bytes_with_nul(concat!(env!("CARGO_PKG_V
     Err(_) => c"",
 };
 
-type GetContext = unsafe extern "C" fn(Opaque) -> Opaque;
-type Read = unsafe extern "C" fn(Opaque, *mut u8, usize, *mut usize) -> c_int;
+type GetLibraryContext = unsafe extern "C" fn(Opaque) -> Opaque;
+type ReadBio = unsafe extern "C" fn(Opaque, *mut u8, usize, *mut usize) -> c_int;
 
-/// The provider in one library context. OpenSSL frees it after all its keys and operations, so they borrow it
-/// as `'static`.
+/// An instance of the provider in one library context. OpenSSL frees the instance only after all its keys and
+/// operations, which is why those can borrow it as `'static`.
 pub(crate) struct Provider {
     library: Library,
     /// The program's `OSSL_LIB_CTX`.
     context: Opaque,
     evp: Evp,
-    numbers: Numbers,
-    errors: &'static Errors,
-    read: Read,
+    bignums: Bignums,
+    errors: &'static ErrorQueue,
+    read_bio: ReadBio,
     catalog: Catalog,
 }
 
@@ -67,51 +67,88 @@ entry_points! {
     ) -> c_int, else 0 => init;
 }
 
-/// Creates the provider. It doesn't log in, since a system's `openssl.cnf` may load it into every program.
+/// Creates an instance of the provider. This doesn't log in, because a system's `openssl.cnf` may load the
+/// provider into programs that never use a cluster.
+///
+/// # Safety
+///
+/// `handle` must be the core's handle for this provider, and `core` a terminated dispatch table. `functions`
+/// and `provider` must be valid for writes.
 unsafe fn init(
     handle: Opaque,
     core: *const Dispatch,
     functions: *mut *const Dispatch,
     provider: *mut *mut Provider,
 ) -> c_int {
-    // SAFETY: OpenSSL passes its list of functions, and the places for both results.
-    unsafe {
-        let Ok(new) = Provider::new(handle, core).inspect_err(Error::log) else { return 0 };
-        hsm::load(Interface::Provider);
-        // An OpenSSL that was built without its deprecated functions has no methods. The decoders still work.
-        if let Ok(method) = EcMethod::of(new.library) {
-            method.make_default();
+    // SAFETY: the caller guarantees that `handle` and `core` are valid.
+    let instance = match unsafe { Provider::new(handle, core) } {
+        Ok(instance) => instance,
+        Err(error) => {
+            error.log();
+            return 0;
         }
+    };
+    hsm::load(Interface::Provider);
+
+    // An OpenSSL that was built without its deprecated functions has no `EC_KEY_METHOD`. The provider's
+    // decoders work without the method.
+    if let Ok(method) = EcMethod::for_library(instance.library) {
+        method.make_default();
+    }
+
+    // SAFETY: the caller guarantees that both output pointers are valid for writes.
+    unsafe {
         functions.write(FUNCTIONS.as_ptr());
-        provider.write(Box::into_raw(Box::new(new)));
+        provider.write(Box::into_raw(Box::new(instance)));
     }
     1
 }
 
 impl Provider {
+    /// Looks up the OpenSSL functions that the provider calls.
+    ///
     /// # Safety
     ///
-    /// `handle` and `core` are the arguments of `OSSL_provider_init`.
+    /// `handle` must be the core's handle for this provider, and `core` a terminated dispatch table.
     unsafe fn new(handle: Opaque, core: *const Dispatch) -> Result<Self> {
-        let function = |id| {
-            // SAFETY: OpenSSL's dispatch table is valid up to its terminator, whose ID is 0.
-            let mut all = (0..).map(|at| unsafe { &*core.add(at) }).take_while(|entry| entry.id != 0);
-            let missing = || {
-                Reason::Unsupported.because(format!("OpenSSL doesn't offer its function {id} to providers"))
-            };
-            all.find(|entry| entry.id == id).map(|entry| entry.function).ok_or_else(missing)
-        };
-        let (get_context, read) = (function(CORE_GET_LIBCTX)?, function(BIO_READ_EX)?);
+        // SAFETY: the caller guarantees that `core` is a terminated dispatch table.
+        let get_context = unsafe { core_function(core, CORE_GET_LIBCTX) }?;
+        // SAFETY: the caller guarantees that `core` is a terminated dispatch table.
+        let read_bio = unsafe { core_function(core, BIO_READ_EX) }?;
         let library = Library::containing(get_context)?;
-        // SAFETY: the types declare the functions as OpenSSL's headers do.
-        let (context, read) = unsafe {
-            (
-                std::mem::transmute::<*const c_void, GetContext>(get_context)(handle),
-                std::mem::transmute::<*const c_void, Read>(read),
-            )
-        };
-        let (evp, numbers, errors) = (Evp::load(library)?, Numbers::load(library)?, Errors::of(library)?);
-        Ok(Self { library, context, evp, numbers, errors, read, catalog: Catalog::default() })
+
+        // SAFETY: `GetLibraryContext` matches the prototype for `CORE_GET_LIBCTX` in `core_dispatch.h`, and
+        // the caller guarantees that `handle` is valid.
+        let context = unsafe { std::mem::transmute::<*const c_void, GetLibraryContext>(get_context)(handle) };
+        // SAFETY: `ReadBio` matches the prototype for `BIO_READ_EX` in `core_dispatch.h`.
+        let read_bio = unsafe { std::mem::transmute::<*const c_void, ReadBio>(read_bio) };
+
+        Ok(Self {
+            library,
+            context,
+            evp: Evp::load(library)?,
+            bignums: Bignums::load(library)?,
+            errors: ErrorQueue::for_library(library)?,
+            read_bio,
+            catalog: Catalog::default(),
+        })
+    }
+}
+
+/// Finds a function in the dispatch table of OpenSSL's core.
+///
+/// # Safety
+///
+/// `core` must point to an array of entries that is terminated by an entry with the ID 0.
+unsafe fn core_function(core: *const Dispatch, id: c_int) -> Result<*const c_void> {
+    // SAFETY: the caller guarantees the terminator, and `take_while` reads no entry after it.
+    let mut entries = (0..).map(|index| unsafe { &*core.add(index) }).take_while(|entry| entry.id != 0);
+
+    match entries.find(|entry| entry.id == id) {
+        Some(entry) => Ok(entry.function),
+        None => {
+            Err(Reason::Unsupported.because(format!("OpenSSL doesn't offer its function {id} to providers")))
+        }
     }
 }
 
@@ -120,40 +157,48 @@ fn teardown(provider: Box<Provider>) {
 }
 
 fn gettable_params(_provider: &Provider) -> *const Param<'static> {
-    const ALL: &[Param<'static>] = &[
-        Param::described(c"name", Kind::TextPointer),
-        Param::described(c"version", Kind::TextPointer),
-        Param::described(c"buildinfo", Kind::TextPointer),
-        Param::described(c"status", Kind::Integer),
+    const GETTABLE: &[Param<'static>] = &[
+        Param::descriptor(c"name", ParamType::Utf8Pointer),
+        Param::descriptor(c"version", ParamType::Utf8Pointer),
+        Param::descriptor(c"buildinfo", ParamType::Utf8Pointer),
+        Param::descriptor(c"status", ParamType::Integer),
         Param::END,
     ];
-    ALL.as_ptr()
+    GETTABLE.as_ptr()
 }
 
+/// Fills in the parameters that describe the provider, as far as `params` requests them.
 fn get_params(provider: &Provider, params: Params<'_>) -> c_int {
     let evp = &provider.evp;
-    let texts =
+    let strings =
         [(c"name", c"CloudHSM OpenSSL Provider"), (c"version", VERSION), (c"buildinfo", c"Strongroom")];
-    // SAFETY: OpenSSL passes a list to fill, and the strings live as long as the process.
+
+    // SAFETY: `params` is a list from OpenSSL, and the setters get only non-null entries of it. OpenSSL keeps
+    // the pointers to the strings, which are static.
     unsafe {
-        let find = |name: &CStr| {
-            Some((evp.OSSL_PARAM_locate)(params.as_ptr(), name.as_ptr())).filter(|param| !param.is_null())
-        };
-        let set_text = |(name, text): (&CStr, &CStr)| {
-            find(name).is_none_or(|param| (evp.OSSL_PARAM_set_utf8_ptr)(param, text.as_ptr()) == 1)
-        };
-        (texts.into_iter().all(set_text)
-            && find(c"status").is_none_or(|param| (evp.OSSL_PARAM_set_int)(param, 1) == 1))
-        .into()
+        for (name, value) in strings {
+            let param = (evp.OSSL_PARAM_locate)(params.as_ptr(), name.as_ptr());
+            if !param.is_null() && (evp.OSSL_PARAM_set_utf8_ptr)(param, value.as_ptr()) != 1 {
+                return 0;
+            }
+        }
+
+        let status = (evp.OSSL_PARAM_locate)(params.as_ptr(), c"status".as_ptr());
+        if !status.is_null() && (evp.OSSL_PARAM_set_int)(status, 1) != 1 {
+            return 0;
+        }
     }
+    1
 }
 
+/// Returns the provider's algorithms for an operation. If they aren't known yet, sets `no_cache` so that
+/// OpenSSL queries them again.
 fn query_operation(
     provider: &'static Provider,
     operation: c_int,
-    ask_again: &mut c_int,
+    no_cache: &mut c_int,
 ) -> *const Implementation {
     let list = provider.catalog.list(provider, operation);
-    *ask_again = list.is_none().into();
+    *no_cache = list.is_none().into();
     list.map_or(ptr::null(), <[_]>::as_ptr)
 }

@@ -1,4 +1,4 @@
-//! The state of a signature or a cipher, and the functions that all operations share.
+//! The context of a signature or cipher operation, and the entry points that all operations share.
 
 use std::ffi::{CString, c_char, c_int};
 
@@ -11,36 +11,39 @@ use super::message_signature::MessageOptions;
 use super::software::{Digest, Purpose, SoftwareKey, SoftwareOperation};
 use crate::error::{Error, Reason, Result};
 use crate::hsm::Reference;
-use crate::libcrypto::{Opaque, bytes, put};
+use crate::libcrypto::{Opaque, copy_result, slice_or_empty};
 
-/// The state of an operation.
+/// The provider's context for a signature or cipher operation.
 pub(crate) struct Operation {
     pub(super) provider: &'static Provider,
     key: Option<Key>,
-    /// The same operation with the public key. It has the parameters.
+    /// The same operation in another provider, with the public key. It validates and stores the parameters,
+    /// and performs the public-key operations.
     software: Option<SoftwareOperation>,
     purpose: Purpose,
-    /// The name of the hash, and the digest of the data so far.
+    /// The name of the hash and the running digest, if the provider hashes the data.
     pub(super) digest: Option<(CString, Digest)>,
     pub(super) options: MessageOptions,
 }
 
 impl Operation {
-    /// Begins the operation, with its former key if `key` is `None`. `prepare` runs before the parameters are
-    /// set.
-    pub(super) fn begin(
+    /// Resets the context, and starts an operation. If `key` is `None`, the previous key is used again.
+    /// `prepare` runs before `params` are applied.
+    pub(super) fn init(
         &mut self,
         key: Option<&Key>,
         purpose: Purpose,
         params: Params<'_>,
         prepare: impl FnOnce(&mut Self) -> Result<()>,
     ) -> c_int {
-        let begun = self.provider.errors.status(|| {
-            *self = Self { key: key.cloned().or(self.key.take()), purpose, ..Self::new(self.provider) };
-            self.software = Some(SoftwareOperation::begin(self.public()?, purpose)?);
+        let status = self.provider.errors.guard_status(|| {
+            let key = key.cloned().or(self.key.take());
+            *self = Self { key, purpose, ..Self::new(self.provider) };
+
+            self.software = Some(SoftwareOperation::new(self.public()?, purpose)?);
             prepare(self)
         });
-        if begun == 1 { set_params(self, params) } else { 0 }
+        if status == 1 { set_params(self, params) } else { 0 }
     }
 
     fn new(provider: &'static Provider) -> Self {
@@ -55,55 +58,68 @@ impl Operation {
     }
 
     pub(super) fn key(&self) -> Result<&Key> {
-        self.key.as_ref().ok_or_else(not_begun)
+        self.key.as_ref().ok_or_else(uninitialized_error)
     }
 
     pub(super) fn public(&self) -> Result<&SoftwareKey> {
-        self.key()?.public.as_ref().ok_or_else(not_begun)
+        self.key()?.public.as_ref().ok_or_else(uninitialized_error)
     }
 
     pub(super) fn private(&self) -> Result<&Reference> {
-        self.key()?
-            .private
-            .as_deref()
-            .ok_or_else(|| Reason::Unsupported.because("the key is only a public key"))
+        let private = self.key()?.private.as_deref();
+        private.ok_or_else(|| Reason::Unsupported.because("the key is only a public key"))
     }
 
     pub(super) fn software(&self) -> Result<&SoftwareOperation> {
-        self.software.as_ref().ok_or_else(not_begun)
+        self.software.as_ref().ok_or_else(uninitialized_error)
     }
 
     pub(super) fn software_mut(&mut self) -> Result<&mut SoftwareOperation> {
-        self.software.as_mut().ok_or_else(not_begun)
+        self.software.as_mut().ok_or_else(uninitialized_error)
     }
 
-    /// Puts the result of `compute` into `output`. If that is null, it only tells the most bytes of a result.
+    /// Returns the result of `compute` by OpenSSL's convention: copies it to `output`, and its length to
+    /// `len`. If `output` is null, `compute` isn't called, and `len` receives the maximum length of a result.
     ///
     /// # Safety
     ///
-    /// `output` is null or has room for `room` bytes, and `len` is the place for a length.
-    pub(super) unsafe fn answer(
+    /// `output` must be null or valid for writes of `capacity` bytes, and `len` must be valid for a write.
+    pub(super) unsafe fn write_output(
         &mut self,
         output: *mut u8,
         len: *mut usize,
-        room: usize,
+        capacity: usize,
         compute: impl FnOnce(&mut Self) -> Result<Blob>,
     ) -> c_int {
-        self.provider.errors.status(|| {
-            // SAFETY: the caller guarantees what this function's section on safety requires.
-            unsafe {
-                len.write(if output.is_null() {
-                    self.public()?.max_result()
-                } else {
-                    put(&compute(self)?, output, room)?
-                })
+        self.provider.errors.guard_status(|| {
+            let output_len = if output.is_null() {
+                self.public()?.max_output_len()
+            } else {
+                let result = compute(self)?;
+                // SAFETY: the caller guarantees that `output` holds `capacity` bytes, and `result` is a
+                // separate allocation.
+                unsafe { copy_result(&result, output, capacity) }?
             };
+
+            // SAFETY: the caller guarantees that `len` is valid for a write.
+            unsafe { len.write(output_len) };
             Ok(())
         })
     }
+
+    fn try_clone(&self) -> Result<Self> {
+        let Self { provider, key, software, purpose, digest, options } = self;
+
+        let software = software.as_ref().map(SoftwareOperation::try_clone).transpose()?;
+        let digest = match digest {
+            Some((name, digest)) => Some((name.clone(), digest.try_clone()?)),
+            None => None,
+        };
+        Ok(Self { provider, key: key.clone(), software, purpose: *purpose, digest, options: options.clone() })
+    }
 }
 
-pub(super) fn not_begun() -> Error {
+pub(super) fn uninitialized_error() -> Error {
     Reason::Unsupported.because("the program uses an operation that it hasn't begun")
 }
 
@@ -121,31 +137,26 @@ pub(super) fn create(provider: &'static Provider) -> Option<Box<Operation>> {
 pub(super) fn free(_operation: Option<Box<Operation>>) {}
 
 pub(super) fn duplicate(operation: &Operation) -> Option<Box<Operation>> {
-    let Operation { provider, key, software, purpose, digest, options } = operation;
-    provider.errors.guard(None, || {
-        Ok(Some(Box::new(Operation {
-            provider,
-            key: key.clone(),
-            software: software.as_ref().map(SoftwareOperation::duplicate).transpose()?,
-            purpose: *purpose,
-            digest: digest
-                .as_ref()
-                .map(|(name, digest)| digest.duplicate().map(|copy| (name.clone(), copy)))
-                .transpose()?,
-            options: options.clone(),
-        })))
-    })
+    operation.provider.errors.guard(None, || Ok(Some(Box::new(operation.try_clone()?))))
 }
 
 pub(super) fn get_params(operation: &Operation, params: Params<'_>) -> c_int {
     operation.software.as_ref().map_or(0, |software| software.get_params(params))
 }
 
+/// Has the software operation validate and store the parameters, and records those that can't be read back.
 pub(super) fn set_params(operation: &mut Operation, params: Params<'_>) -> c_int {
-    if !operation.software.as_mut().is_some_and(|software| software.set_params(params)) {
+    let Some(software) = &mut operation.software else { return 0 };
+    if !software.set_params(params) {
         return 0;
     }
-    operation.provider.errors.status(|| params.iter().try_for_each(|param| operation.options.note(param)))
+
+    operation.provider.errors.guard_status(|| {
+        for param in params.iter() {
+            operation.options.record(param)?;
+        }
+        Ok(())
+    })
 }
 
 pub(super) fn gettable_params(operation: Option<&Operation>, _provider: Opaque) -> *const Param<'static> {
@@ -161,6 +172,11 @@ pub(super) fn settable_params(operation: Option<&Operation>, _provider: Opaque) 
 }
 
 /// Verifies a signature in software.
+///
+/// # Safety
+///
+/// `signature` must be null or point to `signature_len` bytes, and `data` must be null or point to `len`
+/// bytes.
 pub(super) unsafe fn verify(
     operation: &mut Operation,
     signature: *const u8,
@@ -168,26 +184,40 @@ pub(super) unsafe fn verify(
     data: *const u8,
     len: usize,
 ) -> c_int {
-    // SAFETY: OpenSSL passes both with their lengths.
-    let (signature, data) = unsafe { (bytes(signature, signature_len), bytes(data, len)) };
-    operation.software.as_mut().is_some_and(|software| software.verifies(signature, data)).into()
+    let Some(software) = &mut operation.software else { return 0 };
+
+    // SAFETY: the caller guarantees that `signature` is null or points to `signature_len` bytes.
+    let signature = unsafe { slice_or_empty(signature, signature_len) };
+    // SAFETY: the caller guarantees that `data` is null or points to `len` bytes.
+    let data = unsafe { slice_or_empty(data, len) };
+    software.verify(signature, data).into()
 }
 
-/// Encrypts, or recovers signed data, in software.
+/// Encrypts data, or recovers the data from a signature, in software.
+///
+/// # Safety
+///
+/// `input` must be null or point to `len` bytes, `output` must be null or valid for writes of `capacity`
+/// bytes, and `output_len` must be valid for a write.
 pub(super) unsafe fn transform(
     operation: &mut Operation,
     output: *mut u8,
     output_len: *mut usize,
-    room: usize,
+    capacity: usize,
     input: *const u8,
     len: usize,
 ) -> c_int {
     let Some(software) = &mut operation.software else { return 0 };
-    // SAFETY: OpenSSL passes both buffers with their lengths, and the place for a length.
+
+    // The input is copied, because the program may pass the same buffer for input and output, and OpenSSL
+    // must not write to memory that a Rust slice refers to.
+    // SAFETY: the caller guarantees that `input` is null or points to `len` bytes.
+    let input = Blob::from(unsafe { slice_or_empty(input, len) });
+
+    // SAFETY: the caller guarantees that `output_len` is valid for a write. It's set to `capacity`, which is
+    // the size of `output`, before `transform` reads it.
     unsafe {
-        // The program may pass one buffer for both, and OpenSSL must not write to the memory of a slice.
-        let input = Blob::from(bytes(input, len));
-        output_len.write(room);
+        output_len.write(capacity);
         software.transform(operation.purpose, &input, output, &mut *output_len).into()
     }
 }

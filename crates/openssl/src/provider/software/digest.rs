@@ -1,19 +1,19 @@
-//! A digest that another provider computes.
+//! Digests, which another OpenSSL provider computes in software.
 
 use std::ffi::{CStr, c_int};
 use std::ptr;
 
 use strongroom_model::Hash;
 
-use super::{created, succeeded};
+use super::{check_pointer, check_status};
 use crate::error::{Reason, Result};
 use crate::libcrypto::Opaque;
 use crate::provider::Provider;
 
-/// `EVP_MAX_MD_SIZE`.
-const MAX_DIGEST: usize = 64;
+/// `EVP_MAX_MD_SIZE`: the maximum length of a digest in bytes.
+const MAX_DIGEST_LEN: usize = 64;
 
-/// OpenSSL's numbers (`NID_*`) of the hashes that nodes know.
+/// The hashes that nodes support, with OpenSSL's numeric identifiers (`NID_*`) for them.
 const HASHES: [(c_int, Hash); 12] = [
     (4, Hash::Md5),
     (64, Hash::Sha1),
@@ -29,88 +29,93 @@ const HASHES: [(c_int, Hash); 12] = [
     (1099, Hash::Sha3_512),
 ];
 
-/// An `EVP_MD_CTX`.
+/// An owned `EVP_MD_CTX`.
 pub(crate) struct Digest {
     provider: &'static Provider,
     pub(super) context: Opaque,
 }
 
 impl Digest {
-    /// Creates a context without an algorithm.
-    pub(super) fn empty(provider: &'static Provider) -> Result<Self> {
-        // SAFETY: the function takes no arguments, so it has no preconditions.
-        Ok(Self { provider, context: created(unsafe { (provider.evp.EVP_MD_CTX_new)() }, "EVP_MD_CTX_new")? })
+    /// Creates a context that has no algorithm yet.
+    pub(super) fn uninitialized(provider: &'static Provider) -> Result<Self> {
+        // SAFETY: `EVP_MD_CTX_new` has no arguments and no preconditions.
+        let context = unsafe { (provider.evp.EVP_MD_CTX_new)() };
+        Ok(Self { provider, context: check_pointer(context, "EVP_MD_CTX_new")? })
     }
 
-    /// Begins a digest.
-    pub(crate) fn begin(provider: &'static Provider, name: &CStr) -> Result<Self> {
-        let digest = Self::empty(provider)?;
-        // SAFETY: both pointers are valid objects that OpenSSL created.
+    /// Starts a digest with the hash that OpenSSL knows as `name`.
+    pub(crate) fn new(provider: &'static Provider, name: &CStr) -> Result<Self> {
+        let digest = Self::uninitialized(provider)?;
+
+        // SAFETY: `digest` owns a valid context, and `with_algorithm` passes a valid `EVP_MD`.
         let status = with_algorithm(provider, name, |algorithm| unsafe {
             (provider.evp.EVP_DigestInit_ex)(digest.context, algorithm, ptr::null_mut())
         })?;
-        succeeded(status, "EVP_DigestInit_ex").map(|()| digest)
+        check_status(status, "EVP_DigestInit_ex")?;
+        Ok(digest)
     }
 
     pub(crate) fn update(&mut self, data: &[u8]) -> Result<()> {
-        // SAFETY: the pointer and the length are those of a slice that outlives the call.
-        succeeded(
-            unsafe { (self.provider.evp.EVP_DigestUpdate)(self.context, data.as_ptr(), data.len()) },
-            "EVP_DigestUpdate",
-        )
+        // SAFETY: `self` owns a valid context, and OpenSSL reads only the bytes of `data`.
+        let status = unsafe { (self.provider.evp.EVP_DigestUpdate)(self.context, data.as_ptr(), data.len()) };
+        check_status(status, "EVP_DigestUpdate")
     }
 
     pub(crate) fn finish(self) -> Result<Vec<u8>> {
-        let (mut digest, mut len) = (vec![0; MAX_DIGEST], 0);
-        // SAFETY: the buffer has room for every digest.
+        let mut digest = vec![0; MAX_DIGEST_LEN];
+        let mut len = 0;
+
+        // SAFETY: `self` owns a valid context, and `digest` has `EVP_MAX_MD_SIZE` bytes, which is the most
+        // that `EVP_DigestFinal_ex` writes.
         let status =
             unsafe { (self.provider.evp.EVP_DigestFinal_ex)(self.context, digest.as_mut_ptr(), &mut len) };
-        succeeded(status, "EVP_DigestFinal_ex")?;
+        check_status(status, "EVP_DigestFinal_ex")?;
+
         digest.truncate(len as usize);
         Ok(digest)
     }
 
-    pub(crate) fn duplicate(&self) -> Result<Self> {
-        let copy = Self::empty(self.provider)?;
-        // SAFETY: both pointers are valid contexts that OpenSSL created.
-        succeeded(
-            unsafe { (self.provider.evp.EVP_MD_CTX_copy_ex)(copy.context, self.context) },
-            "EVP_MD_CTX_copy_ex",
-        )
-        .map(|()| copy)
+    pub(crate) fn try_clone(&self) -> Result<Self> {
+        let copy = Self::uninitialized(self.provider)?;
+
+        // SAFETY: `copy` and `self` each own a valid context.
+        let status = unsafe { (self.provider.evp.EVP_MD_CTX_copy_ex)(copy.context, self.context) };
+        check_status(status, "EVP_MD_CTX_copy_ex")?;
+        Ok(copy)
     }
 }
 
 impl Drop for Digest {
     fn drop(&mut self) {
-        // SAFETY: this value owns the context.
+        // SAFETY: `self` owns the context, which isn't used after this call.
         unsafe { (self.provider.evp.EVP_MD_CTX_free)(self.context) }
     }
 }
 
 impl Provider {
-    /// Returns the hash that OpenSSL knows by a name.
+    /// Resolves any of OpenSSL's names for a hash. Fails if nodes don't support the hash.
     pub(in crate::provider) fn hash(&self, name: &CStr) -> Result<Hash> {
-        // SAFETY: the pointer is a valid `EVP_MD` that OpenSSL fetched.
-        let number =
-            with_algorithm(self, name, |algorithm| unsafe { (self.evp.EVP_MD_get_type)(algorithm) })?;
-        let hash = HASHES.into_iter().find(|(known, _)| *known == number).map(|(_, hash)| hash);
-        hash.ok_or_else(|| {
-            Reason::Unsupported
-                .because(format!("a key in a cluster can't use the hash {name:?}: use SHA-256"))
-        })
+        // SAFETY: `with_algorithm` passes a valid `EVP_MD`.
+        let nid = with_algorithm(self, name, |algorithm| unsafe { (self.evp.EVP_MD_get_type)(algorithm) })?;
+
+        let Some((_, hash)) = HASHES.into_iter().find(|(known, _)| *known == nid) else {
+            let message = format!("a key in a cluster can't use the hash {name:?}: use SHA-256");
+            return Err(Reason::Unsupported.because(message));
+        };
+        Ok(hash)
     }
 }
 
-/// Lends the `EVP_MD` of a name.
+/// Fetches the `EVP_MD` for a hash's name, and calls `body` with it. The pointer is valid only during that
+/// call.
 fn with_algorithm<T>(provider: &Provider, name: &CStr, body: impl FnOnce(Opaque) -> T) -> Result<T> {
-    // SAFETY: the name is a C string.
-    let algorithm = created(
-        unsafe { (provider.evp.EVP_MD_fetch)(provider.context, name.as_ptr(), ptr::null()) },
-        "EVP_MD_fetch",
-    )?;
+    // SAFETY: the library context outlives the provider, `name` is a C string, and the property query may be
+    // null.
+    let algorithm = unsafe { (provider.evp.EVP_MD_fetch)(provider.context, name.as_ptr(), ptr::null()) };
+    let algorithm = check_pointer(algorithm, "EVP_MD_fetch")?;
+
     let result = body(algorithm);
-    // SAFETY: this function owns one reference.
+    // SAFETY: this function owns the reference that `EVP_MD_fetch` returned, and releases it once.
     unsafe { (provider.evp.EVP_MD_free)(algorithm) };
     Ok(result)
 }

@@ -1,19 +1,21 @@
-//! An operation of another provider with a public key. For a private operation it only checks and keeps the
-//! parameters.
+//! Operations that another OpenSSL provider performs with a public key. For signing and decrypting, which
+//! happen in the cluster, the software operation only validates and stores the parameters.
 
 use std::ffi::{CStr, CString, c_int};
 use std::ptr;
 
-use super::{BeginMessage, Digest, SoftwareKey, created, succeeded};
+use strongroom_model::Hash;
+
+use super::{Digest, MessageInit, SoftwareKey, check_pointer, check_status};
 use crate::error::{Error, Result};
-use crate::libcrypto::{Opaque, bytes};
+use crate::libcrypto::{Opaque, slice_or_empty};
 use crate::provider::Provider;
-use crate::provider::abi::{Kind, Param, Params};
+use crate::provider::abi::{Param, ParamType, Params};
 
-/// More than the bytes of any name of an algorithm.
-const MAX_NAME: usize = 80;
+/// The size of the buffer for the name of an algorithm, which is more than any name needs.
+const MAX_NAME_LEN: usize = 80;
 
-/// What an operation does.
+/// The kind of an operation, which selects the OpenSSL function that initializes it.
 #[derive(Clone, Copy)]
 pub(crate) enum Purpose {
     Sign,
@@ -25,19 +27,20 @@ pub(crate) enum Purpose {
     VerifyMessage,
 }
 
-/// An `EVP_PKEY_CTX`.
+/// An `EVP_PKEY_CTX` that is initialized for an operation.
 pub(crate) struct SoftwareOperation {
     provider: &'static Provider,
     context: Opaque,
-    /// The owner of the context, if the operation takes a whole message. OpenSSL 3.0 has no other interface
-    /// for these.
+    /// The `EVP_MD_CTX` that owns `context`, for an operation on a whole message. OpenSSL 3.0 offers those
+    /// operations only through `EVP_DigestSign` and `EVP_DigestVerify`. If `None`, this value owns `context`.
     owner: Option<Digest>,
 }
 
 impl SoftwareOperation {
-    pub(crate) fn begin(key: &SoftwareKey, purpose: Purpose) -> Result<Self> {
-        let (provider, evp) = (key.provider, &key.provider.evp);
-        let begin = match purpose {
+    pub(crate) fn new(key: &SoftwareKey, purpose: Purpose) -> Result<Self> {
+        let provider = key.provider;
+        let evp = &provider.evp;
+        let init = match purpose {
             Purpose::Sign => evp.EVP_PKEY_sign_init,
             Purpose::Verify => evp.EVP_PKEY_verify_init,
             Purpose::Recover => evp.EVP_PKEY_verify_recover_init,
@@ -46,23 +49,27 @@ impl SoftwareOperation {
             Purpose::SignMessage => return Self::for_message(key, evp.EVP_DigestSignInit_ex),
             Purpose::VerifyMessage => return Self::for_message(key, evp.EVP_DigestVerifyInit_ex),
         };
-        // SAFETY: it's a key, and the context isn't null where it's used.
-        unsafe {
-            let context = created(
-                (evp.EVP_PKEY_CTX_new_from_pkey)(provider.context, key.key, ptr::null()),
-                "EVP_PKEY_CTX_new_from_pkey",
-            )?;
-            let operation = Self { provider, context, owner: None };
-            succeeded(begin(context), "operation with the public key").map(|()| operation)
-        }
+
+        // SAFETY: `key` holds a valid `EVP_PKEY`, the library context outlives the provider, and the property
+        // query may be null.
+        let context = unsafe { (evp.EVP_PKEY_CTX_new_from_pkey)(provider.context, key.key, ptr::null()) };
+        let context = check_pointer(context, "EVP_PKEY_CTX_new_from_pkey")?;
+        let operation = Self { provider, context, owner: None };
+
+        // SAFETY: `context` is the new `EVP_PKEY_CTX`, which `check_pointer` has checked for null.
+        check_status(unsafe { init(context) }, "operation with the public key")?;
+        Ok(operation)
     }
 
-    fn for_message(key: &SoftwareKey, begin: BeginMessage) -> Result<Self> {
-        let (provider, mut context) = (key.provider, ptr::null_mut());
-        let owner = Digest::empty(provider)?;
-        // SAFETY: both pointers are valid objects that OpenSSL created.
+    fn for_message(key: &SoftwareKey, init: MessageInit) -> Result<Self> {
+        let provider = key.provider;
+        let owner = Digest::uninitialized(provider)?;
+        let mut context = ptr::null_mut();
+
+        // SAFETY: `owner` holds a valid `EVP_MD_CTX`, and `key` a valid `EVP_PKEY`. The hash's name, the
+        // property query and the parameters may be null.
         let status = unsafe {
-            begin(
+            init(
                 owner.context,
                 &mut context,
                 ptr::null(),
@@ -72,42 +79,42 @@ impl SoftwareOperation {
                 ptr::null(),
             )
         };
-        succeeded(status, "operation with the public key").map(|()| Self {
-            provider,
-            context,
-            owner: Some(owner),
-        })
+        check_status(status, "operation with the public key")?;
+        Ok(Self { provider, context, owner: Some(owner) })
     }
 
-    pub(crate) fn duplicate(&self) -> Result<Self> {
+    pub(crate) fn try_clone(&self) -> Result<Self> {
         let evp = &self.provider.evp;
-        let owner = self.owner.as_ref().map(Digest::duplicate).transpose()?;
-        // SAFETY: both pointers are valid contexts that OpenSSL created.
-        let context = unsafe {
-            owner.as_ref().map_or_else(
-                || (evp.EVP_PKEY_CTX_dup)(self.context),
-                |owner| (evp.EVP_MD_CTX_get_pkey_ctx)(owner.context),
-            )
+        let owner = self.owner.as_ref().map(Digest::try_clone).transpose()?;
+
+        let context = match &owner {
+            // SAFETY: `owner` holds a valid `EVP_MD_CTX`, which keeps ownership of the returned context.
+            Some(owner) => unsafe { (evp.EVP_MD_CTX_get_pkey_ctx)(owner.context) },
+            // SAFETY: `self.context` is a valid `EVP_PKEY_CTX` as long as `self` exists.
+            None => unsafe { (evp.EVP_PKEY_CTX_dup)(self.context) },
         };
-        Ok(Self { provider: self.provider, context: created(context, "EVP_PKEY_CTX_dup")?, owner })
+        Ok(Self { provider: self.provider, context: check_pointer(context, "EVP_PKEY_CTX_dup")?, owner })
     }
 
-    /// Reports whether a signature is right.
-    pub(crate) fn verifies(&mut self, signature: &[u8], data: &[u8]) -> bool {
+    /// Returns whether `signature` is valid for `data`.
+    pub(crate) fn verify(&mut self, signature: &[u8], data: &[u8]) -> bool {
         let evp = &self.provider.evp;
-        let (verify, context) = self
-            .owner
-            .as_ref()
-            .map_or((evp.EVP_PKEY_verify, self.context), |owner| (evp.EVP_DigestVerify, owner.context));
-        // SAFETY: the bytes are there, and the context fits the function.
+        let (verify, context) = match &self.owner {
+            Some(owner) => (evp.EVP_DigestVerify, owner.context),
+            None => (evp.EVP_PKEY_verify, self.context),
+        };
+
+        // SAFETY: `context` is valid and has the type that `verify` expects, and OpenSSL reads only the bytes
+        // of the two slices.
         unsafe { verify(context, signature.as_ptr(), signature.len(), data.as_ptr(), data.len()) == 1 }
     }
 
-    /// Encrypts, or recovers signed data, as `purpose` says.
+    /// Encrypts `input` if `purpose` is `Encrypt`, and otherwise recovers the signed data from it. Returns
+    /// whether that succeeded, and sets `len` to the length of the output.
     ///
     /// # Safety
     ///
-    /// `output` is null or has room for `len` bytes.
+    /// `output` must be null, or valid for writes of `*len` bytes.
     pub(crate) unsafe fn transform(
         &mut self,
         purpose: Purpose,
@@ -116,74 +123,85 @@ impl SoftwareOperation {
         len: &mut usize,
     ) -> bool {
         let evp = &self.provider.evp;
-        let transform = if matches!(purpose, Purpose::Encrypt) {
-            evp.EVP_PKEY_encrypt
-        } else {
-            evp.EVP_PKEY_verify_recover
+        let transform = match purpose {
+            Purpose::Encrypt => evp.EVP_PKEY_encrypt,
+            _ => evp.EVP_PKEY_verify_recover,
         };
-        // SAFETY: the caller guarantees what this function's section on safety requires.
+
+        // SAFETY: `self.context` is valid, and the caller guarantees that `output` is null or holds `*len`
+        // bytes.
         unsafe { transform(self.context, output, len, input.as_ptr(), input.len()) > 0 }
     }
 
+    /// Sets parameters, and returns whether OpenSSL has accepted them.
     pub(crate) fn set_params(&mut self, params: Params<'_>) -> bool {
-        // SAFETY: the list of parameters comes from OpenSSL, and is valid during this call.
-        params.iter().next().is_none()
-            || unsafe { (self.provider.evp.EVP_PKEY_CTX_set_params)(self.context, params.as_ptr()) > 0 }
+        if params.iter().next().is_none() {
+            return true;
+        }
+        // SAFETY: `self.context` is a valid `EVP_PKEY_CTX`, and `params` is a list from OpenSSL.
+        unsafe { (self.provider.evp.EVP_PKEY_CTX_set_params)(self.context, params.as_ptr()) > 0 }
     }
 
-    pub(crate) fn set_text(&mut self, name: &'static CStr, text: &CStr) -> Result<()> {
-        let params = [Param::text(name, text), Param::END];
-        // SAFETY: the list of parameters ends with the terminator that OpenSSL expects.
-        succeeded(
-            unsafe { (self.provider.evp.EVP_PKEY_CTX_set_params)(self.context, params.as_ptr()) },
-            "EVP_PKEY_CTX_set_params",
-        )
+    pub(crate) fn set_string_param(&mut self, name: &'static CStr, value: &CStr) -> Result<()> {
+        let params = [Param::string(name, value), Param::END];
+        // SAFETY: `self.context` is a valid `EVP_PKEY_CTX`, and `params` is terminated.
+        let status = unsafe { (self.provider.evp.EVP_PKEY_CTX_set_params)(self.context, params.as_ptr()) };
+        check_status(status, "EVP_PKEY_CTX_set_params")
     }
 
     pub(crate) fn get_params(&self, params: Params<'_>) -> c_int {
-        // SAFETY: the list of parameters comes from OpenSSL, and is valid during this call.
+        // SAFETY: `self.context` is a valid `EVP_PKEY_CTX`, and `params` is a list from OpenSSL.
         unsafe { (self.provider.evp.EVP_PKEY_CTX_get_params)(self.context, params.as_ptr()) }
     }
 
     pub(crate) fn gettable_params(&self) -> *const Param<'static> {
-        // SAFETY: `self.context` is a valid `EVP_PKEY_CTX`, which this value owns.
+        // SAFETY: `self.context` is a valid `EVP_PKEY_CTX` as long as `self` exists.
         unsafe { (self.provider.evp.EVP_PKEY_CTX_gettable_params)(self.context) }
     }
 
     pub(crate) fn settable_params(&self) -> *const Param<'static> {
-        // SAFETY: `self.context` is a valid `EVP_PKEY_CTX`, which this value owns.
+        // SAFETY: `self.context` is a valid `EVP_PKEY_CTX` as long as `self` exists.
         unsafe { (self.provider.evp.EVP_PKEY_CTX_settable_params)(self.context) }
     }
 
-    pub(crate) fn integer(&self, name: &'static CStr) -> Result<c_int> {
+    /// Returns the value of an integer parameter, or 0 if the parameter isn't set.
+    pub(crate) fn integer_param(&self, name: &'static CStr) -> Result<c_int> {
         let mut value = 0;
-        self.get(Param::at(name, Kind::Integer, &mut value))?;
+        self.get_param(Param::new(name, ParamType::Integer, &mut value))?;
         Ok(value)
     }
 
-    /// Returns a parameter that names an algorithm, or `None` if it has no value.
-    pub(crate) fn name(&self, name: &'static CStr) -> Result<Option<CString>> {
-        let mut text = [0; MAX_NAME];
-        self.get(Param::at(name, Kind::Text, &mut text))?;
-        let text =
-            CStr::from_bytes_until_nul(&text).map_err(|_| Error::of_openssl("EVP_PKEY_CTX_get_params"))?;
-        Ok((!text.is_empty()).then(|| text.to_owned()))
+    /// Returns the value of a parameter that names an algorithm, or `None` if the parameter isn't set.
+    pub(crate) fn name_param(&self, name: &'static CStr) -> Result<Option<CString>> {
+        let mut buffer = [0; MAX_NAME_LEN];
+        self.get_param(Param::new(name, ParamType::Utf8String, &mut buffer))?;
+
+        let value = CStr::from_bytes_until_nul(&buffer)
+            .map_err(|_| Error::from_openssl("EVP_PKEY_CTX_get_params"))?;
+        if value.is_empty() { Ok(None) } else { Ok(Some(value.to_owned())) }
     }
 
-    pub(crate) fn bytes(&self, name: &'static CStr) -> Result<&[u8]> {
+    /// Returns the hash that a parameter names, or `None` if the parameter isn't set.
+    pub(crate) fn hash_param(&self, name: &'static CStr) -> Result<Option<Hash>> {
+        self.name_param(name)?.map(|hash| self.provider.hash(&hash)).transpose()
+    }
+
+    /// Returns the value of an octet string parameter, or no bytes if the parameter isn't set.
+    pub(crate) fn bytes_param(&self, name: &'static CStr) -> Result<&[u8]> {
         let mut data: *const u8 = ptr::null();
-        let len = self.get(Param::at(name, Kind::BytesPointer, &mut data))?;
-        // SAFETY: the pointer has stayed null, or points to bytes of the context.
-        Ok(unsafe { bytes(data, len) })
+        let len = self.get_param(Param::new(name, ParamType::OctetPointer, &mut data))?;
+        // SAFETY: `data` is still null, or points to `len` bytes that the context owns. The slice borrows
+        // `self`, so the context can't be changed or freed while the slice exists.
+        Ok(unsafe { slice_or_empty(data, len) })
     }
 
-    /// Fills a parameter, and returns the length of its value.
-    fn get(&self, param: Param<'_>) -> Result<usize> {
+    /// Has OpenSSL fill in one parameter, and returns the length of the parameter's value.
+    fn get_param(&self, param: Param<'_>) -> Result<usize> {
         let mut params = [param, Param::END];
-        // SAFETY: the list of parameters ends with the terminator that OpenSSL expects.
+        // SAFETY: `self.context` is a valid `EVP_PKEY_CTX`, and `params` is terminated.
         let status =
             unsafe { (self.provider.evp.EVP_PKEY_CTX_get_params)(self.context, params.as_mut_ptr()) };
-        succeeded(status, "EVP_PKEY_CTX_get_params")?;
+        check_status(status, "EVP_PKEY_CTX_get_params")?;
         Ok(params[0].returned_len)
     }
 }
@@ -191,7 +209,7 @@ impl SoftwareOperation {
 impl Drop for SoftwareOperation {
     fn drop(&mut self) {
         if self.owner.is_none() {
-            // SAFETY: this value owns the context.
+            // SAFETY: without an `owner`, this value owns the context, which isn't used after this call.
             unsafe { (self.provider.evp.EVP_PKEY_CTX_free)(self.context) }
         }
     }

@@ -1,101 +1,198 @@
-//! Carries out Java's messages. Each begins with a command and the number of a connection; `Hsm.java` writes
-//! the rest.
+//! Executes the commands that Java sends.
+//!
+//! Each message starts with the name of a command and the ID of a connection. The command's arguments follow
+//! in the order in which `Hsm.java` writes them.
 
 use strongroom_client::Call;
-use strongroom_model::{AttributeType, Handle, Library, Mechanism, Result, ReturnCode, Value};
+use strongroom_model::{
+    AttributeType, Function, Handle, Library, Mechanism, MechanismType, Result, ReturnCode, Value,
+};
 use strongroom_wire::{AttributeResult, Operation, Request, Response, UnexpectedResponse};
 
 use crate::connection::Connection;
 use crate::connections;
 use crate::message::{Reader, Writer, malformed};
 
-/// Returns the answer to a message. A command that is named like a PKCS#11 function is a call of it for fault
-/// plans and recordings.
-pub(crate) fn answer(message: &[u8]) -> Result<Writer> {
-    let message = &mut Reader(message);
-    let command = std::str::from_utf8(message.bytes()?).map_err(|_| malformed())?;
-    let number = message.number()?;
-    match command {
-        "open" => return connections::open(number, message),
-        "close" => connections::close(number),
-        "C_Login" => connections::get(number)?.log_in(message.bytes()?)?,
-        "C_Logout" => connections::get(number)?.log_out()?,
-        "C_FindObjects" => {
-            let keys = connections::get(number)?.find(&message.template()?)?;
-            return Ok(keys.iter().fold(Writer::success().number(keys.len() as u64), Writer::key));
-        }
-        _ => return written(send(&*connections::get(number)?, command, message)?),
+/// A command from Java.
+#[derive(Clone, Copy)]
+enum Command {
+    /// The equivalent of a PKCS#11 function. Fault plans and recordings see the command as a call of that
+    /// function, whereas they don't see the other commands.
+    Pkcs11(Function),
+    /// Opens a connection.
+    Open,
+    /// Closes a connection.
+    Close,
+    /// Imports a temporary key that the application didn't request.
+    Borrow,
+    /// Deletes a session key that the application never received.
+    Discard,
+    /// Returns a key's class, type, size and usages.
+    Describe,
+    /// Turns a session key into a token key.
+    Persist,
+    /// Returns one attribute of a key.
+    Read,
+}
+
+impl Command {
+    fn parse(name: &str) -> Option<Self> {
+        Some(match name {
+            "open" => Self::Open,
+            "close" => Self::Close,
+            "borrow" => Self::Borrow,
+            "discard" => Self::Discard,
+            "describe" => Self::Describe,
+            "persist" => Self::Persist,
+            "read" => Self::Read,
+            _ => Self::Pkcs11(Function::named(name)?),
+        })
     }
-    Ok(Writer::success())
 }
 
-/// Sends the one request of a command.
-fn send(connection: &Connection, command: &str, message: &mut Reader<'_>) -> Result<Response> {
-    let mut call = Call::of(command);
-    let mut mechanism = |message: &mut Reader<'_>| -> Result<Mechanism> {
-        message.mechanism().inspect(|mechanism| call.mechanism = Some(mechanism.kind))
-    };
-    let mut keys: Vec<Handle> = Vec::new();
-    let mut key = |message: &mut Reader<'_>| message.handle().inspect(|key| keys.push(*key));
-    let mut operation = |message: &mut Reader<'_>| -> Result<Operation> {
-        Ok(Operation { mechanism: mechanism(message)?, key: key(message)?, data: message.blob()? })
-    };
-    let request = match command {
-        "C_Sign" => Request::Sign { operation: operation(message)?, digested: message.flag()? },
-        "C_Verify" => Request::Verify {
-            operation: operation(message)?,
-            digested: message.flag()?,
-            signature: message.blob()?,
-        },
-        "C_Encrypt" => Request::Encrypt(operation(message)?),
-        "C_Decrypt" => Request::Decrypt(operation(message)?),
-        "C_WrapKey" => {
-            Request::Wrap { mechanism: mechanism(message)?, wrapping: key(message)?, key: key(message)? }
+/// Executes the command in a message, and returns the response for Java.
+pub(crate) fn execute(message: &[u8]) -> Result<Writer> {
+    let mut message = Reader(message);
+    let command = Command::parse(message.str()?).ok_or_else(malformed)?;
+    let id = message.number()?;
+
+    match command {
+        Command::Open => connections::open(id, &mut message),
+        Command::Close => {
+            connections::close(id);
+            Ok(Writer::success())
         }
-        "C_UnwrapKey" => Request::Unwrap {
-            mechanism: mechanism(message)?,
-            unwrapping: key(message)?,
-            wrapped: message.blob()?,
-            template: message.template()?,
-        },
-        "C_DeriveKey" => Request::Derive {
-            mechanism: mechanism(message)?,
-            base: key(message)?,
-            template: message.template()?,
-        },
-        "C_GenerateKey" => {
-            Request::GenerateKey { mechanism: mechanism(message)?, template: message.template()? }
+        Command::Pkcs11(Function::C_Login) => {
+            connections::get(id)?.log_in(message.bytes()?)?;
+            Ok(Writer::success())
         }
-        "C_GenerateKeyPair" => Request::GeneratePair {
-            mechanism: mechanism(message)?,
-            public: message.template()?,
-            private: message.template()?,
-        },
-        "C_CreateObject" | "borrow" => Request::Create { template: message.template()? },
-        "C_SetAttributeValue" => {
-            Request::SetAttributes { handle: key(message)?, template: message.template()? }
+        Command::Pkcs11(Function::C_Logout) => {
+            connections::get(id)?.log_out()?;
+            Ok(Writer::success())
         }
-        "C_DestroyObject" | "discard" => Request::Destroy { handle: key(message)? },
-        "C_GenerateRandom" => Request::Random { len: message.number()? },
-        "describe" => Request::Object { handle: key(message)? },
-        "persist" => Request::Persist { handle: key(message)? },
-        "read" => {
-            Request::GetAttributes { handle: key(message)?, types: vec![AttributeType(message.number()?)] }
+        Command::Pkcs11(Function::C_FindObjects) => {
+            let keys = connections::get(id)?.find(&message.template()?)?;
+            Ok(keys.iter().fold(Writer::success().number(keys.len() as u64), Writer::key))
         }
-        _ => return Err(malformed()),
-    };
-    let call = command.starts_with("C_").then_some(Call { key: keys.first().copied(), ..call });
-    // The client can't send requests together if they name a library. Java knows which operations need its
-    // rules.
-    let is_plain = match request {
-        Request::Sign { .. } | Request::Verify { .. } => !message.flag()?,
-        Request::Encrypt(_) | Request::Decrypt(_) => true,
-        _ => false,
-    };
-    connection.send(call, if is_plain { Library::Pkcs11 } else { Library::Jce }, &keys, &request)
+        _ => encode_response(send(&*connections::get(id)?, command, message)?),
+    }
 }
 
-fn written(response: Response) -> Result<Writer> {
+/// Executes a command that corresponds to exactly one request to the cluster.
+fn send(connection: &Connection, command: Command, message: Reader<'_>) -> Result<Response> {
+    let mut parser = RequestParser { message, mechanism: None, keys: Vec::new() };
+    let request = parser.request(command)?;
+    let RequestParser { mut message, mechanism, keys } = parser;
+
+    let call = match command {
+        Command::Pkcs11(function) => {
+            Some(Call { mechanism, key: keys.first().copied(), ..Call::of(function.name()) })
+        }
+        _ => None,
+    };
+
+    // The client can batch only requests that use the default rules, those of the PKCS#11 library. The
+    // frequent operations therefore use the JCE provider's rules only if Java reports that the mechanism
+    // needs them.
+    let needs_jce_rules = match request {
+        Request::Sign { .. } | Request::Verify { .. } => message.flag()?,
+        Request::Encrypt(_) | Request::Decrypt(_) => false,
+        _ => true,
+    };
+    let library = if needs_jce_rules { Library::Jce } else { Library::Pkcs11 };
+
+    connection.send(call, library, &keys, &request)
+}
+
+/// Reads a command's arguments into a request, and records which mechanism and keys the request uses.
+struct RequestParser<'a> {
+    message: Reader<'a>,
+    mechanism: Option<MechanismType>,
+    keys: Vec<Handle>,
+}
+
+impl RequestParser<'_> {
+    /// Reads the request for a command. The order of the fields below is their order in the message.
+    fn request(&mut self, command: Command) -> Result<Request> {
+        match command {
+            Command::Pkcs11(function) => self.pkcs11_request(function),
+            Command::Borrow => self.pkcs11_request(Function::C_CreateObject),
+            Command::Discard => self.pkcs11_request(Function::C_DestroyObject),
+            Command::Describe => Ok(Request::Object { handle: self.key()? }),
+            Command::Persist => Ok(Request::Persist { handle: self.key()? }),
+            Command::Read => Ok(Request::GetAttributes {
+                handle: self.key()?,
+                types: vec![AttributeType(self.message.number()?)],
+            }),
+            Command::Open | Command::Close => Err(malformed()),
+        }
+    }
+
+    fn pkcs11_request(&mut self, function: Function) -> Result<Request> {
+        Ok(match function {
+            Function::C_Sign => {
+                Request::Sign { operation: self.operation()?, digested: self.message.flag()? }
+            }
+            Function::C_Verify => Request::Verify {
+                operation: self.operation()?,
+                digested: self.message.flag()?,
+                signature: self.message.blob()?,
+            },
+            Function::C_Encrypt => Request::Encrypt(self.operation()?),
+            Function::C_Decrypt => Request::Decrypt(self.operation()?),
+
+            Function::C_WrapKey => {
+                Request::Wrap { mechanism: self.mechanism()?, wrapping: self.key()?, key: self.key()? }
+            }
+            Function::C_UnwrapKey => Request::Unwrap {
+                mechanism: self.mechanism()?,
+                unwrapping: self.key()?,
+                wrapped: self.message.blob()?,
+                template: self.message.template()?,
+            },
+            Function::C_DeriveKey => Request::Derive {
+                mechanism: self.mechanism()?,
+                base: self.key()?,
+                template: self.message.template()?,
+            },
+            Function::C_GenerateKey => {
+                Request::GenerateKey { mechanism: self.mechanism()?, template: self.message.template()? }
+            }
+            Function::C_GenerateKeyPair => Request::GeneratePair {
+                mechanism: self.mechanism()?,
+                public: self.message.template()?,
+                private: self.message.template()?,
+            },
+
+            Function::C_CreateObject => Request::Create { template: self.message.template()? },
+            Function::C_SetAttributeValue => {
+                Request::SetAttributes { handle: self.key()?, template: self.message.template()? }
+            }
+            Function::C_DestroyObject => Request::Destroy { handle: self.key()? },
+            Function::C_GenerateRandom => Request::Random { len: self.message.number()? },
+            _ => return Err(malformed()),
+        })
+    }
+
+    fn operation(&mut self) -> Result<Operation> {
+        Ok(Operation { mechanism: self.mechanism()?, key: self.key()?, data: self.message.blob()? })
+    }
+
+    fn mechanism(&mut self) -> Result<Mechanism> {
+        let mechanism = self.message.mechanism()?;
+        self.mechanism = Some(mechanism.kind);
+        Ok(mechanism)
+    }
+
+    fn key(&mut self) -> Result<Handle> {
+        let key = self.message.handle()?;
+        self.keys.push(key);
+        Ok(key)
+    }
+}
+
+/// Encodes a node's response for Java.
+fn encode_response(response: Response) -> Result<Writer> {
     let writer = Writer::success();
     Ok(match response {
         Response::Done => writer,
@@ -103,7 +200,7 @@ fn written(response: Response) -> Result<Writer> {
         Response::Object(_) | Response::Pair { .. } | Response::Derived { .. } => {
             response.objects().fold(writer, Writer::key)
         }
-        Response::Answers(answers) => match answers.as_slice() {
+        Response::Answers(attributes) => match attributes.as_slice() {
             [AttributeResult::Value(Value::Bytes(bytes))] => writer.bytes(bytes),
             [AttributeResult::Value(Value::Bool(flag))] => writer.bytes(&[u8::from(*flag)]),
             [AttributeResult::Sensitive] => return Err(ReturnCode::ATTRIBUTE_SENSITIVE.into()),

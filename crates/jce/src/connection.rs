@@ -1,4 +1,4 @@
-//! One provider's connection to a cluster, and its login.
+//! The connection between one instance of the Java provider and its cluster, including the login.
 
 use std::sync::Arc;
 
@@ -12,9 +12,10 @@ use strongroom_wire::{ClusterInfo, Extras, Login, Request, Response};
 /// A connection to one cluster. Any number of threads may use it.
 pub(crate) struct Connection {
     user: CryptoUser,
-    /// The cluster when the connection was opened. Java keeps handles, so the connection never uses another.
+    /// The cluster as it was when the connection was opened. Java keeps key handles, which would mean other
+    /// keys in another cluster, so the connection fails if this cluster is replaced.
     pub(crate) cluster: Arc<ClusterInfo>,
-    /// The PIN with which the connection was opened.
+    /// The PIN with which the connection logged in when it was opened.
     implicit_pin: Option<Blob>,
 }
 
@@ -23,18 +24,24 @@ impl Connection {
     pub(crate) fn open(config: ClusterConfig, implicit_pin: Option<Blob>) -> Result<Self> {
         let client = Client::new(config).log_to(process_log::of_client);
         let cluster = client.probe()?;
+
         let options = UserOptions {
             announces_calls: true,
             cluster_serial: Some(cluster.serial.clone()),
             shared_gate: None,
         };
         let connection = Self { user: CryptoUser::new(client, None, options), cluster, implicit_pin };
-        connection.implicit_pin.as_ref().map(|pin| connection.log_in(pin)).transpose()?;
+
+        if let Some(pin) = &connection.implicit_pin {
+            connection.log_in(pin)?;
+        }
         Ok(connection)
     }
 
-    /// Reports whether this connection is as good as one that [`Self::open`] would return.
-    pub(crate) fn serves(&self, config: &ClusterConfig, implicit_pin: Option<&Blob>) -> bool {
+    /// Returns whether this connection can be reused instead of calling [`Self::open`] with these arguments.
+    /// The connection must have the same settings, still reach the same cluster, and still be logged in if
+    /// there is a PIN.
+    pub(crate) fn is_reusable(&self, config: &ClusterConfig, implicit_pin: Option<&Blob>) -> bool {
         self.config() == config
             && self.implicit_pin.as_ref() == implicit_pin
             && self.user.check_cluster().is_ok()
@@ -45,22 +52,22 @@ impl Connection {
         self.user.client().config()
     }
 
-    /// Logs in with `user:password`.
+    /// Logs in as a crypto user. `pin` has the form `user:password`.
     pub(crate) fn log_in(&self, pin: &[u8]) -> Result<()> {
         let (user, password) = split_pin(pin, ReturnCode::PIN_INCORRECT)?;
         self.user.log_in(Login { role: Role::CryptoUser, user, password }).map_err(|error| match error {
             CallError::Login(error) => error,
-            error => self.explain(error),
+            error => self.to_java_error(error),
         })
     }
 
     /// Logs out, which deletes the session keys.
     pub(crate) fn log_out(&self) -> Result<()> {
-        self.user.log_out().map_err(|error| self.explain(error))
+        self.user.log_out().map_err(|error| self.to_java_error(error))
     }
 
-    /// Sends a request that uses `keys`, under the rules for a library. Fault plans and recordings see it if
-    /// it stands for a `call`.
+    /// Sends a request that uses `keys`, and has the node apply the rules of `library`. If `call` is given,
+    /// fault plans and recordings see the request as that call.
     pub(crate) fn send(
         &self,
         call: Option<Call<'_>>,
@@ -71,19 +78,21 @@ impl Connection {
         let extras = Extras { library, ..Extras::default() };
         let options =
             SendOptions { route: Route::of_all(keys), extras: Some(&extras), ..SendOptions::default() };
-        self.user.send(call, request, options).map_err(|error| self.explain(error))
+        self.user.send(call, request, options).map_err(|error| self.to_java_error(error))
     }
 
-    /// Returns all keys with these attributes.
+    /// Returns all keys that match a template. Objects other than keys are left out.
     pub(crate) fn find(&self, template: &Attributes) -> Result<Vec<ObjectInfo>> {
-        let mut objects = self.user.find_all(template).map_err(|error| self.explain(error))?;
+        let mut objects = self.user.find_all(template).map_err(|error| self.to_java_error(error))?;
         objects.retain(|object| object.class.is_key());
         Ok(objects)
     }
 
-    /// Returns the error for Java. Only `login` may throw a `LoginException`, so other calls lack a login
-    /// instead.
-    fn explain(&self, error: CallError) -> Error {
+    /// Converts the error of a call for Java.
+    ///
+    /// Only the provider's method `login` may throw a `LoginException`. If an automatic login fails during
+    /// any other call, the error is therefore `CKR_USER_NOT_LOGGED_IN`.
+    fn to_java_error(&self, error: CallError) -> Error {
         match error {
             CallError::Login(Error {
                 code: code @ (ReturnCode::PIN_INCORRECT | ReturnCode::PIN_LOCKED),

@@ -1,4 +1,5 @@
-//! Opens and closes connections. Java knows them by numbers, so it can never use one that was freed.
+//! The table of open connections. Java refers to a connection by an ID instead of a pointer, so it can never
+//! use a connection that has been freed.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,79 +18,100 @@ use crate::message::{Reader, Writer, malformed};
 
 type Table = BTreeMap<u64, Arc<Connection>>;
 
-static OPEN: RwLock<Table> = RwLock::new(BTreeMap::new());
-static LAST_NUMBER: AtomicU64 = AtomicU64::new(0);
+static CONNECTIONS: RwLock<Table> = RwLock::new(BTreeMap::new());
+static LAST_ID: AtomicU64 = AtomicU64::new(0);
 
-/// Answers `Connections.java`. The connection with the number `earlier` serves again if nothing has changed.
-pub(crate) fn open(earlier: u64, message: &mut Reader<'_>) -> Result<Writer> {
+/// Executes the command `open` from `Connections.java`. The connection with the ID `previous_id` is reused if
+/// it's still usable and its settings haven't changed.
+pub(crate) fn open(previous_id: u64, message: &mut Reader<'_>) -> Result<Writer> {
     process_log::set_up();
     trace_file::set_up();
 
-    let mut config = if message.flag()? { config_by_code(message)? } else { config_in_file(message)? };
+    let is_configured_in_code = message.flag()?;
+    let mut config = if is_configured_in_code { read_config(message)? } else { load_config_file(message)? };
     config.clear_key_extraction |= message.flag()?;
     config.ecdh_without_kdf |= message.flag()?;
     strongroom_client::hold_output_files();
 
     let pin = Some(message.blob()?).filter(|pin| !pin.is_empty());
-    let (number, connection) = match get(earlier) {
-        Ok(connection) if connection.serves(&config, pin.as_ref()) => (earlier, connection),
-        _ => (LAST_NUMBER.fetch_add(1, Ordering::Relaxed) + 1, Arc::new(Connection::open(config, pin)?)),
+    let (id, connection) = match get(previous_id) {
+        Ok(connection) if connection.is_reusable(&config, pin.as_ref()) => (previous_id, connection),
+        _ => {
+            let id = LAST_ID.fetch_add(1, Ordering::Relaxed) + 1;
+            (id, Arc::new(Connection::open(config, pin)?))
+        }
     };
-    table().insert(number, Arc::clone(&connection));
+    lock_table().insert(id, Arc::clone(&connection));
 
-    let (config, settings) = (connection.config(), connection.cluster.profile_settings());
-    let quirks = Quirk::ALL.iter().filter(|quirk| settings.has(**quirk)).map(|quirk| quirk.word());
-    Ok(Writer::success()
-        .number(number)
+    Ok(describe(id, &connection))
+}
+
+/// Writes the properties of a connection that the constructor in `Hsm.java` reads.
+fn describe(id: u64, connection: &Connection) -> Writer {
+    let config = connection.config();
+    let settings = connection.cluster.profile_settings();
+    let quirks: Vec<_> =
+        Quirk::ALL.iter().filter(|quirk| settings.has(**quirk)).map(|quirk| quirk.word()).collect();
+
+    Writer::success()
+        .number(id)
         .number(config.clear_key_extraction)
         .number(config.ecdh_without_kdf)
         .number(settings.is_fips())
         .bytes(settings.profile.to_string().as_bytes())
-        .bytes(quirks.collect::<Vec<_>>().join(" ").as_bytes()))
+        .bytes(quirks.join(" ").as_bytes())
 }
 
-pub(crate) fn get(number: u64) -> Result<Arc<Connection>> {
-    OPEN.read().unwrap_or_else(PoisonError::into_inner).get(&number).cloned().ok_or_else(malformed)
+pub(crate) fn get(id: u64) -> Result<Arc<Connection>> {
+    CONNECTIONS.read().unwrap_or_else(PoisonError::into_inner).get(&id).cloned().ok_or_else(malformed)
 }
 
-/// Closes a connection. The nodes then delete its session keys.
-pub(crate) fn close(number: u64) {
-    table().remove(&number);
+/// Closes a connection. The nodes then delete the connection's session keys.
+pub(crate) fn close(id: u64) {
+    lock_table().remove(&id);
 }
 
 pub(crate) fn close_all() {
-    table().clear();
+    lock_table().clear();
 }
 
-fn table() -> RwLockWriteGuard<'static, Table> {
-    OPEN.write().unwrap_or_else(PoisonError::into_inner)
+fn lock_table() -> RwLockWriteGuard<'static, Table> {
+    CONNECTIONS.write().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns the first cluster of the file that the message names, or else of the file that a search finds.
-fn config_in_file(message: &mut Reader<'_>) -> Result<ClusterConfig> {
-    let config = match message.text()? {
+/// Returns the first cluster in the configuration file that the message names. If the message names no file,
+/// the default locations are searched.
+fn load_config_file(message: &mut Reader<'_>) -> Result<ClusterConfig> {
+    let config = match message.optional_string()? {
         Some(file) => Config::from_file(Path::new(&file))?,
         None => Config::load(Caller::Library { files: &[CLOUDHSM_JCE_FILE] })?,
     };
-    config.logging.iter().for_each(process_log::configured);
+
+    if let Some(logging) = &config.logging {
+        process_log::configured(logging);
+    }
     Ok(config.clusters.into_iter().next().expect("a file without a cluster is refused"))
 }
 
-/// Reads a `CloudHsmProviderConfig`.
-fn config_by_code(message: &mut Reader<'_>) -> Result<ClusterConfig> {
-    let name = message.text()?.ok_or_else(malformed)?;
-    let ca = PathBuf::from(message.text()?.ok_or_else(malformed)?);
+/// Reads the configuration that an application has built as a `CloudHsmProviderConfig`.
+fn read_config(message: &mut Reader<'_>) -> Result<ClusterConfig> {
+    let name = message.required_string()?;
+    let ca = PathBuf::from(message.required_string()?);
     let availability = if message.flag()? { Availability::ByProfile } else { Availability::OneNode };
-    let count: usize = message.number()?;
-    let server =
-        |_| Ok(Endpoint::Tcp { host: message.text()?.ok_or_else(malformed)?, port: message.number()? });
-    let nodes = (0..count).map(server).collect::<Result<_>>()?;
+
+    let node_count: usize = message.number()?;
+    let mut nodes = Vec::new();
+    for _ in 0..node_count {
+        nodes.push(Endpoint::Tcp { host: message.required_string()?, port: message.number()? });
+    }
+
     process_log::configured(&Logging {
-        log_type: message.text()?,
-        log_file: message.text()?.map(PathBuf::from),
-        log_level: message.text()?,
-        log_interval: message.text()?,
+        log_type: message.optional_string()?,
+        log_file: message.optional_string()?.map(PathBuf::from),
+        log_level: message.optional_string()?,
+        log_interval: message.optional_string()?,
     });
+
     let tls = Tls::load(TlsFiles { ca, own: None, tls12: false }).map_err(|error| {
         let advice = "give withHsmCAFilePath the certificate of the CA that signed the cluster's";
         Error::new(ReturnCode::GENERAL_ERROR, format!("{error}: {advice}"))

@@ -1,8 +1,8 @@
-//! The native library of the provider for Java, whose classes are in `kits/jce`.
+//! The native library of the JCE provider for Java, whose classes are in `kits/jce`.
 //!
-//! Java has the algorithms' names, the digests, the key store and the exceptions. It calls one function with
-//! a message, and gets one back (`message.rs`). `commands.rs` turns the message into a request, and
-//! `connection.rs` sends it to the cluster.
+//! The Java classes handle algorithm names, digests, the key store and exceptions. They call a single native
+//! function, which takes a message and returns a response (`message.rs`). `commands.rs` turns the message
+//! into a request, and `connection.rs` sends the request to the cluster.
 
 #![deny(unsafe_code)]
 

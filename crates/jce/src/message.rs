@@ -1,18 +1,20 @@
-//! The messages between Java and this library. `Message.java` and `Answer.java` in `kits/jce` are the other
-//! side.
+//! The encoding of messages between Java and this library. `Message.java` and `Answer.java` in `kits/jce`
+//! implement the other side.
 //!
-//! A message consists of numbers, which have eight bytes in big-endian order, and of byte strings after their
-//! lengths. An answer begins with a return code. After any other than `CKR_OK` comes a text.
+//! A message consists of numbers and byte strings. A number has eight bytes in big-endian order, and a byte
+//! string is preceded by its length as a number. A response starts with a PKCS#11 return code. Any code other
+//! than `CKR_OK` is followed by an error message.
 
 use strongroom_model::{
     AttributeType, Attributes, Blob, Error, Handle, KeyType, ObjectInfo, Result, ReturnCode, Shape, Usage,
     Value,
 };
 
-/// The number of the first usage attribute. An answer has a bit for each usage, counted from here.
+/// The type of the first usage attribute. In a key's usage mask, the bit for an attribute is the attribute's
+/// type minus this value.
 const FIRST_USAGE: u64 = AttributeType::ENCRYPT.0;
 
-/// The rest of a message from Java.
+/// The unread part of a message from Java. Each method consumes one value.
 pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -39,30 +41,42 @@ impl<'a> Reader<'a> {
         self.bytes().map(Blob::from)
     }
 
-    /// Reads a text. Java sends an empty one for null.
-    pub(crate) fn text(&mut self) -> Result<Option<String>> {
-        let text = std::str::from_utf8(self.bytes()?).map_err(|_| malformed())?;
-        Ok((!text.is_empty()).then(|| text.to_owned()))
+    pub(crate) fn str(&mut self) -> Result<&'a str> {
+        std::str::from_utf8(self.bytes()?).map_err(|_| malformed())
     }
 
-    /// Reads a count, and then so many types of attributes, each with its value.
+    /// Reads a string that may be null in Java, which sends null as the empty string.
+    pub(crate) fn optional_string(&mut self) -> Result<Option<String>> {
+        match self.str()? {
+            "" => Ok(None),
+            string => Ok(Some(string.to_owned())),
+        }
+    }
+
+    pub(crate) fn required_string(&mut self) -> Result<String> {
+        self.optional_string()?.ok_or_else(malformed)
+    }
+
+    /// Reads the number of attributes in a template, and then the attributes.
     pub(crate) fn template(&mut self) -> Result<Attributes> {
         let count: usize = self.number()?;
-        let attribute = |_| {
-            let kind = AttributeType(self.number()?);
-            let value = match kind.shape() {
-                Some(Shape::Bool) => Value::Bool(self.flag()?),
-                Some(Shape::Ulong) => Value::Ulong(self.number()?),
-                Some(Shape::Bytes) => Value::Bytes(self.blob()?),
-                _ => return Err(malformed()),
-            };
-            Ok((kind, value))
+        (0..count).map(|_| self.attribute()).collect()
+    }
+
+    /// Reads an attribute's type, and then its value in the encoding that belongs to the type.
+    fn attribute(&mut self) -> Result<(AttributeType, Value)> {
+        let kind = AttributeType(self.number()?);
+        let value = match kind.shape() {
+            Some(Shape::Bool) => Value::Bool(self.flag()?),
+            Some(Shape::Ulong) => Value::Ulong(self.number()?),
+            Some(Shape::Bytes) => Value::Bytes(self.blob()?),
+            _ => return Err(malformed()),
         };
-        (0..count).map(attribute).collect()
+        Ok((kind, value))
     }
 }
 
-/// An answer to Java.
+/// A response to Java that is being built. Each method appends one value.
 pub(crate) struct Writer(Blob);
 
 impl Writer {
@@ -85,16 +99,14 @@ impl Writer {
         writer
     }
 
-    /// Writes what `KeyInfo.java` reads.
+    /// Appends the description of a key that `KeyInfo.java` reads.
     pub(crate) fn key(self, key: &ObjectInfo) -> Self {
-        let usages = Usage::ATTRIBUTES.into_iter().filter(|usage| key.usage.allows(*usage));
-        let bit = |usage: AttributeType| 1u64.checked_shl(u32::try_from(usage.0 - FIRST_USAGE).ok()?);
         self.number(key.handle.0)
             .number(key.class.to_ck())
             .number(key.key_type.map_or(u64::MAX, KeyType::to_ck))
             .number(key.size)
             .number(key.token)
-            .number(usages.filter_map(bit).sum::<u64>())
+            .number(usage_mask(key.usage))
     }
 
     pub(crate) fn into_bytes(self) -> Blob {
@@ -102,7 +114,16 @@ impl Writer {
     }
 }
 
-/// Returns the error for a message that the provider's classes don't write.
+/// Encodes a key's usages as a bit mask. A usage whose bit would be beyond the mask's 64 bits is left out.
+fn usage_mask(usage: Usage) -> u64 {
+    Usage::ATTRIBUTES
+        .into_iter()
+        .filter(|attribute| usage.allows(*attribute))
+        .filter_map(|attribute| 1u64.checked_shl(u32::try_from(attribute.0 - FIRST_USAGE).ok()?))
+        .sum()
+}
+
+/// Returns the error for a message that the Java classes of this version would never send.
 pub(crate) fn malformed() -> Error {
     Error::new(
         ReturnCode::GENERAL_ERROR,

@@ -1,4 +1,4 @@
-//! Reads a mechanism. Its algorithm decides which parameters follow; `Mechanism.java` writes them.
+//! Reads a mechanism and its parameters from a message, as `Mechanism.java` writes them.
 
 use strongroom_model::{
     AgreementKdf, Algorithm, Blob, Hash, Kbkdf, KbkdfField, Mechanism, MechanismType, NumberFormat, Params,
@@ -7,14 +7,16 @@ use strongroom_model::{
 
 use crate::message::{Reader, malformed};
 
-/// The length of AES-GCM's tag in bits. AWS's provider has no other.
+/// The length of an AES-GCM tag in bits. AWS's provider supports no other length.
 const TAG_BITS: u8 = 128;
-/// The length in bytes of the AES key that RSA wraps together with a key.
+/// The length in bytes of the ephemeral AES key in `CKM_RSA_AES_KEY_WRAP`.
 const WRAPPING_KEY_LEN: u8 = 32;
 
 impl Reader<'_> {
+    /// Reads a mechanism's type, and then the parameters that the mechanism's algorithm takes.
     pub(crate) fn mechanism(&mut self) -> Result<Mechanism> {
         let kind = MechanismType(self.number()?);
+
         let params = match kind.spec().ok_or_else(malformed)?.algorithm {
             Algorithm::AesCbc | Algorithm::DesCbc => Params::Iv(self.blob()?),
             Algorithm::AesCtr => {
@@ -44,13 +46,15 @@ impl Reader<'_> {
         Hash::from_mechanism(MechanismType(self.number()?)).ok_or_else(malformed)
     }
 
-    /// Reads the data before the counter, the counter's size in bits, and the data after it.
+    /// Reads the input of the SP 800-108 counter KDF: the data before the counter, the counter's width in
+    /// bits, and the data after the counter.
     fn counter_kdf(&mut self) -> Result<Kbkdf> {
         let mut fields = vec![
             KbkdfField::Bytes(self.blob()?),
             KbkdfField::Counter(NumberFormat { little_endian: false, bits: self.number()? }),
             KbkdfField::Bytes(self.blob()?),
         ];
+
         fields.retain(|field| !matches!(field, KbkdfField::Bytes(bytes) if bytes.is_empty()));
         Ok(Kbkdf { prf: Prf::Cmac, fields, iv: Blob::new(), further: Vec::new() })
     }

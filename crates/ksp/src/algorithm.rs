@@ -1,4 +1,5 @@
-//! The algorithms of keys.
+//! The key algorithms that the provider supports, and their names and constants in Windows' Cryptography API:
+//! Next Generation (CNG).
 
 use strongroom_model::{AttributeType as A, Attributes, Mechanism, MechanismType};
 use strongroom_reference_pem::{PublicKey, der};
@@ -9,28 +10,30 @@ use crate::error::{KspError, Result};
 const ENCRYPTION_OPERATION: u32 = 0x04;
 /// `NCRYPT_SIGNATURE_OPERATION`.
 const SIGNATURE_OPERATION: u32 = 0x10;
-/// The operations from `NCRYPT_CIPHER_OPERATION` to `NCRYPT_KEY_DERIVATION_OPERATION`.
+/// The mask of all operations, from `NCRYPT_CIPHER_OPERATION` to `NCRYPT_KEY_DERIVATION_OPERATION`.
 const ALL_OPERATIONS: u32 = 0x7f;
+/// The DER tag of an OBJECT IDENTIFIER.
 const OBJECT_IDENTIFIER: u8 = 0x06;
+/// The public exponent of generated RSA keys, 65537.
 const PUBLIC_EXPONENT: &[u8] = &[1, 0, 1];
 
 /// The algorithm of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Algorithm {
-    /// RSA.
+    /// RSA, with any key length.
     Rsa,
-    /// ECDSA on a curve.
+    /// ECDSA on one curve. CNG treats each curve as a separate algorithm.
     Ecdsa(&'static Curve),
 }
 
-/// A curve of NIST.
+/// One of the NIST curves P-256, P-384 and P-521.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Curve {
     name: &'static str,
     bits: u32,
     /// The object identifier, without tag and length.
     oid: &'static [u8],
-    /// The beginning of an `ECCPUBLICBLOB`.
+    /// The magic number that starts an `ECCPUBLICBLOB` for this curve.
     pub(crate) magic: &'static [u8; 4],
 }
 
@@ -39,10 +42,10 @@ const P256: Curve =
 const P384: Curve = Curve { name: "ECDSA_P384", bits: 384, oid: &[0x2b, 0x81, 4, 0, 0x22], magic: b"ECS3" };
 const P521: Curve = Curve { name: "ECDSA_P521", bits: 521, oid: &[0x2b, 0x81, 4, 0, 0x23], magic: b"ECS5" };
 
-/// The lengths of new keys, in bits.
+/// The lengths in bits that a generated key can have.
 #[derive(Clone, Copy)]
 pub(crate) struct Lengths {
-    /// The least length, which is also the default.
+    /// The minimum length, which is also the default.
     pub(crate) min: u32,
     pub(crate) max: u32,
     pub(crate) increment: u32,
@@ -51,23 +54,29 @@ pub(crate) struct Lengths {
 impl Algorithm {
     const ALL: [Self; 4] = [Self::Rsa, Self::Ecdsa(&P256), Self::Ecdsa(&P384), Self::Ecdsa(&P521)];
 
-    /// Returns the algorithm with this identifier, or [`KspError::NotSupported`].
-    pub fn named(name: &str) -> Result<Self> {
+    /// Returns the algorithm with this CNG identifier, or [`KspError::NotSupported`].
+    pub fn from_name(name: &str) -> Result<Self> {
         Self::ALL.into_iter().find(|algorithm| algorithm.name() == name).ok_or(KspError::NotSupported)
     }
 
-    /// Returns the algorithms that have one of these operations. Zero selects all algorithms.
+    /// Returns the algorithms that support any of the operations in a mask. A mask of 0 selects all
+    /// algorithms.
     pub fn with_operations(operations: u32) -> Result<Vec<Self>> {
         if operations & !ALL_OPERATIONS != 0 {
             return Err(KspError::InvalidParameter);
         }
-        let is_selected = |algorithm: &Self| operations == 0 || operations & algorithm.operations() != 0;
-        let selected: Vec<_> = Self::ALL.into_iter().filter(is_selected).collect();
+
+        let selected: Vec<_> = Self::ALL
+            .into_iter()
+            .filter(|algorithm| operations == 0 || operations & algorithm.operations() != 0)
+            .collect();
         if selected.is_empty() { Err(KspError::NotSupported) } else { Ok(selected) }
     }
 
-    /// Returns the operations under which the algorithm is listed. The provider doesn't decrypt, but a caller
-    /// that requests a certificate for key encipherment may look for RSA under encryption.
+    /// Returns the mask of operations under which the algorithm is listed.
+    ///
+    /// The provider doesn't decrypt, but RSA is listed under encryption anyway. A caller that requests a
+    /// certificate for key encipherment may look for it there.
     pub const fn operations(self) -> u32 {
         match self {
             Self::Rsa => ENCRYPTION_OPERATION | SIGNATURE_OPERATION,
@@ -75,11 +84,13 @@ impl Algorithm {
         }
     }
 
-    /// Returns the algorithm of a key and its length in bits, if the provider has that algorithm.
-    pub(crate) fn of(key: PublicKey<'_>) -> Option<(Self, u32)> {
+    /// Returns the algorithm of a key and the key's length in bits, or `None` if the provider doesn't support
+    /// the algorithm.
+    pub(crate) fn identify(key: PublicKey<'_>) -> Option<(Self, u32)> {
         match key {
             PublicKey::Rsa { modulus, .. } => {
-                Some((Self::Rsa, u32::try_from(modulus.len() * 8).ok()? - modulus.first()?.leading_zeros()))
+                let bits = u32::try_from(modulus.len() * 8).ok()? - modulus.first()?.leading_zeros();
+                Some((Self::Rsa, bits))
             }
             PublicKey::Ec { curve, .. } => Self::ALL.into_iter().find_map(|algorithm| match algorithm {
                 Self::Ecdsa(known) if known.oid == curve => Some((algorithm, known.bits)),
@@ -89,7 +100,7 @@ impl Algorithm {
         }
     }
 
-    /// Returns the identifier in CNG.
+    /// Returns the algorithm's CNG identifier, such as `ECDSA_P256`.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Rsa => "RSA",
@@ -97,7 +108,8 @@ impl Algorithm {
         }
     }
 
-    /// Returns `NCRYPT_ASYMMETRIC_ENCRYPTION_INTERFACE` or `NCRYPT_SIGNATURE_INTERFACE`.
+    /// Returns the algorithm's CNG class: `NCRYPT_ASYMMETRIC_ENCRYPTION_INTERFACE` or
+    /// `NCRYPT_SIGNATURE_INTERFACE`.
     pub const fn class(self) -> u32 {
         match self {
             Self::Rsa => 3,
@@ -105,6 +117,7 @@ impl Algorithm {
         }
     }
 
+    /// Returns the value of the key property `Algorithm Group`.
     pub(crate) const fn group(self) -> &'static str {
         match self {
             Self::Rsa => "RSA",
@@ -119,7 +132,7 @@ impl Algorithm {
         }
     }
 
-    /// Returns the bytes of a signature by a key of this length.
+    /// Returns the length in bytes of a signature by a key of `bits` bits.
     pub(crate) const fn signature_len(self, bits: u32) -> u32 {
         match self {
             Self::Rsa => bits.div_ceil(8),
@@ -127,8 +140,9 @@ impl Algorithm {
         }
     }
 
-    /// Returns the mechanism that generates a key pair, and what the public key's template must have.
-    pub(crate) fn generation(self, bits: u32) -> (Mechanism, Attributes) {
+    /// Returns the mechanism that generates a key pair, and the algorithm-specific attributes of the public
+    /// key's template.
+    pub(crate) fn key_pair_parameters(self, bits: u32) -> (Mechanism, Attributes) {
         match self {
             Self::Rsa => (
                 Mechanism::plain(MechanismType::RSA_PKCS_KEY_PAIR_GEN),
@@ -149,7 +163,7 @@ impl Lengths {
     }
 }
 
-/// Adds the curve with this object identifier to a template.
+/// Adds `CKA_EC_PARAMS` for the curve with this object identifier to a template.
 pub(crate) fn with_curve(template: Attributes, oid: &[u8]) -> Attributes {
     template.with(A::EC_PARAMS, der::element(OBJECT_IDENTIFIER, oid))
 }
@@ -161,12 +175,12 @@ mod tests {
     #[test]
     fn new_keys_have_only_the_lengths_of_cloudhsm() {
         let lengths = |name| {
-            let lengths = Algorithm::named(name).unwrap().lengths();
+            let lengths = Algorithm::from_name(name).unwrap().lengths();
             (0..10_000).filter(|bits| lengths.contains(*bits)).collect::<Vec<_>>()
         };
         assert_eq!(lengths("RSA"), [2048, 3072, 4096]);
         assert_eq!(lengths("ECDSA_P521"), [521]);
-        assert_eq!(Algorithm::named("ECDH_P256"), Err(KspError::NotSupported));
+        assert_eq!(Algorithm::from_name("ECDH_P256"), Err(KspError::NotSupported));
     }
 
     #[test]
@@ -182,8 +196,8 @@ mod tests {
     #[test]
     fn public_key_gives_algorithm_and_length() {
         let rsa = PublicKey::Rsa { modulus: &[0x7f; 256], exponent: PUBLIC_EXPONENT };
-        assert_eq!(Algorithm::of(rsa), Some((Algorithm::Rsa, 2047)));
-        let ec = |curve| Algorithm::of(PublicKey::Ec { curve, point: &[] });
+        assert_eq!(Algorithm::identify(rsa), Some((Algorithm::Rsa, 2047)));
+        let ec = |curve| Algorithm::identify(PublicKey::Ec { curve, point: &[] });
         assert_eq!(ec(P384.oid), Some((Algorithm::Ecdsa(&P384), 384)));
         let secp256k1 = &[0x2b, 0x81, 4, 0, 0x0a];
         assert_eq!(ec(secp256k1), None);

@@ -1,27 +1,40 @@
-//! Public keys as `BCRYPT_RSAKEY_BLOB` and `BCRYPT_ECCKEY_BLOB`.
+//! Exports public keys in Windows' formats `BCRYPT_RSAKEY_BLOB` and `BCRYPT_ECCKEY_BLOB`.
 
 use strongroom_reference_pem::PublicKey;
 
 use crate::algorithm::Algorithm;
 use crate::error::{KspError, Result};
-use crate::property::numbers;
+use crate::property::encode_dwords;
 
-/// Encodes a key as a type of blob. `PUBLICBLOB` means the type for the key's algorithm.
-pub(crate) fn encode(key: PublicKey<'_>, kind: &str) -> Result<Vec<u8>> {
-    let len = |bytes: &[u8]| u32::try_from(bytes.len()).expect("a public key has a few kilobytes");
-    match (kind, key, Algorithm::of(key)) {
-        ("RSAPUBLICBLOB" | "PUBLICBLOB", PublicKey::Rsa { modulus, exponent }, Some((_, bits))) => {
-            // The last two numbers are the lengths of the primes.
-            let header = numbers(&[bits, len(exponent), len(modulus), 0, 0]);
-            Ok([b"RSA1", &header[..], exponent, modulus].concat())
-        }
-        (
-            "ECCPUBLICBLOB" | "PUBLICBLOB",
-            PublicKey::Ec { point: [4, coordinates @ ..], .. },
-            Some((Algorithm::Ecdsa(curve), _)),
-        ) => Ok([curve.magic, &numbers(&[len(coordinates) / 2])[..], coordinates].concat()),
-        _ => Err(KspError::NotSupported),
+/// The first byte of an uncompressed point (SEC 1, section 2.3.3).
+const UNCOMPRESSED: u8 = 4;
+
+/// Encodes a public key as the requested type of blob. `PUBLICBLOB` selects the type that fits the key's
+/// algorithm.
+pub(crate) fn encode(key: PublicKey<'_>, blob_type: &str) -> Result<Vec<u8>> {
+    let (algorithm, bits) = Algorithm::identify(key).ok_or(KspError::NotSupported)?;
+
+    if matches!(blob_type, "RSAPUBLICBLOB" | "PUBLICBLOB")
+        && let PublicKey::Rsa { modulus, exponent } = key
+    {
+        // The last two fields are the lengths of the primes, which a public key doesn't have.
+        let header = encode_dwords(&[bits, dword_len(exponent), dword_len(modulus), 0, 0]);
+        return Ok([b"RSA1", &header[..], exponent, modulus].concat());
     }
+
+    if matches!(blob_type, "ECCPUBLICBLOB" | "PUBLICBLOB")
+        && let Algorithm::Ecdsa(curve) = algorithm
+        && let PublicKey::Ec { point: [UNCOMPRESSED, coordinates @ ..], .. } = key
+    {
+        let header = encode_dwords(&[dword_len(coordinates) / 2]);
+        return Ok([curve.magic, &header[..], coordinates].concat());
+    }
+
+    Err(KspError::NotSupported)
+}
+
+fn dword_len(bytes: &[u8]) -> u32 {
+    u32::try_from(bytes.len()).expect("a public key has a few kilobytes")
 }
 
 #[cfg(test)]

@@ -1,4 +1,6 @@
-//! Finds the crypto user's name and password.
+//! Finds the crypto user's name and password, in the environment or in the Windows Credential Manager.
+
+use std::fmt;
 
 use strongroom_client::pin::split_pin;
 use strongroom_model::{Blob, ReturnCode, Role};
@@ -7,12 +9,13 @@ use strongroom_wire::Login;
 
 use crate::error::{KspError, Result};
 
-/// The variable and the generic credential of AWS's Client SDK 5, and then those of Client SDK 3.
-const NAMES: [(&str, &str); 2] = [("CLOUDHSM_PIN", "CLOUDHSM_PIN"), ("n3fips_password", "cloudhsm_client")];
+/// The places to search, in order, as pairs of an environment variable and the target name of a generic
+/// credential. The first pair is that of AWS's Client SDK 5, and the second that of Client SDK 3.
+const SOURCES: [(&str, &str); 2] = [("CLOUDHSM_PIN", "CLOUDHSM_PIN"), ("n3fips_password", "cloudhsm_client")];
 
-/// A generic credential of the Credential Manager.
+/// A generic credential from the Windows Credential Manager.
 pub struct GenericCredential {
-    /// The user's name.
+    /// The name of the crypto user.
     pub user: String,
     /// The password in UTF-16, as the Credential Manager and `cmdkey` store it.
     pub password: Blob,
@@ -22,24 +25,34 @@ pub struct GenericCredential {
 #[derive(Debug)]
 pub struct Credentials {
     pub(crate) login: Login,
-    /// The place that has them, for messages.
+    /// A description of where the credentials were found, for error messages.
     pub(crate) source: String,
 }
 
+/// The reason why the credentials in a variable or in the Credential Manager are malformed.
+#[derive(Debug)]
+enum ParseError {
+    Pin(strongroom_model::Error),
+    UserName,
+    PasswordEncoding,
+}
+
 impl Credentials {
-    /// Returns the first credentials that exist. The functions look up a variable and a generic credential.
+    /// Returns the first credentials that exist, or an error if those are malformed. `read_variable` looks up
+    /// an environment variable, and `read_stored` a generic credential.
     pub fn find(
-        variable: impl Fn(&str) -> Option<Blob>,
-        stored: impl Fn(&str) -> Option<GenericCredential>,
+        read_variable: impl Fn(&str) -> Option<Blob>,
+        read_stored: impl Fn(&str) -> Option<GenericCredential>,
     ) -> Result<Self> {
-        for (variable_name, target) in NAMES {
-            if let Some(pin) = variable(variable_name) {
-                return Self::new(format!("the variable {variable_name}"), from_pin(&pin));
+        for (variable, target) in SOURCES {
+            if let Some(pin) = read_variable(variable) {
+                return Self::new(format!("the variable {variable}"), parse_pin(&pin));
             }
-            if let Some(credential) = stored(target) {
-                return Self::new(format!("the generic credential {target}"), from_stored(&credential));
+            if let Some(credential) = read_stored(target) {
+                return Self::new(format!("the generic credential {target}"), parse_stored(&credential));
             }
         }
+
         Err(KspError::Fail(
             "there are no credentials: set CLOUDHSM_PIN to user:password of a crypto user, or run \
              `cmdkey /generic:CLOUDHSM_PIN /user:USER /pass`"
@@ -47,21 +60,31 @@ impl Credentials {
         ))
     }
 
-    fn new(source: String, login: std::result::Result<Login, String>) -> Result<Self> {
-        let login = login.map_err(|why| KspError::Fail(format!("{source} is wrong: {why}")))?;
+    fn new(source: String, login: std::result::Result<Login, ParseError>) -> Result<Self> {
+        let login = login.map_err(|error| KspError::Fail(format!("{source} is wrong: {error}")))?;
         Ok(Self { login, source })
     }
 }
 
-fn from_pin(pin: &[u8]) -> std::result::Result<Login, String> {
-    let (user, password) = split_pin(pin, ReturnCode::PIN_INCORRECT).map_err(|error| error.message)?;
+impl fmt::Display for ParseError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Pin(error) => &error.message,
+            Self::UserName => "it needs the name of a crypto user",
+            Self::PasswordEncoding => "its password isn't in UTF-16, as `cmdkey` stores it",
+        })
+    }
+}
+
+fn parse_pin(pin: &[u8]) -> std::result::Result<Login, ParseError> {
+    let (user, password) = split_pin(pin, ReturnCode::PIN_INCORRECT).map_err(ParseError::Pin)?;
     Ok(Login { role: Role::CryptoUser, user, password })
 }
 
-fn from_stored(credential: &GenericCredential) -> std::result::Result<Login, String> {
-    let user = credential.user.parse().map_err(|_| "it needs the name of a crypto user")?;
-    let password = Encoding::Utf16Le.decode(&credential.password);
-    let password = password.map_err(|_| "its password isn't in UTF-16, as `cmdkey` stores it")?;
+fn parse_stored(credential: &GenericCredential) -> std::result::Result<Login, ParseError> {
+    let user = credential.user.parse().map_err(|_| ParseError::UserName)?;
+    let password =
+        Encoding::Utf16Le.decode(&credential.password).map_err(|_| ParseError::PasswordEncoding)?;
     Ok(Login { role: Role::CryptoUser, user: Some(user), password: password.as_bytes().into() })
 }
 

@@ -1,48 +1,49 @@
-//! The errors of the provider, with their codes in Windows.
+//! The provider's errors, and the Windows status codes that they map to.
 
 use std::fmt;
 
 use strongroom_client::CallError;
 use strongroom_model::ReturnCode;
 
-/// A result with a [`KspError`].
+/// The result of a provider function.
 pub type Result<T> = std::result::Result<T, KspError>;
 
-/// Why a function failed. Each variant is the `NTE_` code of the same name.
+/// The error of a provider function. Each variant corresponds to the `NTE_*` status code of the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KspError {
     /// The value of a property has the wrong length.
     BadData,
-    /// The function doesn't take one of the flags.
+    /// The caller has passed a flag that the function doesn't accept.
     BadFlags,
-    /// No key has the name, or several have it.
+    /// No key has the requested name, or several keys have it.
     BadKeyset,
-    /// The key isn't finalized yet, or can't change any more.
+    /// The operation needs a finalized key, or tries to change a key that is already finalized.
     BadKeyState,
-    /// The signature is wrong.
+    /// The signature doesn't match the digest and the key.
     BadSignature,
     /// The result doesn't fit into the caller's buffer.
     BufferTooSmall,
-    /// A key has the name already.
+    /// A key with the requested name already exists.
     Exists,
-    /// The configuration, the login or the cluster has failed. The text says why, since the code can't.
+    /// The configuration, the login or a request to the cluster has failed. The status code is the same for
+    /// all of these causes, so the message gives the details.
     Fail(String),
     /// The provider has panicked.
     InternalError,
-    /// The provider didn't return this handle, or it was freed.
+    /// The provider never returned this handle, or the handle has been freed.
     InvalidHandle,
     /// A pointer is null, or an argument is out of range.
     InvalidParameter,
-    /// The enumeration has ended.
+    /// The enumeration has returned all its items.
     NoMoreItems,
     /// The property has no value.
     NotFound,
-    /// The provider lacks the function, the algorithm, the property or the type of blob.
+    /// The provider doesn't support the function, algorithm, property or type of blob.
     NotSupported,
 }
 
 impl KspError {
-    /// Returns the `SECURITY_STATUS`.
+    /// Returns the `SECURITY_STATUS` that the caller receives for this error.
     pub const fn code(&self) -> u32 {
         self.code_and_name().0
     }
@@ -70,7 +71,10 @@ impl KspError {
 impl fmt::Display for KspError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.code_and_name().1)?;
-        if let Self::Fail(why) = self { write!(f, ": {why}") } else { Ok(()) }
+        if let Self::Fail(message) = self {
+            write!(f, ": {message}")?;
+        }
+        Ok(())
     }
 }
 

@@ -1,4 +1,5 @@
-//! The objects that callers refer to by a number. The provider never reads memory at a handle.
+//! Tables of the objects that callers refer to by handle. A handle is a key in a table, not a pointer, so an
+//! invalid handle can't make the provider read invalid memory.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -6,10 +7,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::error::{KspError, Result};
 
-/// All tables share the counter, so a handle is never used twice, or valid for another kind of object.
-static NEXT: AtomicUsize = AtomicUsize::new(1);
+/// The next handle. All tables share this counter, so a handle is never reused, and is never valid for
+/// another type of object.
+static NEXT_HANDLE: AtomicUsize = AtomicUsize::new(1);
 
-/// The objects of one kind.
+/// A table of the open objects of one type, by their handles.
 pub struct Handles<T>(Mutex<BTreeMap<usize, Arc<T>>>);
 
 impl<T> Handles<T> {
@@ -18,19 +20,20 @@ impl<T> Handles<T> {
         Self(Mutex::new(BTreeMap::new()))
     }
 
-    /// Adds an object, and returns its handle, which isn't zero.
+    /// Adds an object, and returns its handle, which is never zero.
     pub fn insert(&self, object: T) -> usize {
-        let handle = NEXT.fetch_add(1, Ordering::Relaxed);
+        let handle = NEXT_HANDLE.fetch_add(1, Ordering::Relaxed);
         self.lock().insert(handle, Arc::new(object));
         handle
     }
 
-    /// Returns an object. It stays usable if another thread frees its handle.
+    /// Returns the object for a handle. The object stays usable even if another thread frees the handle.
     pub fn get(&self, handle: usize) -> Result<Arc<T>> {
         self.lock().get(&handle).cloned().ok_or(KspError::InvalidHandle)
     }
 
-    /// Frees a handle. It returns the object, because dropping that may wait for a node.
+    /// Frees a handle, and returns its object. The caller drops the object after the table is unlocked,
+    /// because dropping a key may wait for a node.
     pub fn remove(&self, handle: usize) -> Result<Arc<T>> {
         self.lock().remove(&handle).ok_or(KspError::InvalidHandle)
     }

@@ -1,4 +1,4 @@
-//! The properties of a key, and the attributes that they become in the cluster.
+//! The CNG properties of a key, and their translation to and from PKCS#11 attributes.
 
 use std::collections::BTreeMap;
 
@@ -8,41 +8,46 @@ use crate::algorithm::Algorithm;
 use crate::error::{KspError, Result};
 use crate::flags::{self, MACHINE_KEY, PERSIST, PERSIST_ONLY, SECURITY_INFORMATION};
 use crate::hsm::Description;
-use crate::property::{FOR_DIALOGS, numbers, text, to_number};
+use crate::property::{DIALOG_PROPERTIES, decode_dword, encode_dwords, encode_string};
 
-/// The bits of `Key Usage`.
+// The flags of the property `Key Usage` (`NCRYPT_ALLOW_*`).
 const ALLOW_DECRYPT: u32 = 1;
 const ALLOW_SIGNING: u32 = 2;
 const ALLOW_KEY_AGREEMENT: u32 = 4;
 const ALLOW_ALL_USAGES: u32 = 0x00ff_ffff;
-/// The first bit of `Export Policy`, and all four.
+
+/// `NCRYPT_ALLOW_EXPORT_FLAG`, the first flag of the property `Export Policy`.
 const ALLOW_EXPORT: u32 = 1;
+/// The mask of all four flags of the property `Export Policy`.
 const ALL_EXPORTS: u32 = 0xf;
 
-/// `NCRYPT_MAX_PROPERTY_NAME` and `NCRYPT_MAX_PROPERTY_DATA`.
-const MAX_NAME: usize = 64;
-const MAX_VALUE: usize = 1 << 20;
+/// `NCRYPT_MAX_PROPERTY_NAME`, in UTF-16 code units.
+const MAX_NAME_LEN: usize = 64;
+/// `NCRYPT_MAX_PROPERTY_DATA`, in bytes.
+const MAX_VALUE_LEN: usize = 1 << 20;
 
 const SECURITY_DESCRIPTOR: &str = "Security Descr";
-/// A self-relative security descriptor with a null DACL. It restricts nobody, because the cluster decides.
+/// A self-relative security descriptor with a null DACL. It restricts no Windows account, because the cluster
+/// controls the access to keys.
 const UNRESTRICTED: [u32; 5] = [0x8004_0001, 0, 0, 0, 0];
 
-/// The properties of one handle of a key.
+/// The properties of a key, as seen through one handle.
 pub(crate) struct KeyProperties {
     algorithm: Algorithm,
-    /// The name, which an ephemeral key lacks.
+    /// The key's name, or `None` for an ephemeral key.
     pub(crate) name: Option<String>,
     bits: u32,
     usage: u32,
     export_policy: u32,
     key_type: u32,
     is_finalized: bool,
-    /// The application's own properties, and the security descriptor. The cluster doesn't store them.
-    kept: BTreeMap<String, Vec<u8>>,
+    /// The properties that the application has defined, and the security descriptor. The cluster doesn't
+    /// store them, so they are lost when the handle is freed.
+    local: BTreeMap<String, Vec<u8>>,
 }
 
 impl KeyProperties {
-    /// Returns the defaults for a new key. `flags` are those that create or open it.
+    /// Returns the default properties. `flags` are those with which the caller creates or opens the key.
     pub(crate) fn new(algorithm: Algorithm, name: Option<String>, flags: u32) -> Self {
         Self {
             algorithm,
@@ -52,37 +57,42 @@ impl KeyProperties {
             export_policy: 0,
             key_type: flags & MACHINE_KEY,
             is_finalized: false,
-            kept: BTreeMap::from([(SECURITY_DESCRIPTOR.to_owned(), numbers(&UNRESTRICTED))]),
+            local: BTreeMap::from([(SECURITY_DESCRIPTOR.to_owned(), encode_dwords(&UNRESTRICTED))]),
         }
     }
 
-    /// Takes the values of the key in the cluster, which can't change any more.
+    /// Adopts the length, usage and export policy of the key in the cluster. They can't be changed
+    /// afterwards.
     pub(crate) fn finalize(&mut self, key: &Description) {
-        let usages =
-            [(A::DECRYPT, ALLOW_DECRYPT), (A::SIGN, ALLOW_SIGNING), (A::DERIVE, ALLOW_KEY_AGREEMENT)];
         self.usage =
-            usages.into_iter().filter(|(usage, _)| key.usage.allows(*usage)).map(|(_, bit)| bit).sum();
+            [(A::DECRYPT, ALLOW_DECRYPT), (A::SIGN, ALLOW_SIGNING), (A::DERIVE, ALLOW_KEY_AGREEMENT)]
+                .into_iter()
+                .filter(|(attribute, _)| key.usage.allows(*attribute))
+                .map(|(_, flag)| flag)
+                .sum();
+
         self.export_policy = if key.is_extractable { ALLOW_EXPORT } else { 0 };
         self.bits = key.bits;
         self.is_finalized = true;
     }
 
-    /// Returns the value of a property.
+    /// Returns the value of a property, encoded as Windows expects it.
     pub(crate) fn get(&self, name: &str, flags: u32) -> Result<Vec<u8>> {
-        check(name, flags, PERSIST_ONLY)?;
+        check_arguments(name, flags, PERSIST_ONLY)?;
+
         let lengths = self.algorithm.lengths();
         Ok(match name {
-            "Algorithm Group" => text(self.algorithm.group()),
-            "Algorithm Name" => text(self.algorithm.name()),
-            "Block Length" => numbers(&[self.bits.div_ceil(8)]),
-            "Export Policy" => numbers(&[self.export_policy]),
-            "Key Type" => numbers(&[self.key_type]),
-            "Key Usage" => numbers(&[self.usage]),
-            "Length" | "PublicKeyLength" => numbers(&[self.bits]),
-            "Lengths" => numbers(&[lengths.min, lengths.max, lengths.increment, lengths.min]),
-            "Name" | "Unique Name" => text(self.name.as_deref().ok_or(KspError::NotFound)?),
-            "SignatureLength" => numbers(&[self.algorithm.signature_len(self.bits)]),
-            _ => match self.kept.get(name) {
+            "Algorithm Group" => encode_string(self.algorithm.group()),
+            "Algorithm Name" => encode_string(self.algorithm.name()),
+            "Block Length" => encode_dwords(&[self.bits.div_ceil(8)]),
+            "Export Policy" => encode_dwords(&[self.export_policy]),
+            "Key Type" => encode_dwords(&[self.key_type]),
+            "Key Usage" => encode_dwords(&[self.usage]),
+            "Length" | "PublicKeyLength" => encode_dwords(&[self.bits]),
+            "Lengths" => encode_dwords(&[lengths.min, lengths.max, lengths.increment, lengths.min]),
+            "Name" | "Unique Name" => encode_string(self.name.as_deref().ok_or(KspError::NotFound)?),
+            "SignatureLength" => encode_dwords(&[self.algorithm.signature_len(self.bits)]),
+            _ => match self.local.get(name) {
                 Some(value) => value.clone(),
                 None if flags & PERSIST_ONLY != 0 => return Err(KspError::NotFound),
                 None => return Err(KspError::NotSupported),
@@ -90,57 +100,96 @@ impl KeyProperties {
         })
     }
 
-    /// Changes a property.
+    /// Sets a property from its Windows encoding.
     pub(crate) fn set(&mut self, name: &str, value: &[u8], flags: u32) -> Result<()> {
-        check(name, flags, PERSIST | PERSIST_ONLY)?;
-        let (field, is_valid) = match name {
-            "Export Policy" => (&mut self.export_policy, to_number(value)? & !ALL_EXPORTS == 0),
-            "Key Usage" => (&mut self.usage, to_number(value)? & !ALLOW_ALL_USAGES == 0),
-            "Length" => (&mut self.bits, self.algorithm.lengths().contains(to_number(value)?)),
-            _ if value.len() > MAX_VALUE => return Err(KspError::InvalidParameter),
-            _ if FOR_DIALOGS.contains(&name) => return Ok(()),
-            _ if name == SECURITY_DESCRIPTOR || flags & PERSIST_ONLY != 0 => {
-                self.kept.insert(name.to_owned(), value.to_vec());
-                return Ok(());
+        check_arguments(name, flags, PERSIST | PERSIST_ONLY)?;
+
+        match name {
+            "Export Policy" => {
+                self.export_policy = self.validate(value, |policy| policy & !ALL_EXPORTS == 0)?
             }
-            _ => return Err(KspError::NotSupported),
-        };
-        if self.is_finalized {
-            return Err(KspError::BadKeyState);
+            "Key Usage" => self.usage = self.validate(value, |usage| usage & !ALLOW_ALL_USAGES == 0)?,
+            "Length" => self.bits = self.validate(value, |bits| self.algorithm.lengths().contains(bits))?,
+            _ => self.set_local(name, value, flags)?,
         }
-        if !is_valid {
-            return Err(KspError::NotSupported);
-        }
-        *field = to_number(value)?;
         Ok(())
     }
 
-    /// Returns the mechanism that generates the key, and the templates of its public and its private half.
-    pub(crate) fn generation(&self) -> (Mechanism, Attributes, Attributes) {
-        let allows = |usage| self.usage & usage != 0;
-        let (mechanism, public) = self.algorithm.generation(self.bits);
-        let named = |template: Attributes| match &self.name {
-            Some(name) => template.with(A::TOKEN, true).with(A::LABEL, name.as_bytes()),
-            None => template.with(A::TOKEN, false),
-        };
-        let public = named(public).with(A::VERIFY, allows(ALLOW_SIGNING));
-        let private = named(Attributes::new()).with(A::PRIVATE, true).with(A::SIGN, allows(ALLOW_SIGNING));
-        let private = private.with(A::EXTRACTABLE, self.export_policy != 0);
+    /// Decodes and checks the new value of a property that determines how the key is generated.
+    fn validate(&self, value: &[u8], is_supported: impl FnOnce(u32) -> bool) -> Result<u32> {
+        let value = decode_dword(value)?;
+        if self.is_finalized {
+            return Err(KspError::BadKeyState);
+        }
+        if !is_supported(value) {
+            return Err(KspError::NotSupported);
+        }
+        Ok(value)
+    }
+
+    /// Sets a property that has no effect on the key in the cluster.
+    fn set_local(&mut self, name: &str, value: &[u8], flags: u32) -> Result<()> {
+        if value.len() > MAX_VALUE_LEN {
+            return Err(KspError::InvalidParameter);
+        }
+        if DIALOG_PROPERTIES.contains(&name) {
+            return Ok(());
+        }
+        if name != SECURITY_DESCRIPTOR && flags & PERSIST_ONLY == 0 {
+            return Err(KspError::NotSupported);
+        }
+
+        self.local.insert(name.to_owned(), value.to_vec());
+        Ok(())
+    }
+
+    /// Returns the mechanism that generates the key pair, and the templates of the public and the private
+    /// key.
+    pub(crate) fn key_pair_request(&self) -> (Mechanism, Attributes, Attributes) {
+        let (mechanism, public) = self.algorithm.key_pair_parameters(self.bits);
+        let signs = self.allows(ALLOW_SIGNING);
+
+        let public = self.with_name(public).with(A::VERIFY, signs);
+        let private = self
+            .with_name(Attributes::new())
+            .with(A::PRIVATE, true)
+            .with(A::SIGN, signs)
+            .with(A::EXTRACTABLE, self.export_policy != 0);
+
         match self.algorithm {
             Algorithm::Rsa => {
-                let decrypts = allows(ALLOW_DECRYPT);
+                let decrypts = self.allows(ALLOW_DECRYPT);
                 (mechanism, public.with(A::ENCRYPT, decrypts), private.with(A::DECRYPT, decrypts))
             }
-            Algorithm::Ecdsa(_) => (mechanism, public, private.with(A::DERIVE, allows(ALLOW_KEY_AGREEMENT))),
+            Algorithm::Ecdsa(_) => {
+                (mechanism, public, private.with(A::DERIVE, self.allows(ALLOW_KEY_AGREEMENT)))
+            }
+        }
+    }
+
+    const fn allows(&self, usage: u32) -> bool {
+        self.usage & usage != 0
+    }
+
+    /// Makes a named key a token key with that label, and an ephemeral key a session key.
+    fn with_name(&self, template: Attributes) -> Attributes {
+        match &self.name {
+            Some(name) => template.with(A::TOKEN, true).with(A::LABEL, name.as_bytes()),
+            None => template.with(A::TOKEN, false),
         }
     }
 }
 
-fn check(name: &str, flags: u32, allowed: u32) -> Result<()> {
-    if name.encode_utf16().count() > MAX_NAME {
+/// Checks the length of a property's name, and the flags with which the property is read or set.
+fn check_arguments(name: &str, flags: u32, mut allowed_flags: u32) -> Result<()> {
+    if name.encode_utf16().count() > MAX_NAME_LEN {
         return Err(KspError::InvalidParameter);
     }
-    flags::check(flags, allowed | if name == SECURITY_DESCRIPTOR { SECURITY_INFORMATION } else { 0 })
+
+    if name == SECURITY_DESCRIPTOR {
+        allowed_flags |= SECURITY_INFORMATION;
+    }
+    flags::check(flags, allowed_flags)
 }
 
 #[cfg(test)]
@@ -155,7 +204,7 @@ mod tests {
 
     #[test]
     fn properties_become_attributes() {
-        let (_, public, private) = rsa(None).generation();
+        let (_, public, private) = rsa(None).key_pair_request();
         assert_eq!(public.ulong(A::MODULUS_BITS), Some(2048));
         let flags =
             |key: &Attributes| [A::TOKEN, A::SIGN, A::DECRYPT, A::EXTRACTABLE].map(|flag| key.bool(flag));
@@ -164,9 +213,9 @@ mod tests {
         let mut key = rsa(Some("ca"));
         for (name, value) in [("Length", 3072), ("Key Usage", ALLOW_SIGNING), ("Export Policy", ALLOW_EXPORT)]
         {
-            key.set(name, &numbers(&[value]), PERSIST).unwrap();
+            key.set(name, &encode_dwords(&[value]), PERSIST).unwrap();
         }
-        let (_, public, private) = key.generation();
+        let (_, public, private) = key.key_pair_request();
         assert_eq!(public.ulong(A::MODULUS_BITS), Some(3072));
         assert_eq!([public.bytes(A::LABEL), private.bytes(A::LABEL)], [Some(&b"ca"[..]); 2]);
         assert_eq!(flags(&private), [true, true, false, true].map(Some));
@@ -175,11 +224,11 @@ mod tests {
     #[test]
     fn wrong_values_change_nothing() {
         let mut key = rsa(None);
-        assert_eq!(key.set("Length", &numbers(&[1024]), 0), Err(KspError::NotSupported));
+        assert_eq!(key.set("Length", &encode_dwords(&[1024]), 0), Err(KspError::NotSupported));
         assert_eq!(key.set("Length", &[0, 12], 0), Err(KspError::BadData));
-        assert_eq!(key.set("Length", &numbers(&[3072]), 1), Err(KspError::BadFlags));
-        assert_eq!(key.set("Algorithm Name", &text("DSA"), 0), Err(KspError::NotSupported));
-        assert_eq!(key.get("Length", 0), Ok(numbers(&[2048])));
+        assert_eq!(key.set("Length", &encode_dwords(&[3072]), 1), Err(KspError::BadFlags));
+        assert_eq!(key.set("Algorithm Name", &encode_string("DSA"), 0), Err(KspError::NotSupported));
+        assert_eq!(key.get("Length", 0), Ok(encode_dwords(&[2048])));
     }
 
     #[test]
@@ -193,9 +242,9 @@ mod tests {
             label: Vec::new(),
             public_key_info: Vec::new(),
         });
-        assert_eq!(key.set("Length", &numbers(&[3072]), 0), Err(KspError::BadKeyState));
+        assert_eq!(key.set("Length", &encode_dwords(&[3072]), 0), Err(KspError::BadKeyState));
         let values = ["Length", "Key Usage", "Export Policy"].map(|name| key.get(name, 0).unwrap());
-        assert_eq!(values.concat(), numbers(&[2304, 0, ALLOW_EXPORT]));
+        assert_eq!(values.concat(), encode_dwords(&[2304, 0, ALLOW_EXPORT]));
 
         assert_eq!(key.get("CLR IsEphemeral", PERSIST_ONLY), Err(KspError::NotFound));
         assert_eq!(key.set("CLR IsEphemeral", &[1], 0), Err(KspError::NotSupported));

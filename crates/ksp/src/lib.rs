@@ -1,9 +1,12 @@
-//! The key storage provider (KSP) for Windows, under the names of AWS CloudHSM's.
-//! `docs/guides/windows-ksp.md` describes it.
+//! The key storage provider (KSP) for Windows, which registers under the same names as AWS CloudHSM's
+//! provider. `docs/guides/windows-ksp.md` describes its use.
 //!
 //! Windows calls the functions in `abi/`, which read the arguments and look up the [`handles`]. A
-//! [`provider::Provider`] opens and creates a [`key::Key`], and `hsm.rs` sends their requests to the cluster.
-//! Everything outside `abi/` compiles on every system. Only Windows has its caller, so it's public.
+//! [`provider::Provider`] opens or creates a [`key::Key`], and `hsm.rs` sends the requests of both to the
+//! cluster.
+//!
+//! Everything outside `abi/` compiles on every system. Those modules are public because their only caller,
+//! `abi/`, is missing on other systems, where private items would be reported as unused.
 
 #![deny(unsafe_code)]
 

@@ -1,11 +1,11 @@
-//! Chooses the mechanism of a signature.
+//! Translates the padding that a caller requests for a signature to a PKCS#11 mechanism.
 
 use strongroom_model::{Hash, Mechanism, MechanismType as M, Params};
 
 use crate::algorithm::Algorithm;
 use crate::error::{KspError, Result};
 
-/// The hashes by their identifiers in CNG, each with its mechanism for PKCS#1 v1.5.
+/// The supported hashes: the CNG identifier, the hash, and the mechanism for PKCS#1 v1.5 with that hash.
 const HASHES: [(&str, Hash, M); 4] = [
     ("SHA1", Hash::Sha1, M::SHA1_RSA_PKCS),
     ("SHA256", Hash::Sha256, M::SHA256_RSA_PKCS),
@@ -13,57 +13,75 @@ const HASHES: [(&str, Hash, M); 4] = [
     ("SHA512", Hash::Sha512, M::SHA512_RSA_PKCS),
 ];
 
-/// The padding that the caller asks for. ECDSA ignores it.
+/// The padding that the caller requests for a signature. ECDSA ignores the padding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Padding {
-    /// No flag names a padding.
+    /// The caller has passed no padding flag, or no padding information.
     None,
-    /// `BCRYPT_PKCS1_PADDING_INFO`.
+    /// PKCS#1 v1.5 padding, from a `BCRYPT_PKCS1_PADDING_INFO`.
     Pkcs1 {
-        /// The identifier of the hash. Without it, the signature has no `DigestInfo`.
+        /// The CNG identifier of the hash. If there is none, the signature has no `DigestInfo`.
         hash: Option<String>,
     },
-    /// `BCRYPT_PSS_PADDING_INFO`.
+    /// PSS padding, from a `BCRYPT_PSS_PADDING_INFO`.
     Pss {
-        /// The identifier of the hash, which MGF1 uses, too.
+        /// The CNG identifier of the hash, which is also used for MGF1.
         hash: String,
         /// The length of the salt in bytes.
         salt: u32,
     },
 }
 
-/// How a node signs or verifies a digest.
+/// The mechanism with which a node signs or verifies a digest.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Scheme {
     pub(crate) mechanism: Mechanism,
-    /// Whether the mechanism has a hash, which the node must skip.
+    /// Whether the mechanism includes a hashing step, which the node must skip because the data is already a
+    /// digest.
     pub(crate) digested: bool,
 }
 
 impl Padding {
-    /// Returns the scheme for a key of this algorithm, and checks the length of the digest.
+    /// Returns the scheme for this padding and a key's algorithm, and checks the length of the digest.
     pub(crate) fn scheme(&self, algorithm: Algorithm, digest: &[u8]) -> Result<Scheme> {
-        let find = |name: &str| match HASHES.into_iter().find(|(known, ..)| *known == name) {
-            Some((_, hash, kind)) if hash.len() == digest.len() => Ok((hash, kind)),
-            Some(_) => Err(KspError::InvalidParameter),
-            None => Err(KspError::NotSupported),
-        };
-        let (mechanism, digested) = match (algorithm, self) {
-            _ if digest.is_empty() => return Err(KspError::InvalidParameter),
-            (Algorithm::Ecdsa(_), _) => (Mechanism::plain(M::ECDSA), false),
-            (Algorithm::Rsa, Self::None) => return Err(KspError::InvalidParameter),
-            (Algorithm::Rsa, Self::Pkcs1 { hash: None }) => (Mechanism::plain(M::RSA_PKCS), false),
-            (Algorithm::Rsa, Self::Pkcs1 { hash: Some(name) }) => (Mechanism::plain(find(name)?.1), true),
-            (Algorithm::Rsa, Self::Pss { hash: name, salt }) => {
-                let (hash, _) = find(name)?;
-                (
-                    Mechanism { kind: M::RSA_PKCS_PSS, params: Params::Pss { hash, mgf: hash, salt: *salt } },
-                    false,
-                )
-            }
-        };
-        Ok(Scheme { mechanism, digested })
+        if digest.is_empty() {
+            return Err(KspError::InvalidParameter);
+        }
+
+        match algorithm {
+            Algorithm::Ecdsa(_) => Ok(Scheme { mechanism: Mechanism::plain(M::ECDSA), digested: false }),
+            Algorithm::Rsa => self.rsa_scheme(digest),
+        }
     }
+
+    fn rsa_scheme(&self, digest: &[u8]) -> Result<Scheme> {
+        match self {
+            Self::None => Err(KspError::InvalidParameter),
+            Self::Pkcs1 { hash: None } => {
+                Ok(Scheme { mechanism: Mechanism::plain(M::RSA_PKCS), digested: false })
+            }
+            Self::Pkcs1 { hash: Some(name) } => {
+                let (_, kind) = find_hash(name, digest)?;
+                Ok(Scheme { mechanism: Mechanism::plain(kind), digested: true })
+            }
+            Self::Pss { hash: name, salt } => {
+                let (hash, _) = find_hash(name, digest)?;
+                let params = Params::Pss { hash, mgf: hash, salt: *salt };
+                Ok(Scheme { mechanism: Mechanism { kind: M::RSA_PKCS_PSS, params }, digested: false })
+            }
+        }
+    }
+}
+
+/// Returns the hash with a CNG identifier, and its mechanism for PKCS#1 v1.5. Fails unless `digest` has the
+/// length of that hash.
+fn find_hash(name: &str, digest: &[u8]) -> Result<(Hash, M)> {
+    let (_, hash, kind) =
+        HASHES.into_iter().find(|(known, ..)| *known == name).ok_or(KspError::NotSupported)?;
+    if hash.len() != digest.len() {
+        return Err(KspError::InvalidParameter);
+    }
+    Ok((hash, kind))
 }
 
 #[cfg(test)]

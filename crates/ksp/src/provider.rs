@@ -1,8 +1,8 @@
-//! The object behind a provider's handle.
+//! The object that an `NCRYPT_PROV_HANDLE` refers to.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use strongroom_client::{CLOUDHSM_KSP_FILE, Caller, Config, process_log};
+use strongroom_client::{CLOUDHSM_KSP_FILE, Caller, ClusterConfig, Config, process_log};
 
 use crate::algorithm::Algorithm;
 use crate::credentials::Credentials;
@@ -10,19 +10,19 @@ use crate::error::{KspError, Result};
 use crate::flags::{self, MACHINE_KEY, OVERWRITE_KEY, PERSIST, PERSIST_ONLY};
 use crate::hsm::Hsm;
 use crate::key::Key;
-use crate::property::{FOR_DIALOGS, USE_CONTEXT, numbers, text};
+use crate::property::{DIALOG_PROPERTIES, USE_CONTEXT, encode_dwords, encode_string};
 
-/// The names of the provider in AWS's Client SDK 5 and 3.
+/// The provider's names, as in AWS's Client SDK 5 and Client SDK 3.
 pub const NAMES: [&str; 2] = ["CloudHSM Key Storage Provider", "Cavium Key Storage Provider"];
 
-/// `NCRYPT_MAX_KEY_NAME_LENGTH`, in units of UTF-16.
+/// `NCRYPT_MAX_KEY_NAME_LENGTH`, in UTF-16 code units.
 const MAX_NAME_LENGTH: u32 = 512;
-/// `NCRYPT_IMPL_HARDWARE_FLAG`.
+/// `NCRYPT_IMPL_HARDWARE_FLAG`: the provider reports that it keeps its keys in hardware.
 const HARDWARE: u32 = 1;
-/// Version 1.0, with the major version in the high word.
+/// The provider's version, 1.0, with the major version in the high word.
 const VERSION: u32 = 1 << 16;
 
-/// The provider under one of its names, with a login.
+/// An open provider, which is logged in to a cluster.
 pub struct Provider {
     name: &'static str,
     hsm: Arc<Hsm>,
@@ -30,61 +30,69 @@ pub struct Provider {
 }
 
 impl Provider {
-    /// Reads the configuration, and logs in to its first cluster. Without a name, it has the first of
-    /// [`NAMES`].
+    /// Reads the configuration, and logs in to its first cluster. `name` must be one of [`NAMES`], and
+    /// defaults to the first.
     pub fn open(
         name: Option<&str>,
         flags: u32,
         credentials: impl FnOnce() -> Result<Credentials>,
     ) -> Result<Self> {
         flags::check(flags, 0)?;
-        let is_asked = |known: &&str| name.is_none_or(|name| name.eq_ignore_ascii_case(known));
-        let name = NAMES.into_iter().find(is_asked).ok_or(KspError::InvalidParameter)?;
-        let config = Config::load(Caller::Library { files: &[CLOUDHSM_KSP_FILE] })
-            .map_err(|error| KspError::Fail(error.to_string()))?;
-        if let Some(logging) = &config.logging {
-            process_log::configured(logging);
-        }
-        let cluster = config.clusters.into_iter().next();
-        let cluster = cluster.ok_or_else(|| KspError::Fail("the configuration has no cluster".to_owned()))?;
-        Ok(Self { name, hsm: Hsm::log_in(cluster, credentials()?)?, use_context: Mutex::default() })
+        let name = NAMES
+            .into_iter()
+            .find(|known| name.is_none_or(|name| name.eq_ignore_ascii_case(known)))
+            .ok_or(KspError::InvalidParameter)?;
+
+        let cluster = load_cluster_config()?;
+        let hsm = Hsm::log_in(cluster, credentials()?)?;
+        Ok(Self { name, hsm, use_context: Mutex::default() })
     }
 
-    /// Returns the value of a property.
+    /// Returns the value of a property, encoded as Windows expects it.
     pub fn property(&self, name: &str, flags: u32) -> Result<Vec<u8>> {
         flags::check(flags, PERSIST_ONLY)?;
+
         Ok(match name {
-            "Impl Type" => numbers(&[HARDWARE]),
-            "Max Name Length" => numbers(&[MAX_NAME_LENGTH]),
-            "Name" => text(self.name),
-            "Security Descr Support" => numbers(&[1]),
+            "Impl Type" => encode_dwords(&[HARDWARE]),
+            "Max Name Length" => encode_dwords(&[MAX_NAME_LENGTH]),
+            "Name" => encode_string(self.name),
+            "Security Descr Support" => encode_dwords(&[1]),
             USE_CONTEXT => self.use_context().clone().ok_or(KspError::NotFound)?,
-            "Version" => numbers(&[VERSION]),
+            "Version" => encode_dwords(&[VERSION]),
             _ => return Err(KspError::NotSupported),
         })
     }
 
-    /// Accepts the properties that have no effect, and refuses all others.
+    /// Sets a property. Only the properties for dialogs are accepted, and they have no effect on the
+    /// provider.
     pub fn set_property(&self, name: &str, value: &[u8], flags: u32) -> Result<()> {
         flags::check(flags, PERSIST | PERSIST_ONLY)?;
-        if name == USE_CONTEXT {
-            *self.use_context() = (!value.is_empty()).then(|| value.to_vec());
+        if !DIALOG_PROPERTIES.contains(&name) {
+            return Err(KspError::NotSupported);
         }
-        if FOR_DIALOGS.contains(&name) { Ok(()) } else { Err(KspError::NotSupported) }
+
+        if name == USE_CONTEXT {
+            *self.use_context() = if value.is_empty() { None } else { Some(value.to_vec()) };
+        }
+        Ok(())
     }
 
-    /// Opens the only private key that has this name as its label.
+    /// Opens the private key whose label is `name`. Fails unless exactly one key has that label.
     pub fn open_key(&self, name: String, flags: u32) -> Result<Key> {
         flags::check(flags, MACHINE_KEY)?;
         check_name(&name)?;
-        let [key] = &self.hsm.find(Some(&name))?[..] else { return Err(KspError::BadKeyset) };
-        Ok(Key::opened(Arc::clone(&self.hsm), self.hsm.open(key)?, name, flags))
+
+        let [found] = &self.hsm.find(Some(&name))?[..] else { return Err(KspError::BadKeyset) };
+        let key = self.hsm.open(found)?;
+        Ok(Key::from_existing(Arc::clone(&self.hsm), key, name, flags))
     }
 
-    /// Begins a key, which [`Key::finalize`] generates. Without a name, or with an empty one, it's ephemeral.
+    /// Creates a key object, whose key pair [`Key::finalize`] generates later. A key with no name or an empty
+    /// name is ephemeral.
     pub fn create_key(&self, algorithm: &str, name: Option<String>, flags: u32) -> Result<Key> {
         flags::check(flags, MACHINE_KEY | OVERWRITE_KEY)?;
-        let algorithm = Algorithm::named(algorithm)?;
+        let algorithm = Algorithm::from_name(algorithm)?;
+
         let name = name.filter(|name| !name.is_empty());
         if let Some(name) = &name {
             check_name(name)?;
@@ -95,18 +103,24 @@ impl Provider {
         Ok(Key::new(Arc::clone(&self.hsm), algorithm, name, flags))
     }
 
-    /// Returns the names and algorithms of the keys, without those for which Windows has no name or
-    /// algorithm.
+    /// Returns the name and algorithm of each private token key. Keys are left out if the provider doesn't
+    /// support their algorithm, or if their label isn't a valid key name.
     pub fn keys(&self) -> Result<Vec<(String, Algorithm)>> {
         let mut keys = Vec::new();
+
         for found in self.hsm.find(None)? {
             let key = match self.hsm.open(&found) {
-                // Somebody may have deleted the key since the search.
+                Ok(key) => key,
+                // `BadKeyset` means that another client has deleted the key since the search.
                 Err(KspError::NotSupported | KspError::BadKeyset) => continue,
-                key => key?,
+                Err(error) => return Err(error),
             };
-            let name = str::from_utf8(&key.description.label).ok().filter(|name| check_name(name).is_ok());
-            keys.extend(name.map(|name| (name.to_owned(), key.description.algorithm)));
+
+            if let Ok(name) = str::from_utf8(&key.description.label)
+                && check_name(name).is_ok()
+            {
+                keys.push((name.to_owned(), key.description.algorithm));
+            }
         }
         Ok(keys)
     }
@@ -116,6 +130,19 @@ impl Provider {
     }
 }
 
+/// Loads the client's configuration, applies its logging settings, and returns its first cluster.
+fn load_cluster_config() -> Result<ClusterConfig> {
+    let config = Config::load(Caller::Library { files: &[CLOUDHSM_KSP_FILE] })
+        .map_err(|error| KspError::Fail(error.to_string()))?;
+    if let Some(logging) = &config.logging {
+        process_log::configured(logging);
+    }
+
+    let first = config.clusters.into_iter().next();
+    first.ok_or_else(|| KspError::Fail("the configuration has no cluster".to_owned()))
+}
+
+/// Checks that a key's name isn't empty or too long, and contains no null character.
 fn check_name(name: &str) -> Result<()> {
     let is_valid =
         (1..=MAX_NAME_LENGTH as usize).contains(&name.encode_utf16().count()) && !name.contains('\0');

@@ -1,23 +1,26 @@
-//! Reads the Credential Manager.
+//! Reads credentials from the Windows Credential Manager.
 
 use strongroom_model::{Blob, wipe};
 use windows_sys::Win32::Security::Credentials::{CRED_TYPE_GENERIC, CredFree, CredReadW};
 
-use super::memory::{optional_text, wide};
+use super::memory::{read_optional_string, wide};
 use crate::credentials::GenericCredential;
 
-/// Returns the generic credential with this name, of the account that runs the thread.
+/// Returns the generic credential named `target` that belongs to the account of the calling thread.
 pub(super) fn read(target: &str) -> Option<GenericCredential> {
-    let mut found = std::ptr::null_mut();
-    // SAFETY: the name ends with NUL, and `found` is a variable for the result.
-    if unsafe { CredReadW(wide(target).as_ptr(), CRED_TYPE_GENERIC, 0, &raw mut found) } == 0 {
+    let mut pointer = std::ptr::null_mut();
+    // SAFETY: `wide` terminates the name, and `pointer` is valid for the write of the result.
+    if unsafe { CredReadW(wide(target).as_ptr(), CRED_TYPE_GENERIC, 0, &raw mut pointer) } == 0 {
         return None;
     }
-    // SAFETY: after a success, `found` is a credential in our own memory, whose pointers are null or valid
-    // until `CredFree`.
+
+    // SAFETY: `CredReadW` has succeeded, so `pointer` leads to a `CREDENTIALW` that this function owns. Until
+    // `CredFree`, its `UserName` is null or a terminated string, and its `CredentialBlob` is null or writable
+    // for `CredentialBlobSize` bytes.
     unsafe {
-        let credential = found.read();
-        let user = optional_text(credential.UserName).ok().flatten().unwrap_or_default();
+        let credential = pointer.read();
+        let user = read_optional_string(credential.UserName).ok().flatten().unwrap_or_default();
+
         let mut password = Blob::new();
         if !credential.CredentialBlob.is_null() {
             let len = credential.CredentialBlobSize as usize;
@@ -25,7 +28,8 @@ pub(super) fn read(target: &str) -> Option<GenericCredential> {
             password.extend(stored);
             wipe(stored);
         }
-        CredFree(found.cast());
+
+        CredFree(pointer.cast());
         Some(GenericCredential { user, password })
     }
 }

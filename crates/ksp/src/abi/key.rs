@@ -1,5 +1,5 @@
-//! The functions of the table that take the handle of a key. They ignore that of the provider, which may be
-//! freed.
+//! The entry points that operate on a key. They ignore the provider's handle, because the caller may already
+//! have freed the provider.
 
 use std::ffi::c_void;
 
@@ -8,12 +8,18 @@ use windows_sys::Win32::Security::Cryptography::{
 };
 use windows_sys::core::{HRESULT, PCWSTR};
 
-use super::memory::{Output, bytes, optional_text, text};
+use super::memory::{Output, read_bytes, read_optional_string, read_string};
 use super::{KEYS, guard};
 use crate::error::{KspError, Result};
 use crate::flags::{PAD_PKCS1, PAD_PSS, SILENT};
 use crate::padding::Padding;
 
+/// Implements `NCryptGetProperty` for a key.
+///
+/// # Safety
+///
+/// `name` must be null or a terminated string, and `output`, `capacity` and `len` must satisfy
+/// [`Output::new`].
 pub(super) unsafe extern "system" fn get_property(
     _provider: usize,
     key: usize,
@@ -24,14 +30,21 @@ pub(super) unsafe extern "system" fn get_property(
     flags: u32,
 ) -> HRESULT {
     guard("GetKeyProperty", || {
-        // SAFETY: the caller passes a text.
-        let name = unsafe { text(name) }?;
-        // SAFETY: the caller passes a buffer of this capacity, and a variable for the length.
+        // SAFETY: the caller guarantees that `name` is null or a terminated string.
+        let name = unsafe { read_string(name) }?;
+        // SAFETY: the caller guarantees that `output` is null or holds `capacity` bytes, and that `len` is
+        // null or writable.
         let output = unsafe { Output::new(output, capacity, len) }?;
+
         output.write(&KEYS.get(key)?.property(&name, flags)?)
     })
 }
 
+/// Implements `NCryptSetProperty` for a key.
+///
+/// # Safety
+///
+/// `name` must be null or a terminated string, and `value` must be null or point to `len` bytes.
 pub(super) unsafe extern "system" fn set_property(
     _provider: usize,
     key: usize,
@@ -41,19 +54,21 @@ pub(super) unsafe extern "system" fn set_property(
     flags: u32,
 ) -> HRESULT {
     guard("SetKeyProperty", || {
-        // SAFETY: the caller passes a text.
-        let name = unsafe { text(name) }?;
-        // SAFETY: the caller passes a value of this length.
-        let value = unsafe { bytes(value, len) }?;
+        // SAFETY: the caller guarantees that `name` is null or a terminated string.
+        let name = unsafe { read_string(name) }?;
+        // SAFETY: the caller guarantees that `value` is null or points to `len` bytes.
+        let value = unsafe { read_bytes(value, len) }?;
+
         KEYS.get(key)?.set_property(&name, value, flags)
     })
 }
 
+/// Implements `NCryptFinalizeKey`, which generates the key in the cluster.
 pub(super) extern "system" fn finalize(_provider: usize, key: usize, flags: u32) -> HRESULT {
     guard("FinalizeKey", || KEYS.get(key)?.finalize(flags))
 }
 
-/// Frees the handle, too, unless it fails.
+/// Implements `NCryptDeleteKey`. If the deletion succeeds, the key's handle is freed too.
 pub(super) extern "system" fn delete(_provider: usize, key: usize, flags: u32) -> HRESULT {
     guard("DeleteKey", || {
         KEYS.get(key)?.delete(flags)?;
@@ -61,15 +76,22 @@ pub(super) extern "system" fn delete(_provider: usize, key: usize, flags: u32) -
     })
 }
 
+/// Implements `NCryptFreeObject` for a key.
 pub(super) extern "system" fn free(_provider: usize, key: usize) -> HRESULT {
     guard("FreeKey", || KEYS.remove(key).map(drop))
 }
 
+/// Implements `NCryptExportKey`. Only the public key can be exported, and never wrapped.
+///
+/// # Safety
+///
+/// `blob_type` must be null or a terminated string, and `output`, `capacity` and `len` must satisfy
+/// [`Output::new`].
 pub(super) unsafe extern "system" fn export(
     _provider: usize,
     key: usize,
     wrapping_key: usize,
-    kind: PCWSTR,
+    blob_type: PCWSTR,
     _parameters: *const BCryptBufferDesc,
     output: *mut u8,
     capacity: u32,
@@ -77,18 +99,26 @@ pub(super) unsafe extern "system" fn export(
     flags: u32,
 ) -> HRESULT {
     guard("ExportKey", || {
-        // SAFETY: the caller passes a text.
-        let kind = unsafe { text(kind) }?;
-        // SAFETY: the caller passes a buffer of this capacity, and a variable for the length.
+        // SAFETY: the caller guarantees that `blob_type` is null or a terminated string.
+        let blob_type = unsafe { read_string(blob_type) }?;
+        // SAFETY: the caller guarantees that `output` is null or holds `capacity` bytes, and that `len` is
+        // null or writable.
         let output = unsafe { Output::new(output, capacity, len) }?;
+
         let key = KEYS.get(key)?;
         if wrapping_key != 0 {
             return Err(KspError::NotSupported);
         }
-        output.write(&key.export(&kind, flags)?)
+        output.write(&key.export(&blob_type, flags)?)
     })
 }
 
+/// Implements `NCryptSignHash`. If `output` is null, only returns the length of a signature.
+///
+/// # Safety
+///
+/// `padding_info` and `flags` must satisfy [`read_padding`], `digest` must be null or point to `digest_len`
+/// bytes, and `output`, `capacity` and `len` must satisfy [`Output::new`].
 pub(super) unsafe extern "system" fn sign(
     _provider: usize,
     key: usize,
@@ -102,17 +132,29 @@ pub(super) unsafe extern "system" fn sign(
 ) -> HRESULT {
     guard("SignHash", || {
         let key = KEYS.get(key)?;
-        // SAFETY: the caller passes a buffer of this capacity, and a variable for the length.
+
+        // SAFETY: the caller guarantees that `output` is null or holds `capacity` bytes, and that `len` is
+        // null or writable.
         let mut output = unsafe { Output::new(output, capacity, len) }?;
         if !output.reserve(key.signature_len()?)? {
             return Ok(());
         }
-        // SAFETY: the caller passes the structure that the flags name, and a digest of this length.
-        let signature = unsafe { key.sign(&padding(padding_info, flags)?, bytes(digest, digest_len)?) }?;
-        output.write(&signature)
+
+        // SAFETY: the caller guarantees that `padding_info` is null or the structure that `flags` selects.
+        let padding = unsafe { read_padding(padding_info, flags) }?;
+        // SAFETY: the caller guarantees that `digest` is null or points to `digest_len` bytes.
+        let digest = unsafe { read_bytes(digest, digest_len) }?;
+
+        output.write(&key.sign(&padding, digest)?)
     })
 }
 
+/// Implements `NCryptVerifySignature`.
+///
+/// # Safety
+///
+/// `padding_info` and `flags` must satisfy [`read_padding`]. `digest` and `signature` must each be null or
+/// point to as many bytes as their lengths state.
 pub(super) unsafe extern "system" fn verify(
     _provider: usize,
     key: usize,
@@ -124,30 +166,39 @@ pub(super) unsafe extern "system" fn verify(
     flags: u32,
 ) -> HRESULT {
     guard("VerifySignature", || {
-        // SAFETY: the caller passes the structure that the flags name.
-        let padding = unsafe { padding(padding_info, flags) }?;
-        // SAFETY: the caller passes a digest of this length.
-        let digest = unsafe { bytes(digest, digest_len) }?;
-        // SAFETY: the caller passes a signature of this length.
-        let signature = unsafe { bytes(signature, signature_len) }?;
+        // SAFETY: the caller guarantees that `padding_info` is null or the structure that `flags` selects.
+        let padding = unsafe { read_padding(padding_info, flags) }?;
+        // SAFETY: the caller guarantees that `digest` is null or points to `digest_len` bytes.
+        let digest = unsafe { read_bytes(digest, digest_len) }?;
+        // SAFETY: the caller guarantees that `signature` is null or points to `signature_len` bytes.
+        let signature = unsafe { read_bytes(signature, signature_len) }?;
+
         KEYS.get(key)?.verify(&padding, digest, signature)
     })
 }
 
-/// Reads the structure that the flags name. `info` must be null, or such a structure with a valid text.
-unsafe fn padding(info: *const c_void, flags: u32) -> Result<Padding> {
+/// Reads the padding information of a signature.
+///
+/// # Safety
+///
+/// `info` must be null, or point to a `BCRYPT_PKCS1_PADDING_INFO` if `flags` has `PAD_PKCS1`, or to a
+/// `BCRYPT_PSS_PADDING_INFO` if `flags` has `PAD_PSS`. The structure's `pszAlgId` must be null or a
+/// terminated string.
+unsafe fn read_padding(info: *const c_void, flags: u32) -> Result<Padding> {
     match flags & !SILENT {
         0 => Ok(Padding::None),
         PAD_PKCS1 | PAD_PSS if info.is_null() => Ok(Padding::None),
-        // SAFETY: this flag names this structure.
+        // SAFETY: `info` isn't null, so with `PAD_PKCS1` the caller guarantees a `BCRYPT_PKCS1_PADDING_INFO`
+        // whose string is null or terminated.
         PAD_PKCS1 => unsafe {
             let info = info.cast::<BCRYPT_PKCS1_PADDING_INFO>().read_unaligned();
-            Ok(Padding::Pkcs1 { hash: optional_text(info.pszAlgId)? })
+            Ok(Padding::Pkcs1 { hash: read_optional_string(info.pszAlgId)? })
         },
-        // SAFETY: this flag names this structure.
+        // SAFETY: `info` isn't null, so with `PAD_PSS` the caller guarantees a `BCRYPT_PSS_PADDING_INFO`
+        // whose string is null or terminated.
         PAD_PSS => unsafe {
             let info = info.cast::<BCRYPT_PSS_PADDING_INFO>().read_unaligned();
-            Ok(Padding::Pss { hash: text(info.pszAlgId)?, salt: info.cbSalt })
+            Ok(Padding::Pss { hash: read_string(info.pszAlgId)?, salt: info.cbSalt })
         },
         _ => Err(KspError::BadFlags),
     }

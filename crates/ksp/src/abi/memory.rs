@@ -1,4 +1,4 @@
-//! Reads and writes the caller's memory. Each pointer must be null, or valid for its length during the call.
+//! Reads arguments from the caller's memory, and writes results to it.
 
 use std::mem::MaybeUninit;
 
@@ -6,52 +6,75 @@ use windows_sys::core::PCWSTR;
 
 use crate::error::{KspError, Result};
 
-/// The most units of UTF-16 in a text. No valid argument is that long.
-const MAX_TEXT: usize = 1024;
+/// The maximum length of a string argument in UTF-16 code units. No valid argument is this long.
+const MAX_STRING_LEN: usize = 1024;
 
-/// Reads a text that ends with NUL, or returns `None` for null.
-pub(super) unsafe fn optional_text(text: PCWSTR) -> Result<Option<String>> {
-    if text.is_null() {
+/// Reads a null-terminated UTF-16 string, or returns `None` for a null pointer.
+///
+/// # Safety
+///
+/// `string` must be null, or readable up to and including its terminator.
+pub(super) unsafe fn read_optional_string(string: PCWSTR) -> Result<Option<String>> {
+    if string.is_null() {
         return Ok(None);
     }
-    // SAFETY: the text is readable up to its NUL, where the iterator stops.
-    let units = (0..=MAX_TEXT).map(|at| unsafe { text.add(at).read_unaligned() });
+
+    // SAFETY: the caller guarantees that the string is readable up to its terminator, and `take_while` reads
+    // nothing after the terminator.
+    let units = (0..=MAX_STRING_LEN).map(|index| unsafe { string.add(index).read_unaligned() });
     let units: Vec<u16> = units.take_while(|unit| *unit != 0).collect();
-    String::from_utf16(&units)
-        .ok()
-        .filter(|_| units.len() <= MAX_TEXT)
-        .map(Some)
-        .ok_or(KspError::InvalidParameter)
-}
-
-/// Reads a text that ends with NUL.
-pub(super) unsafe fn text(text: PCWSTR) -> Result<String> {
-    // SAFETY: the caller has the same condition.
-    unsafe { optional_text(text) }?.ok_or(KspError::InvalidParameter)
-}
-
-/// Returns the caller's bytes.
-pub(super) unsafe fn bytes<'a>(start: *const u8, len: u32) -> Result<&'a [u8]> {
-    match len {
-        0 => Ok(&[]),
-        _ if start.is_null() => Err(KspError::InvalidParameter),
-        // SAFETY: the pointer isn't null, so it has this many bytes.
-        _ => Ok(unsafe { std::slice::from_raw_parts(start, len as usize) }),
+    if units.len() > MAX_STRING_LEN {
+        return Err(KspError::InvalidParameter);
     }
+
+    String::from_utf16(&units).map(Some).map_err(|_| KspError::InvalidParameter)
 }
 
-/// Returns the caller's variable for a result.
-pub(super) unsafe fn variable<'a, T>(pointer: *mut T) -> Result<&'a mut MaybeUninit<T>> {
-    // SAFETY: the pointer is null or valid, and its target needn't be initialized.
+/// Reads a null-terminated UTF-16 string. A null pointer is an error.
+///
+/// # Safety
+///
+/// `string` must be null, or readable up to and including its terminator.
+pub(super) unsafe fn read_string(string: PCWSTR) -> Result<String> {
+    // SAFETY: the caller guarantees that `string` is null or terminated.
+    unsafe { read_optional_string(string) }?.ok_or(KspError::InvalidParameter)
+}
+
+/// Borrows the caller's bytes. A null pointer is an error unless `len` is 0.
+///
+/// # Safety
+///
+/// `start` must be null, or point to `len` bytes that stay valid and unmodified for the lifetime `'a`.
+pub(super) unsafe fn read_bytes<'a>(start: *const u8, len: u32) -> Result<&'a [u8]> {
+    if len == 0 {
+        return Ok(&[]);
+    }
+    if start.is_null() {
+        return Err(KspError::InvalidParameter);
+    }
+
+    // SAFETY: `start` isn't null, so the caller guarantees that it points to `len` unmodified bytes.
+    Ok(unsafe { std::slice::from_raw_parts(start, len as usize) })
+}
+
+/// Borrows the variable in which the caller expects a result. A null pointer is an error.
+///
+/// # Safety
+///
+/// `pointer` must be null, or aligned and valid for writes during the lifetime `'a`.
+pub(super) unsafe fn out_param<'a, T>(pointer: *mut T) -> Result<&'a mut MaybeUninit<T>> {
+    // SAFETY: the caller guarantees that `pointer` is null or writable, and `MaybeUninit` allows the variable
+    // to be uninitialized.
     unsafe { pointer.cast::<MaybeUninit<T>>().as_mut() }.ok_or(KspError::InvalidParameter)
 }
 
-/// Encodes a text for Windows.
-pub(super) fn wide(text: &str) -> Vec<u16> {
-    text.encode_utf16().chain([0]).collect()
+/// Encodes a string as null-terminated UTF-16.
+pub(super) fn wide(string: &str) -> Vec<u16> {
+    string.encode_utf16().chain([0]).collect()
 }
 
-/// The caller's buffer for a result. Without a buffer, the caller only asks for the length.
+/// The caller's buffer for a result of variable length. A caller that passes a null buffer only queries the
+/// result's length.
 pub(super) struct Output<'a> {
     start: *mut u8,
     capacity: u32,
@@ -59,25 +82,39 @@ pub(super) struct Output<'a> {
 }
 
 impl Output<'_> {
+    /// Wraps a buffer, and the variable that receives the result's length. Fails if `len` is null.
+    ///
+    /// # Safety
+    ///
+    /// As long as the returned value exists, `start` must be null or valid for writes of `capacity` bytes,
+    /// and `len` must be null or valid for writes.
     pub(super) unsafe fn new(start: *mut u8, capacity: u32, len: *mut u32) -> Result<Self> {
-        // SAFETY: the caller has the same condition.
-        Ok(Self { start, capacity, len: unsafe { variable(len) }? })
+        // SAFETY: the caller guarantees that `len` is null or writable.
+        Ok(Self { start, capacity, len: unsafe { out_param(len) }? })
     }
 
-    /// Tells the caller the length of the result, and returns whether the caller wants the result, too.
+    /// Reports the result's length to the caller, and returns whether the caller also wants the result
+    /// itself. Fails if the caller's buffer is too small.
     pub(super) fn reserve(&mut self, len: u32) -> Result<bool> {
         self.len.write(len);
-        match self.start.is_null() {
-            true => Ok(false),
-            false if len <= self.capacity => Ok(true),
-            false => Err(KspError::BufferTooSmall),
+
+        if self.start.is_null() {
+            return Ok(false);
         }
+        if len > self.capacity {
+            return Err(KspError::BufferTooSmall);
+        }
+        Ok(true)
     }
 
+    /// Reports the result's length, and copies the result if the caller has passed a buffer.
     pub(super) fn write(mut self, result: &[u8]) -> Result<()> {
-        if self.reserve(u32::try_from(result.len()).map_err(|_| KspError::InternalError)?)? {
-            // SAFETY: `reserve` has checked that the buffer exists and is long enough. The result is our own
-            // memory.
+        let len = u32::try_from(result.len()).map_err(|_| KspError::InternalError)?;
+
+        if self.reserve(len)? {
+            // SAFETY: `Output::new` requires that `start` is writable for `capacity` bytes, and `reserve` has
+            // checked that `start` isn't null and that the result fits. `result` is the provider's own
+            // memory, so the two don't overlap.
             unsafe { self.start.copy_from_nonoverlapping(result.as_ptr(), result.len()) };
         }
         Ok(())

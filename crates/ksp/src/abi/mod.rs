@@ -1,7 +1,7 @@
-//! The ABI of C: the exports of the DLL, and the table of functions that `ncrypt.dll` calls.
+//! The provider's C interface: the exports of the DLL, and the table of functions that `ncrypt.dll` calls.
 //!
-//! Handles and buffers are looked up in tables. Other pointers must be null, or valid as Microsoft documents
-//! for the `NCrypt` function of the same name. That is the condition of each unsafe function in the table.
+//! Handles and returned buffers are looked up in tables, so an invalid value is only an error. Every other
+//! pointer must be null, or valid as Microsoft documents for the corresponding `NCrypt` function.
 
 #![cfg(windows)]
 
@@ -34,13 +34,14 @@ use crate::provider::Provider;
 static PROVIDERS: Handles<Provider> = Handles::empty();
 static KEYS: Handles<Key> = Handles::empty();
 
-/// Returns a function that takes as many arguments as there are names, and returns `NTE_NOT_SUPPORTED`.
+/// Creates a table entry that always returns `NTE_NOT_SUPPORTED`. The identifiers are type parameters, one
+/// for each argument of the entry, and the compiler infers the types from the table.
 macro_rules! not_supported {
     ($name:literal, $($argument:ident)+) => {{
-        extern "system" fn refuse<$($argument),+>($(_: $argument),+) -> HRESULT {
+        extern "system" fn unsupported<$($argument),+>($(_: $argument),+) -> HRESULT {
             guard($name, || Err(KspError::NotSupported))
         }
-        Some(refuse)
+        Some(unsupported)
     }};
 }
 
@@ -77,47 +78,74 @@ static TABLE: NCRYPT_KEY_STORAGE_FUNCTION_TABLE = NCRYPT_KEY_STORAGE_FUNCTION_TA
     VerifyClaim: not_supported!("VerifyClaim", A B C D E F G H I),
 };
 
+// Checks at compile time that the export has the signature that Windows expects.
 const _: GetKeyStorageInterfaceFn = Some(GetKeyStorageInterface);
 
-/// Returns the table, which is the same under both names.
+/// Returns the provider's function table, which is the same for both of the provider's names.
+///
+/// # Safety
+///
+/// `table` must be null or valid for a write.
 #[unsafe(no_mangle)]
 unsafe extern "system" fn GetKeyStorageInterface(
     _name: PCWSTR,
     table: *mut *mut NCRYPT_KEY_STORAGE_FUNCTION_TABLE,
     _flags: u32,
 ) -> NTSTATUS {
-    // SAFETY: the pointer is null, or the caller's variable for the result.
+    // SAFETY: the caller guarantees that `table` is null or valid for a write.
     let Some(table) = (unsafe { table.as_mut() }) else { return STATUS_INVALID_PARAMETER };
-    // Windows may unload a provider that has no handles. This one would lose its login, and try a refused
-    // password again, so it pins itself.
-    let pin = GET_MODULE_HANDLE_EX_FLAG_PIN | GET_MODULE_HANDLE_EX_FLAG_FROM_ADDRESS;
-    let mut module = std::ptr::null_mut();
-    // SAFETY: with these flags, the second argument is any address in this DLL.
-    unsafe { GetModuleHandleExW(pin, (&raw const TABLE).cast(), &raw mut module) };
-    // Callers only read the table.
+
+    pin_library();
+
+    // The signature requires a mutable pointer, but Windows only reads the table.
     *table = (&raw const TABLE).cast_mut();
     STATUS_SUCCESS
 }
 
-/// Runs the body of a function, catches its panics, logs its result, and returns that as a code.
+/// Keeps this DLL loaded until the process exits.
+///
+/// Windows may unload a provider that has no open handles. The provider would then lose its login, and would
+/// retry a password that the cluster has already rejected.
+fn pin_library() {
+    let flags = GET_MODULE_HANDLE_EX_FLAG_PIN | GET_MODULE_HANDLE_EX_FLAG_FROM_ADDRESS;
+    let mut module = std::ptr::null_mut();
+    // SAFETY: with `GET_MODULE_HANDLE_EX_FLAG_FROM_ADDRESS`, Windows treats the second argument as an address
+    // inside a DLL, and doesn't dereference it. `module` is valid for the write of the handle.
+    unsafe { GetModuleHandleExW(flags, (&raw const TABLE).cast(), &raw mut module) };
+}
+
+/// Runs the body of an entry point, logs its result, and converts the result to a status code. A panic
+/// becomes `NTE_INTERNAL_ERROR`.
 fn guard(function: &str, body: impl FnOnce() -> Result<()>) -> HRESULT {
-    static SET_UP: Once = Once::new();
-    let logged = || {
-        SET_UP.call_once(|| {
-            process_log::set_up();
-            trace_file::set_up();
-        });
+    let result = catch_unwind(AssertUnwindSafe(|| {
+        set_up_logging();
         let result = body();
-        match &result {
-            Ok(()) => process_log::write(Level::Trace, format_args!("{function} -> ERROR_SUCCESS")),
-            Err(error) => {
-                // Callers provoke the other errors to learn what exists.
-                let level = if matches!(error, KspError::Fail(_)) { Level::Error } else { Level::Debug };
-                process_log::write(level, format_args!("{function} -> {error}"));
-            }
-        }
+        log_result(function, &result);
         result
-    };
-    let result = catch_unwind(AssertUnwindSafe(logged)).unwrap_or(Err(KspError::InternalError));
-    result.map_or_else(|error| error.code().cast_signed(), |()| 0)
+    }));
+
+    match result.unwrap_or(Err(KspError::InternalError)) {
+        Ok(()) => 0,
+        Err(error) => error.code().cast_signed(),
+    }
+}
+
+fn set_up_logging() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        process_log::set_up();
+        trace_file::set_up();
+    });
+}
+
+fn log_result(function: &str, result: &Result<()>) {
+    match result {
+        Ok(()) => process_log::write(Level::Trace, format_args!("{function} -> ERROR_SUCCESS")),
+        Err(error) => {
+            // Only `NTE_FAIL` indicates a problem. Callers routinely provoke the other errors to find out
+            // which keys and properties exist.
+            let level = if matches!(error, KspError::Fail(_)) { Level::Error } else { Level::Debug };
+            process_log::write(level, format_args!("{function} -> {error}"));
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! The functions of the table that take the handle of a provider.
+//! The entry points that open a provider or operate on one.
 
 use std::ffi::c_void;
 
@@ -7,7 +7,8 @@ use strongroom_model::Blob;
 use windows_sys::Win32::Security::Cryptography::{NCryptAlgorithmName, NCryptKeyName};
 use windows_sys::core::{HRESULT, PCWSTR};
 
-use super::memory::{Output, bytes, optional_text, text, variable};
+use super::buffers::StringPool;
+use super::memory::{Output, out_param, read_bytes, read_optional_string, read_string};
 use super::{KEYS, PROVIDERS, buffers, credential_manager, guard};
 use crate::algorithm::Algorithm;
 use crate::credentials::Credentials;
@@ -15,28 +16,46 @@ use crate::error::KspError;
 use crate::flags::{self, MACHINE_KEY};
 use crate::provider::Provider;
 
+/// Implements `NCryptOpenStorageProvider`, which also logs in to the cluster.
+///
+/// # Safety
+///
+/// `handle` must be null or valid for a write, and `name` must be null or a terminated string.
 pub(super) unsafe extern "system" fn open(handle: *mut usize, name: PCWSTR, flags: u32) -> HRESULT {
     guard("OpenProvider", || {
-        // SAFETY: the caller passes a variable for the handle.
-        let handle = unsafe { variable(handle) }?;
-        // SAFETY: the caller passes a text or null.
-        let name = unsafe { optional_text(name) }?;
-        let pin = |name: &str| process_log::variable(name).map(|pin| Blob::from(pin.into_encoded_bytes()));
-        let provider =
-            Provider::open(name.as_deref(), flags, || Credentials::find(pin, credential_manager::read));
-        // The code can't say what the user must correct.
-        if let Err(KspError::Fail(why)) = &provider {
-            process_log::tell_user(format_args!("the key storage provider can't be opened: {why}"));
+        // SAFETY: the caller guarantees that `handle` is null or writable.
+        let handle = unsafe { out_param(handle) }?;
+        // SAFETY: the caller guarantees that `name` is null or a terminated string.
+        let name = unsafe { read_optional_string(name) }?;
+
+        let provider = Provider::open(name.as_deref(), flags, || {
+            Credentials::find(read_variable, credential_manager::read)
+        });
+        // The message is printed because the code `NTE_FAIL` doesn't show the user what to correct.
+        if let Err(KspError::Fail(message)) = &provider {
+            process_log::tell_user(format_args!("the key storage provider can't be opened: {message}"));
         }
+
         handle.write(PROVIDERS.insert(provider?));
         Ok(())
     })
 }
 
+/// Reads an environment variable that contains a secret.
+fn read_variable(name: &str) -> Option<Blob> {
+    process_log::variable(name).map(|value| Blob::from(value.into_encoded_bytes()))
+}
+
+/// Implements `NCryptFreeObject` for a provider.
 pub(super) extern "system" fn free(provider: usize) -> HRESULT {
     guard("FreeProvider", || PROVIDERS.remove(provider).map(drop))
 }
 
+/// Implements `NCryptOpenKey`.
+///
+/// # Safety
+///
+/// `handle` must be null or valid for a write, and `name` must be null or a terminated string.
 pub(super) unsafe extern "system" fn open_key(
     provider: usize,
     handle: *mut usize,
@@ -45,15 +64,23 @@ pub(super) unsafe extern "system" fn open_key(
     flags: u32,
 ) -> HRESULT {
     guard("OpenKey", || {
-        // SAFETY: the caller passes a variable for the handle.
-        let handle = unsafe { variable(handle) }?;
-        // SAFETY: the caller passes a text.
-        let name = unsafe { text(name) }?;
-        handle.write(KEYS.insert(PROVIDERS.get(provider)?.open_key(name, flags)?));
+        // SAFETY: the caller guarantees that `handle` is null or writable.
+        let handle = unsafe { out_param(handle) }?;
+        // SAFETY: the caller guarantees that `name` is null or a terminated string.
+        let name = unsafe { read_string(name) }?;
+
+        let key = PROVIDERS.get(provider)?.open_key(name, flags)?;
+        handle.write(KEYS.insert(key));
         Ok(())
     })
 }
 
+/// Implements `NCryptCreatePersistedKey`. The key isn't generated until the caller finalizes it.
+///
+/// # Safety
+///
+/// `handle` must be null or valid for a write. `algorithm` and `name` must each be null or a terminated
+/// string.
 pub(super) unsafe extern "system" fn create_key(
     provider: usize,
     handle: *mut usize,
@@ -63,17 +90,25 @@ pub(super) unsafe extern "system" fn create_key(
     flags: u32,
 ) -> HRESULT {
     guard("CreatePersistedKey", || {
-        // SAFETY: the caller passes a variable for the handle.
-        let handle = unsafe { variable(handle) }?;
-        // SAFETY: the caller passes a text.
-        let algorithm = unsafe { text(algorithm) }?;
-        // SAFETY: the caller passes a text or null.
-        let name = unsafe { optional_text(name) }?;
-        handle.write(KEYS.insert(PROVIDERS.get(provider)?.create_key(&algorithm, name, flags)?));
+        // SAFETY: the caller guarantees that `handle` is null or writable.
+        let handle = unsafe { out_param(handle) }?;
+        // SAFETY: the caller guarantees that `algorithm` is null or a terminated string.
+        let algorithm = unsafe { read_string(algorithm) }?;
+        // SAFETY: the caller guarantees that `name` is null or a terminated string.
+        let name = unsafe { read_optional_string(name) }?;
+
+        let key = PROVIDERS.get(provider)?.create_key(&algorithm, name, flags)?;
+        handle.write(KEYS.insert(key));
         Ok(())
     })
 }
 
+/// Implements `NCryptGetProperty` for a provider.
+///
+/// # Safety
+///
+/// `name` must be null or a terminated string, and `output`, `capacity` and `len` must satisfy
+/// [`Output::new`].
 pub(super) unsafe extern "system" fn get_property(
     provider: usize,
     name: PCWSTR,
@@ -83,14 +118,21 @@ pub(super) unsafe extern "system" fn get_property(
     flags: u32,
 ) -> HRESULT {
     guard("GetProviderProperty", || {
-        // SAFETY: the caller passes a text.
-        let name = unsafe { text(name) }?;
-        // SAFETY: the caller passes a buffer of this capacity, and a variable for the length.
+        // SAFETY: the caller guarantees that `name` is null or a terminated string.
+        let name = unsafe { read_string(name) }?;
+        // SAFETY: the caller guarantees that `output` is null or holds `capacity` bytes, and that `len` is
+        // null or writable.
         let output = unsafe { Output::new(output, capacity, len) }?;
+
         output.write(&PROVIDERS.get(provider)?.property(&name, flags)?)
     })
 }
 
+/// Implements `NCryptSetProperty` for a provider.
+///
+/// # Safety
+///
+/// `name` must be null or a terminated string, and `value` must be null or point to `len` bytes.
 pub(super) unsafe extern "system" fn set_property(
     provider: usize,
     name: PCWSTR,
@@ -100,14 +142,20 @@ pub(super) unsafe extern "system" fn set_property(
 ) -> HRESULT {
     guard("SetProviderProperty", || {
         let provider = PROVIDERS.get(provider)?;
-        // SAFETY: the caller passes a text.
-        let name = unsafe { text(name) }?;
-        // SAFETY: the caller passes a value of this length.
-        let value = unsafe { bytes(value, len) }?;
+        // SAFETY: the caller guarantees that `name` is null or a terminated string.
+        let name = unsafe { read_string(name) }?;
+        // SAFETY: the caller guarantees that `value` is null or points to `len` bytes.
+        let value = unsafe { read_bytes(value, len) }?;
+
         provider.set_property(&name, value, flags)
     })
 }
 
+/// Implements `NCryptIsAlgSupported`.
+///
+/// # Safety
+///
+/// `name` must be null or a terminated string.
 pub(super) unsafe extern "system" fn is_algorithm_supported(
     provider: usize,
     name: PCWSTR,
@@ -116,11 +164,18 @@ pub(super) unsafe extern "system" fn is_algorithm_supported(
     guard("IsAlgSupported", || {
         PROVIDERS.get(provider)?;
         flags::check(flags, 0)?;
-        // SAFETY: the caller passes a text.
-        Algorithm::named(&unsafe { text(name) }?).map(drop)
+
+        // SAFETY: the caller guarantees that `name` is null or a terminated string.
+        let name = unsafe { read_string(name) }?;
+        Algorithm::from_name(&name).map(drop)
     })
 }
 
+/// Implements `NCryptEnumAlgorithms`. The caller must release the list with `FreeBuffer`.
+///
+/// # Safety
+///
+/// `count` and `list` must each be null or valid for a write.
 pub(super) unsafe extern "system" fn enumerate_algorithms(
     provider: usize,
     operations: u32,
@@ -131,25 +186,36 @@ pub(super) unsafe extern "system" fn enumerate_algorithms(
     guard("EnumAlgorithms", || {
         PROVIDERS.get(provider)?;
         flags::check(flags, 0)?;
-        // SAFETY: the caller passes a variable for the count.
-        let count = unsafe { variable(count) }?;
-        // SAFETY: the caller passes a variable for the list.
-        let list = unsafe { variable(list) }?;
+
+        // SAFETY: the caller guarantees that `count` is null or writable.
+        let count = unsafe { out_param(count) }?;
+        // SAFETY: the caller guarantees that `list` is null or writable.
+        let list = unsafe { out_param(list) }?;
+
         let algorithms = Algorithm::with_operations(operations)?;
         count.write(u32::try_from(algorithms.len()).expect("there are four algorithms"));
-        list.write(buffers::of_structures(|texts| {
-            let describe = |algorithm: &Algorithm| NCryptAlgorithmName {
-                pszName: texts.add(algorithm.name()),
-                dwClass: algorithm.class(),
-                dwAlgOperations: algorithm.operations(),
-                dwFlags: 0,
-            };
-            algorithms.iter().map(describe).collect()
+        list.write(buffers::allocate_array(|strings| {
+            algorithms.iter().map(|algorithm| describe_algorithm(*algorithm, strings)).collect()
         }));
         Ok(())
     })
 }
 
+fn describe_algorithm(algorithm: Algorithm, strings: &mut StringPool) -> NCryptAlgorithmName {
+    NCryptAlgorithmName {
+        pszName: strings.add(algorithm.name()),
+        dwClass: algorithm.class(),
+        dwAlgOperations: algorithm.operations(),
+        dwFlags: 0,
+    }
+}
+
+/// Implements `NCryptEnumKeys`, which returns one key per call. `*state` is null in the first call, and the
+/// caller passes its new value back in later calls.
+///
+/// # Safety
+///
+/// `key` must be null or valid for a write, and `state` must be null or valid for reads and writes.
 pub(super) unsafe extern "system" fn enumerate_keys(
     provider: usize,
     scope: PCWSTR,
@@ -160,24 +226,29 @@ pub(super) unsafe extern "system" fn enumerate_keys(
     guard("EnumKeys", || {
         let provider = PROVIDERS.get(provider)?;
         flags::check(flags, MACHINE_KEY)?;
-        // SAFETY: the caller passes a variable for the result.
-        let key = unsafe { variable(key) }?;
-        // SAFETY: the caller passes a variable that is null at first, and then has the state.
-        let state = unsafe { state.as_mut() };
-        let state = state.filter(|_| scope.is_null()).ok_or(KspError::InvalidParameter)?;
+
+        // SAFETY: the caller guarantees that `key` is null or writable.
+        let key = unsafe { out_param(key) }?;
+        // SAFETY: the caller guarantees that `state` is null or points to an initialized, writable variable.
+        let state = unsafe { state.as_mut() }.ok_or(KspError::InvalidParameter)?;
+        if !scope.is_null() {
+            return Err(KspError::InvalidParameter);
+        }
+
         if state.is_null() {
             let keys = provider.keys()?;
-            // A caller that gets no key may not free the state.
+            // No state is allocated for an empty list, because a caller that gets no key might not free it.
             if keys.is_empty() {
                 return Err(KspError::NoMoreItems);
             }
-            *state = buffers::of_keys(keys);
+            *state = buffers::start_enumeration(keys);
         }
+
         let (name, algorithm) = buffers::next_key(*state)?;
-        key.write(buffers::of_structures(|texts| {
+        key.write(buffers::allocate_array(|strings| {
             vec![NCryptKeyName {
-                pszName: texts.add(&name),
-                pszAlgid: texts.add(algorithm.name()),
+                pszName: strings.add(&name),
+                pszAlgid: strings.add(algorithm.name()),
                 dwLegacyKeySpec: 0,
                 dwFlags: flags & MACHINE_KEY,
             }]

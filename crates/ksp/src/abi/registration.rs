@@ -1,4 +1,5 @@
-//! Registers the DLL in `System32` under both names. `regsvr32` calls these functions, for an administrator.
+//! Registers the DLL with Windows as a key storage provider, under both of its names. An administrator runs
+//! these functions through `regsvr32`, after copying the DLL to `System32`.
 
 use std::ptr::null_mut;
 
@@ -16,35 +17,48 @@ use super::memory::wide;
 use crate::error::{KspError, Result};
 use crate::provider::NAMES;
 
-/// The name of the DLL in `System32`.
-const IMAGE: PCWSTR = w!("strongroom_ksp.dll");
-/// The context of CNG that applications use unless they name another.
+/// The file name of the DLL in `System32`.
+const DLL_NAME: PCWSTR = w!("strongroom_ksp.dll");
+/// The CNG configuration context that applications use by default.
 const DEFAULT_CONTEXT: PCWSTR = std::ptr::null();
 
-/// Registers both names or none. It fails if a name is taken, so that it never replaces AWS's provider.
+/// Registers the provider under both names, or under neither. Fails if a name is already registered, so that
+/// AWS's provider is never replaced.
 #[unsafe(no_mangle)]
 extern "system" fn DllRegisterServer() -> HRESULT {
     guard("DllRegisterServer", || {
         let mut registered = Vec::new();
-        let result = NAMES.into_iter().try_for_each(|name| {
-            register(name)?;
-            registered.push(name);
-            add_to_context(name)
-        });
+        let result = register_all(&mut registered);
+
         if result.is_err() {
-            // The first error says more than those of the cleanup.
+            // Errors of the rollback are ignored, because the original error is more informative.
             for name in registered {
-                drop(unregister(name));
+                let _ = unregister(name);
             }
         }
         result
     })
 }
 
-/// Unregisters each name, also if the other fails.
+/// Unregisters both names. The second name is unregistered even if the first fails.
 #[unsafe(no_mangle)]
 extern "system" fn DllUnregisterServer() -> HRESULT {
-    guard("DllUnregisterServer", || NAMES.map(unregister).into_iter().collect())
+    guard("DllUnregisterServer", || {
+        let [first, second] = NAMES;
+        let first_result = unregister(first);
+        let second_result = unregister(second);
+        first_result.and(second_result)
+    })
+}
+
+/// Registers the names until one fails, and adds each name that would need a rollback to `registered`.
+fn register_all(registered: &mut Vec<&'static str>) -> Result<()> {
+    for name in NAMES {
+        register(name)?;
+        registered.push(name);
+        add_to_context(name)?;
+    }
+    Ok(())
 }
 
 fn register(name: &str) -> Result<()> {
@@ -55,32 +69,42 @@ fn register(name: &str) -> Result<()> {
         cFunctions: 1,
         rgpszFunctions: functions.as_mut_ptr(),
     };
+
     let mut interfaces = [&raw mut interface];
     let mut image = CRYPT_IMAGE_REG {
-        pszImage: IMAGE.cast_mut(),
+        pszImage: DLL_NAME.cast_mut(),
         cInterfaces: 1,
         rgpInterfaces: interfaces.as_mut_ptr(),
     };
     let provider =
         CRYPT_PROVIDER_REG { cAliases: 0, rgpszAliases: null_mut(), pUM: &raw mut image, pKM: null_mut() };
-    // SAFETY: the texts end with NUL, and the structures outlive the call, which only reads them.
+
+    // SAFETY: all strings are terminated, and `provider` points only to locals that outlive the call. Windows
+    // only reads the structures.
     let status = unsafe { BCryptRegisterProvider(wide(name).as_ptr(), 0, &raw const provider) };
     check("BCryptRegisterProvider", name, status)
 }
 
-/// Adds the provider after all others, so that it doesn't become the default.
+/// Adds the provider to the default context with the lowest priority, so that it doesn't become the default
+/// provider.
 fn add_to_context(name: &str) -> Result<()> {
-    // SAFETY: the texts end with NUL.
+    // The result is ignored, because the context usually has the function already. If the function is still
+    // missing, the next call fails.
+    // SAFETY: `FUNCTION` is a terminated string, and a null context selects the default context.
+    unsafe {
+        BCryptAddContextFunction(CRYPT_LOCAL, DEFAULT_CONTEXT, INTERFACE, FUNCTION, CRYPT_PRIORITY_BOTTOM)
+    };
+
+    let wide_name = wide(name);
+    // SAFETY: `FUNCTION` and `wide_name` are terminated strings, and a null context selects the default
+    // context.
     let status = unsafe {
-        // The context usually has the function. If it still lacks it afterwards, the next call fails.
-        BCryptAddContextFunction(CRYPT_LOCAL, DEFAULT_CONTEXT, INTERFACE, FUNCTION, CRYPT_PRIORITY_BOTTOM);
-        let name = wide(name);
         BCryptAddContextFunctionProvider(
             CRYPT_LOCAL,
             DEFAULT_CONTEXT,
             INTERFACE,
             FUNCTION,
-            name.as_ptr(),
+            wide_name.as_ptr(),
             CRYPT_PRIORITY_BOTTOM,
         )
     };
@@ -88,20 +112,30 @@ fn add_to_context(name: &str) -> Result<()> {
 }
 
 fn unregister(name: &str) -> Result<()> {
-    let text = wide(name);
-    // SAFETY: the texts end with NUL.
-    let status = unsafe {
-        // After a failed registration, the context lacks the provider.
-        BCryptRemoveContextFunctionProvider(CRYPT_LOCAL, DEFAULT_CONTEXT, INTERFACE, FUNCTION, text.as_ptr());
-        BCryptUnregisterProvider(text.as_ptr())
+    let wide_name = wide(name);
+
+    // The result is ignored, because the context doesn't contain the provider after a failed registration.
+    // SAFETY: `FUNCTION` and `wide_name` are terminated strings, and a null context selects the default
+    // context.
+    unsafe {
+        BCryptRemoveContextFunctionProvider(
+            CRYPT_LOCAL,
+            DEFAULT_CONTEXT,
+            INTERFACE,
+            FUNCTION,
+            wide_name.as_ptr(),
+        )
     };
+
+    // SAFETY: `wide_name` is a terminated string.
+    let status = unsafe { BCryptUnregisterProvider(wide_name.as_ptr()) };
     check("BCryptUnregisterProvider", name, status)
 }
 
+/// Converts the status of a registration function to a result. Only a negative `NTSTATUS` is a failure.
 fn check(function: &str, name: &str, status: NTSTATUS) -> Result<()> {
-    if status >= 0 {
-        Ok(())
-    } else {
-        Err(KspError::Fail(format!("{function} of {name:?} returned {status:#x}")))
+    if status < 0 {
+        return Err(KspError::Fail(format!("{function} of {name:?} returned {status:#x}")));
     }
+    Ok(())
 }

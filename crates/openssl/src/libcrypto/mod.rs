@@ -4,15 +4,15 @@
 //! One file therefore works with all versions of OpenSSL, even if the program has loaded OpenSSL with
 //! `RTLD_LOCAL` or under another name.
 
-mod errors;
-mod numbers;
+mod bignum;
+mod error_queue;
 pub(crate) mod padding;
 
 use std::ffi::{CStr, c_void};
 use std::mem::MaybeUninit;
 
-pub(crate) use self::errors::ErrorQueue;
-pub(crate) use self::numbers::Bignums;
+pub(crate) use self::bignum::Bignums;
+pub(crate) use self::error_queue::ErrorQueue;
 use crate::error::{Reason, Result};
 
 /// A pointer to one of OpenSSL's opaque structures, such as a `BIGNUM` or an `EVP_PKEY`.

@@ -1,7 +1,7 @@
 //! Processes: starting and stopping other processes, handling signals, and hardening this process.
 
 mod children;
-mod own;
+mod current;
 mod privileges;
 #[cfg(test)]
 mod tests;
@@ -18,7 +18,7 @@ use std::{fmt, io};
 pub use self::children::{
     BY_SIGNAL, ChildChannel, Foreground, Group, ParentChannel, read_without_waiting, spawn_daemon,
 };
-pub use self::own::{
+pub use self::current::{
     LockMemoryError, disable_core_dumps, host_name, keep_new_files_private, leave_terminal, lock_memory,
     own_program, parent_program, raise_limit_of_open_files, refuse_debuggers, release_free_memory,
 };

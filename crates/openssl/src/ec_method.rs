@@ -9,7 +9,7 @@ use std::ptr;
 use std::sync::{Once, OnceLock};
 
 use strongroom_model::{Mechanism, MechanismType};
-use strongroom_reference_pem::{Layout, PublicKey, has_filler};
+use strongroom_reference_pem::{Layout, PublicKey, has_marker};
 
 use crate::entry_point::{entry_point, entry_points};
 use crate::error::{Error, Reason, Result};
@@ -163,7 +163,7 @@ impl EcMethod {
 
             // Every signature with a software key passes through here. Checking the leading bits first avoids
             // copying the private number, which would add 2% to the signature's time.
-            if private.is_null() || !has_filler(&self.bignums.leading_bits(private).to_be_bytes()) {
+            if private.is_null() || !has_marker(&self.bignums.leading_bits(private).to_be_bytes()) {
                 return None;
             }
             Layout::EC.handle(&self.bignums.to_bytes(private))

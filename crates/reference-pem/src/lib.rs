@@ -16,7 +16,7 @@ mod public_key;
 pub mod with_public_key;
 
 use self::der::{INTEGER, OCTET_STRING, bit_string, element, sequence, unsigned};
-pub use self::number::{Layout, has_filler};
+pub use self::number::{Layout, has_marker};
 pub use self::public_key::{Algorithm, PublicKey};
 
 /// The context-specific tags of the curve and the public point in an `ECPrivateKey`.

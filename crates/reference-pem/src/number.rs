@@ -53,7 +53,7 @@ impl Layout {
 
 /// Returns whether `bytes` contain the marker word. This is a quick test: a file without the marker can't be
 /// a reference PEM.
-pub fn has_filler(bytes: &[u8]) -> bool {
+pub fn has_marker(bytes: &[u8]) -> bool {
     let marker = u32::from_ne_bytes(MARKER);
     bytes
         .windows(MARKER.len())
@@ -69,7 +69,7 @@ mod tests {
     fn a_number_has_the_published_bytes() {
         let number = Layout::EC.number(262_169, 32).unwrap();
         assert_eq!(number[..16], [0xea, 0xfc, 0xfc, 0xee, 0x19, 0, 4, 0, 0, 0, 0, 0, 0xea, 0xfc, 0xfc, 0xee]);
-        assert!(has_filler(&number) && !has_filler(&number[1..15]));
+        assert!(has_marker(&number) && !has_marker(&number[1..15]));
     }
 
     #[test]

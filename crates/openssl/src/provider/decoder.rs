@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use strongroom_model::Blob;
 use strongroom_reference_pem::der::SEQUENCE;
-use strongroom_reference_pem::{Algorithm, Layout, has_filler, with_public_key};
+use strongroom_reference_pem::{Algorithm, Layout, has_marker, with_public_key};
 
 use super::Provider;
 use super::abi::{ALL_PARAMETERS, Callback, Dispatch, PRIVATE_KEY, PUBLIC_KEY, Param, ParamType};
@@ -172,7 +172,7 @@ fn parse_reference(
     algorithm: Algorithm,
     file: Blob,
 ) -> Result<Option<Reference>> {
-    if !has_filler(&file) {
+    if !has_marker(&file) {
         return Ok(None);
     }
 

@@ -12,16 +12,19 @@ pub(super) const MAX_LINES: usize = 1000;
 
 /// The options whose value can contain a password. Clap accepts no abbreviated options, so these are the only
 /// spellings.
-const PASSWORD_OPTIONS: [&str; 5] =
-    ["--password", "--officer-password", "--crypto-user", "--pin", "--so-pin"];
+const PASSWORD_OPTIONS: [&str; 6] =
+    ["--password", "--officer", "--officer-password", "--crypto-user", "--pin", "--so-pin"];
 
-/// Returns whether a line may be saved in the history. Empty lines and lines with a password may not.
+/// Returns whether a line may be saved in the history. Empty lines and lines with a secret may not.
 pub(super) fn may_keep(words: &[Zeroizing<String>]) -> bool {
     let has_password = words.iter().enumerate().any(|(index, word)| {
         let next_word = words.get(index + 1).map(|next| next.as_str());
         passes_password(word, next_word)
     });
-    !words.is_empty() && !has_password
+    // The invitation of `join` is secret, and as a positional argument it can be anywhere in the line.
+    let may_have_invitation = words.iter().any(|word| word.as_str() == "join");
+
+    !words.is_empty() && !has_password && !may_have_invitation
 }
 
 /// Returns whether `word` is a password option with a literal value, as `--option VALUE` or `--option=VALUE`.
@@ -59,6 +62,8 @@ mod tests {
             "user create --username bob --role admin --password secret",
             "login --username bob --role admin --password=secret",
             "up --crypto-user app:secret",
+            "up --officer bob:secret",
+            "join --nodes 2 an-invitation",
             "login --password '' --username bob",
             "import softhsm --tokendir tokens --pin 1234",
             "import softhsm --tokendir tokens --so-pin=1234",

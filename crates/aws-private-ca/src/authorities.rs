@@ -132,7 +132,7 @@ impl PrivateCa {
         input: UpdateInput,
     ) -> Result<Value, Exception> {
         // The API reference requires the status ACTIVE or DISABLED for every update, but AWS enforces that
-        // only when `Status` changes: see test_ca_crud in
+        // only when the request has `Status`: see test_ca_crud in
         // https://github.com/aws-controllers-k8s/acmpca-controller.
         let rule = if input.status.is_some() { StatusRule::SET_STATUS } else { StatusRule::WITH_KEY };
 

@@ -12,7 +12,8 @@ use strongroom_model::ObjectClass;
 pub enum FaultPlanCommand {
     /// Loads a plan, which replaces the cluster's active plan.
     Load {
-        /// The name of the plan's file, or `-` for standard input. It's used only in messages.
+        /// The name of the plan's file, or `-` for standard input. The name appears in messages, in the
+        /// plan's status and in recordings.
         source: String,
         /// The raw content of the plan's file, in any supported text encoding.
         text: Vec<u8>,
@@ -23,7 +24,7 @@ pub enum FaultPlanCommand {
     Clear,
     /// Suspends the active plan, and loads another plan until [`Self::ClearNested`].
     LoadNested {
-        /// The name of the plan's file, or `-` for standard input. It's used only in messages.
+        /// The name of the plan's file, as in [`Self::Load`].
         source: String,
         /// The raw content of the plan's file, in any supported text encoding.
         text: Vec<u8>,

@@ -14,8 +14,9 @@ use strongroom_wire::Work;
 const BUCKETS: [u64; 14] =
     [50, 100, 250, 500, 1000, 2500, 5000, 10_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 10_000_000];
 
-/// Each kind of work, with its value for the metrics' label `operation`. The order matches the variants of
-/// [`Work`], because [`Statistics`] uses a variant's discriminant as an index.
+/// Each kind of work, with its value for the metrics' label `operation`. Every variant of [`Work`] needs an
+/// entry, because this table's length is the number of counters, which [`Statistics`] indexes by
+/// discriminant.
 const OPERATIONS: [(Work, &str); 13] = [
     (Work::Records, "read"),
     (Work::Sign, "sign"),

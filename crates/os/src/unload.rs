@@ -60,8 +60,8 @@ mod glibc {
     #[unsafe(link_section = ".fini_array")]
     static DESTRUCTOR: extern "C" fn() = {
         extern "C" fn finalize() {
-            // SAFETY: the library is being unloaded, and `__cxa_finalize` runs and removes only the handlers
-            // that were registered under the library's own handle.
+            // SAFETY: the library is being unloaded or the process is exiting, and `__cxa_finalize` runs and
+            // removes only the handlers that were registered under the library's own handle.
             unsafe { __cxa_finalize(library_handle()) };
         }
         finalize

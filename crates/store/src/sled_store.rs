@@ -1,8 +1,8 @@
 //! The store in the home directory, built on sled 0.34.
 //!
-//! This module doesn't rely on sled for durability or for detecting lost data. It flushes the data file
-//! itself, and verifies the content against a commit marker. `docs/internals/storage.md` describes the
-//! protocol.
+//! An acknowledged commit must survive a power failure, and lost data must be noticed. Both guarantees come
+//! from this module, not from the database's own flush: the module calls `fsync` on the data file, and
+//! verifies the content against a commit marker. `docs/internals/storage.md` describes the protocol.
 
 use std::collections::HashMap;
 use std::fmt;

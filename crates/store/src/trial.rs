@@ -58,8 +58,8 @@ impl<T: Default> Trial<T> {
         snapshots.retain(|name| !disk::is_unfinished_snapshot(name));
 
         match Self::read_with_fallback(dir, &scratch_path, &snapshots, collect) {
-            // Only a snapshot may be corrupt. Retrying without snapshots is safe, because the caller still
-            // checks the result against the commit marker.
+            // The corruption may be limited to a snapshot. Retrying without snapshots is safe, because the
+            // caller still checks the result against the commit marker.
             Err(StoreError::Damaged { .. }) if !snapshots.is_empty() => {
                 let trial = Self::read_with_fallback(dir, &scratch_path, &[], collect)?;
                 tracing::warn!("{} was read without snap.*, which doesn't fit its data", dir.display());

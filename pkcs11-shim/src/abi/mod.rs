@@ -65,8 +65,9 @@ macro_rules! entry_points {
         pub(crate) unsafe extern "C" fn $name($($argument: $(*$mutable)* $type),*) -> cryptoki_sys::CK_RV {
             use $crate::abi::call::*;
 
-            // SAFETY: The wrappers' constructors require only that each pointer is null or valid as PKCS#11
-            // specifies, which the application guarantees. `arguments` is in the function's order.
+            // SAFETY: The wrappers' constructors require that each pointer is null or valid as PKCS#11
+            // specifies, which the application guarantees. Input and output may overlap, so each function
+            // stops using its input before it writes output. `arguments` is in the function's order.
             unsafe {
                 let function = strongroom_model::Function::$name;
                 $(let $argument = argument!(wrap function, $argument: $type);)*

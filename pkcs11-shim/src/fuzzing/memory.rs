@@ -12,7 +12,7 @@ const HUGE_LENGTHS: [u64; 6] = [1 << 24, 1 << 32, 1 << 47, 1 << 61, i64::MAX as 
 /// The maximum nesting depth of generated templates, which is deeper than the module allows.
 const MAX_DEPTH: usize = 6;
 const ATTRIBUTE_SIZE: usize = size_of::<CK_ATTRIBUTE>();
-/// The size of an output buffer in bytes, which exceeds any output in a parameter structure.
+/// The size of an output buffer in bytes. It exceeds any tag, the only such output that the targets write.
 const OUTPUT_SIZE: usize = 64;
 
 /// A reader of the fuzzer's input. Reading past the end yields zeros.

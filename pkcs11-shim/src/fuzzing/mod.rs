@@ -58,7 +58,8 @@ pub fn parameters(input: &[u8]) {
     let ck = CK_MECHANISM { mechanism: row.kind.0, pParameter: start.cast(), ulParameterLen: len };
 
     // SAFETY: `ck` outlives the wrapper. `memory` owns the parameter and every buffer in it, and states a
-    // false length only if that length exceeds every limit, so that the parser must not read the buffer.
+    // false input length only if that length exceeds every limit, so that the parser must not read the
+    // buffer. Output buffers may be shorter than stated, but this target never writes to them.
     let mechanism =
         unsafe { RawMechanism::new(Function::C_DeriveKey, &raw const ck) }.expect("it isn't null");
     match mechanism.parse_with_outputs() {

@@ -137,7 +137,11 @@ impl Kms {
         };
 
         let sealed_password = self.rotate_password(store, &hsm)?;
-        self.connections.lock().insert(store.id.clone(), Connection { hsm: Arc::new(hsm), sealed_password });
+        let connection = Connection { hsm: Arc::new(hsm), sealed_password };
+
+        // Dropping a connection logs out, which must not happen while the map is locked.
+        let replaced = self.connections.lock().insert(store.id.clone(), connection);
+        drop(replaced);
         Ok(())
     }
 

@@ -10,8 +10,9 @@
 //! spin_us = 200           # how long to busy-wait for a response before sleeping; 0 disables it
 //! prefer_listed = false   # true: use discovered nodes only while no listed node is reachable
 //! shared_memory = true    # false: use only the sockets of nodes on this machine
-//! ec_point = "der"        # CKA_EC_POINT of Ed25519, Ed448, X25519 and X448 keys: "der" or "raw"
-//! # Create and use token keys only if at least two nodes have them. The default depends on the profile.
+//! # CKA_EC_POINT of Ed25519, Ed448, X25519 and X448 keys: in a DER OCTET STRING, or "raw".
+//! ec_point = "der"
+//! # Create and use token keys only if at least two nodes have them. Default: only with profile `cloudhsm`.
 //! key_availability_check = true
 //! clear_key_extraction = false # true: the Java provider returns the values of extractable keys
 //! ecdh_without_kdf = false     # true: the module and the Java provider offer ECDH without a KDF

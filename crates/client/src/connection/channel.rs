@@ -217,7 +217,8 @@ impl Channel {
     }
 }
 
-/// With TLS or shared memory, a write is all or nothing. A node can't read a TLS record until it's complete.
+/// With TLS or shared memory, a write reports either all bytes or an error. A node can't read a TLS record
+/// until the record is complete.
 impl Write for Channel {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if let Some(memory_channel) = &mut self.memory_channel {

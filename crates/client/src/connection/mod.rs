@@ -233,7 +233,7 @@ impl Connection {
         encode(&message, &mut self.write_buffer).map_err(too_large_error)?;
         self.last_number = batch.append_frames(self.node, message.number(), &mut self.write_buffer);
 
-        // The first write is separate, because its failure shows that nothing reached a socket.
+        // The first write is separate, because on a plain socket its failure shows that nothing was sent.
         let first_write = self.channel.write(&self.write_buffer);
         let is_partly_sent = first_write.is_ok();
         let result = first_write.and_then(|written| self.channel.write_all(&self.write_buffer[written..]));

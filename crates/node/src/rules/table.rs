@@ -171,8 +171,7 @@ const GROUPS: &[Kind] = &[Kind::Dsa, Kind::Dh, Kind::X942Dh];
 /// The attribute table. An attribute can have several rows, but at most one row applies to any object.
 #[rustfmt::skip]
 pub static RULES: &[Rule] = &[
-    // attribute                    classes      keys  create generate unwrap derive set      copy
-    // fallback
+    // attribute                    classes      keys  create generate unwrap derive set      copy     fallback
     row(A::CLASS,                   ALL,         ANY,  Must,  Same,    Must,  Same,  Fixed,   Fixed,   Absent),
     row(A::TOKEN,                   ALL,         ANY,  May,   May,     May,   May,   Fixed,   Free,    False),
     row(A::PRIVATE,                 CLOSED,      ANY,  May,   May,     May,   May,   Fixed,   Up,      True),

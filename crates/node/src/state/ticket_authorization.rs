@@ -20,7 +20,7 @@ pub struct TicketOrigin {
 pub struct Admission {
     /// The number of the store for which the ticket is authorized, or 0 if it isn't authorized yet.
     pub store_number: u64,
-    /// A guard that is set if the ticket comes from another machine. Logouts wait for this machine until the
-    /// guard is dropped.
+    /// A guard that is set in a cluster on several machines, unless the ticket names this machine as its
+    /// origin. Logouts wait for this machine until the guard is dropped.
     pub guest: Option<Box<dyn Any + Send + Sync>>,
 }

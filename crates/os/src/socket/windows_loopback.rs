@@ -23,7 +23,7 @@ use windows_sys::Win32::Networking::WinSock::{
 /// `TCP_INITIAL_RTO_UNSPECIFIED_RTT`, which keeps the system's estimate of the round-trip time.
 const UNSPECIFIED_RTT: u16 = u16::MAX;
 
-/// Connects to a loopback address within `timeval`, and returns a blocking socket.
+/// Connects to a loopback address within `timeout`, and returns a blocking socket.
 pub(super) fn connect(address: SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
     let socket = new_socket(address)?;
     disable_syn_retransmissions(&socket);

@@ -1,8 +1,8 @@
 //! Saves the stack of a process that is killed by a fatal signal.
 //!
 //! Without this record, only the parent process would learn of the crash, and scripts and servers don't pass
-//! that information on. The code runs in a signal handler, so it must not allocate or take locks. The only
-//! exception is [`python_frames`].
+//! that information on. The code runs in a signal handler, so only [`python_frames`] may allocate. Walking
+//! the stack takes the dynamic linker's lock (`dl_iterate_phdr`), so it isn't strictly async-signal-safe.
 
 use std::ffi::{c_int, c_void};
 use std::fs::File;

@@ -17,7 +17,8 @@ pub trait EtcdClient: Send + Sync {
     ///
     /// # Errors
     ///
-    /// After [`EtcdError::NoResponse`] the outcome is unknown. After any other error, nothing was written.
+    /// After [`EtcdError::NoResponse`] the outcome is unknown. The transaction that exceeds the space quota
+    /// may be executed although it returns [`EtcdError::Full`]. After any other error, nothing was written.
     fn transact(&self, transaction: &Transaction) -> Result<TxnResponse, EtcdError>;
 
     /// Returns the next page of the records whose keys start with `prefix`, sorted by key, as they were at

@@ -31,6 +31,8 @@ const MAX_CLOCK_DRIFT: Duration = Duration::from_millis(250);
 pub(super) const LEASE_EXPIRY: Duration = READ_LEASE.saturating_add(MAX_CLOCK_DRIFT);
 /// How long responses that are older than earlier ones are tolerated as stale reads. If they stay older for
 /// longer, the daemon concludes that etcd was restored from a snapshot.
+///
+/// Reads are requested as linearizable, but the store doesn't depend on every server version honoring that.
 const STALE_RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the watch may take to deliver a commit before the daemon reloads the whole store instead.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(2);

@@ -40,7 +40,8 @@ pub trait SharedStore: Send + Sync {
     fn set_applied(&self, revision: Revision);
 
     /// Reports the applied revision to the other daemons, and renews this daemon's read lease. Unless `force`
-    /// is set, the call does nothing before the next heartbeat is scheduled.
+    /// is set, the call does nothing until the next heartbeat is due or this daemon has something new to
+    /// report.
     fn heartbeat(&self, force: bool);
 
     /// Compares this machine's clock with the clocks of the other machines. Call this once, after the first

@@ -74,6 +74,7 @@ impl Service {
             return Err(CliError::new(ErrorCode::Daemon, message));
         }
         if !self.reads_environment_file() {
+            // `eprintln!` would panic if standard error is closed.
             let _ = writeln!(
                 io::stderr(),
                 "the unit of the service strongroom was changed, so the daemon may lack this command's options and \

@@ -229,6 +229,7 @@ fn wait_until_ready<E>(
 
         if !has_printed_progress && started.elapsed() > PROGRESS_MESSAGE_DELAY {
             has_printed_progress = true;
+            // `eprintln!` would panic if standard error is closed.
             let _ = writeln!(io::stderr(), "the daemon still loads what is in {}", home.path().display());
         }
 

@@ -119,9 +119,11 @@ impl MessageParams {
             return Err(invalid_params("takes CK_GCM_MESSAGE_PARAMS, not CK_GCM_PARAMS"));
         }
 
-        // SAFETY: `ParamBlock::new` requires `pIv` to be null or writable for `ulIvLen` bytes.
+        // SAFETY: `ParamBlock::new` requires `pIv` to be null or readable for `ulIvLen` bytes, and writable
+        // if the module generates the nonce. `put_nonce` writes only in that case.
         let buffer = unsafe { OutBuffer::new(ck.pIv, ck.ulIvLen) };
-        // SAFETY: `ParamBlock::new` requires `pTag` to be null or writable for `ulTagBits` bits.
+        // SAFETY: `ParamBlock::new` requires `pTag` to be null or valid for `ulTagBits` bits: readable when
+        // decrypting, and writable when encrypting. Only encryption calls `put_tag`.
         let tag = unsafe { OutBuffer::new(ck.pTag, ck.ulTagBits / 8) };
 
         let nonce = NonceFields { buffer, fixed_bits: ck.ulIvFixedBits, generator: ck.ivGenerator };
@@ -131,9 +133,11 @@ impl MessageParams {
     fn read_ccm(block: ParamBlock) -> Result<Self> {
         // SAFETY: `CK_CCM_MESSAGE_PARAMS` has only integers and raw pointers, so any bytes are valid for it.
         let ck: CK_CCM_MESSAGE_PARAMS = unsafe { block.structure() }.ok_or_else(wrong_structure)?;
-        // SAFETY: `ParamBlock::new` requires `pNonce` to be null or writable for `ulNonceLen` bytes.
+        // SAFETY: `ParamBlock::new` requires `pNonce` to be null or readable for `ulNonceLen` bytes, and
+        // writable if the module generates the nonce. `put_nonce` writes only in that case.
         let buffer = unsafe { OutBuffer::new(ck.pNonce, ck.ulNonceLen) };
-        // SAFETY: `ParamBlock::new` requires `pMAC` to be null or writable for `ulMACLen` bytes.
+        // SAFETY: `ParamBlock::new` requires `pMAC` to be null or valid for `ulMACLen` bytes: readable when
+        // decrypting, and writable when encrypting. Only encryption calls `put_tag`.
         let tag = unsafe { OutBuffer::new(ck.pMAC, ck.ulMACLen) };
 
         let nonce = NonceFields { buffer, fixed_bits: ck.ulNonceFixedBits, generator: ck.nonceGenerator };
@@ -149,8 +153,8 @@ impl MessageParams {
 
         // SAFETY: `ParamBlock::new` requires `pNonce` to be null or valid for the nonce's length.
         let buffer = unsafe { OutBuffer::new(ck.pNonce, nonce_len) };
-        // SAFETY: `ParamBlock::new` requires `pTag` to be null or writable for a Poly1305 tag, which has 16
-        // bytes.
+        // SAFETY: `ParamBlock::new` requires `pTag` to be null or valid for the 16 bytes of a Poly1305 tag:
+        // readable when decrypting, and writable when encrypting. Only encryption calls `put_tag`.
         let tag = unsafe { OutBuffer::new(ck.pTag, narrow(POLY1305_TAG)?) };
 
         let nonce = NonceFields { buffer, fixed_bits: 0, generator: CKG_NO_GENERATE };
@@ -160,7 +164,8 @@ impl MessageParams {
     fn read_gcm_wrap(block: ParamBlock) -> Result<Option<(Self, Blob)>> {
         // SAFETY: `CK_GCM_WRAP_PARAMS` has only integers and raw pointers, so any bytes are valid for it.
         let Some(ck) = (unsafe { block.structure::<CK_GCM_WRAP_PARAMS>() }) else { return Ok(None) };
-        // SAFETY: `ParamBlock::new` requires `pIv` to be null or writable for `ulIvLen` bytes.
+        // SAFETY: `ParamBlock::new` requires `pIv` to be null or readable for `ulIvLen` bytes, and writable
+        // if the module generates the nonce. `put_nonce` writes only in that case.
         let buffer = unsafe { OutBuffer::new(ck.pIv, ck.ulIvLen) };
         // SAFETY: `ParamBlock::new` requires `pAAD` to be null or readable for `ulAADLen` bytes.
         let associated = unsafe { InBytes::new(ck.pAAD, ck.ulAADLen) };
@@ -173,7 +178,8 @@ impl MessageParams {
     fn read_ccm_wrap(block: ParamBlock) -> Result<Option<(Self, Blob)>> {
         // SAFETY: `CK_CCM_WRAP_PARAMS` has only integers and raw pointers, so any bytes are valid for it.
         let Some(ck) = (unsafe { block.structure::<CK_CCM_WRAP_PARAMS>() }) else { return Ok(None) };
-        // SAFETY: `ParamBlock::new` requires `pNonce` to be null or writable for `ulNonceLen` bytes.
+        // SAFETY: `ParamBlock::new` requires `pNonce` to be null or readable for `ulNonceLen` bytes, and
+        // writable if the module generates the nonce. `put_nonce` writes only in that case.
         let buffer = unsafe { OutBuffer::new(ck.pNonce, ck.ulNonceLen) };
         // SAFETY: `ParamBlock::new` requires `pAAD` to be null or readable for `ulAADLen` bytes.
         let associated = unsafe { InBytes::new(ck.pAAD, ck.ulAADLen) };

@@ -11,7 +11,8 @@ const MIB: u64 = 1024 * 1024;
 /// afterward.
 const MIN_FREE_BYTES: u64 = 9 * MIB;
 
-/// Returns a problem if the disk that holds `path` is full, or has less than a tenth of its space left.
+/// Returns a problem if the disk that holds `path` is full or low on space. The threshold for low space is a
+/// tenth of the disk's size, but at least 16 MiB and at most 1 GiB.
 pub(super) fn problem(space: Space, path: &Path) -> Option<Trouble> {
     let warning_threshold = (space.size / 10).clamp(16 * MIB, 1024 * MIB);
     let (severity, text) = if space.free < MIN_FREE_BYTES {

@@ -52,7 +52,7 @@ impl Loss {
         }
 
         // KMS can't delete a single version, so an owner accepts its loss by rotating the key on demand.
-        // Versions that were rotated on demand are therefore not reported.
+        // Versions that are older than an on-demand rotation are therefore not reported.
         if lost.iter().any(|material| material.version == MaterialVersion::NonCurrent) {
             return Some(Self::NonCurrent);
         }

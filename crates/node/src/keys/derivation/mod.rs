@@ -1,7 +1,8 @@
 //! Derives keys from other keys (`C_DeriveKey`).
 //!
-//! A derivation first plans and checks all objects that it will create. Only then does it consume the base
-//! keys' approvals, compute the values, and store the objects.
+//! A derivation of secret keys or data objects first plans and checks all objects that it will create. Only
+//! then does it consume the base keys' approvals, compute the values, and store the objects. The derivation
+//! of a public key consumes the approval before most checks of its template.
 
 mod plans;
 

@@ -1,6 +1,6 @@
 //! `strongroom audit ...`.
 
-mod form;
+mod cloudhsm_format;
 mod show;
 mod verify;
 

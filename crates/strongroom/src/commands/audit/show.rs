@@ -8,7 +8,7 @@ use strongroom_daemon_audit::{Record, Tail, stored};
 use strongroom_explore::report::count;
 use strongroom_model::NodeId;
 
-use super::{LogLocation, form};
+use super::{LogLocation, cloudhsm_format};
 use crate::args::AuditFormat;
 use crate::error::{CliError, ErrorCode};
 use crate::output::Column::{Fixed, Label, Optional};
@@ -154,7 +154,7 @@ fn render(
             text.push_str(&format!("--- node {}, HSM {hsm}\n\n", node.0));
         }
         match record {
-            Some(record) => text.push_str(&form::text(&record)),
+            Some(record) => text.push_str(&cloudhsm_format::text(&record)),
             None => text.push_str("--- a line that isn't a record; run `strongroom audit verify`\n\n"),
         }
     }

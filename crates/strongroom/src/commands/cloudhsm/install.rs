@@ -13,7 +13,7 @@ use super::layout::{
     COMMAND, JAR, MODULE, OPENSSL, OPENSSL_LIBRARIES, PACKAGE_DIRECTORIES, PROGRAMS, ROOT, TOOLS_WITH_FILE,
     at, jars, openssl_links, own,
 };
-use super::{draft, earlier, failure, header, replace_file};
+use super::{draft, failure, header, legacy, replace_file};
 use crate::cloudhsm_cli;
 use crate::error::{CliError, ErrorCode};
 use crate::system::{files, libraries};
@@ -34,8 +34,8 @@ pub(super) struct Installation {
 pub(super) fn install(jar: Option<&Path>, versions: &[String]) -> Result<Installation, CliError> {
     let module = libraries::read_module()?;
     let mut journal = Journal::create()?;
-    earlier::adopt_installation(&mut journal);
-    earlier::adopt_replaced_copies(&mut journal);
+    legacy::adopt_installation(&mut journal);
+    legacy::adopt_replaced_copies(&mut journal);
 
     let mut installation = Installation { journal, links: BTreeSet::new(), warnings: Vec::new() };
     installation.add_module(&module)?;

@@ -1,10 +1,10 @@
 //! `strongroom cloudhsm on` and `off`: Strongroom at the paths of AWS CloudHSM's packages.
 
-mod earlier;
 mod header;
 mod install;
 mod journal;
 mod layout;
+mod legacy;
 mod uninstall;
 
 use std::io;
@@ -35,7 +35,7 @@ pub(crate) fn run(command: &CloudHsmCommand) -> Result<Output, CliError> {
         CloudHsmCommand::Off { conflicting: false } => off(),
         CloudHsmCommand::Off { conflicting: true } => {
             let mut journal = Journal::open()?;
-            earlier::adopt_installation(&mut journal);
+            legacy::adopt_installation(&mut journal);
             let warning = install::yield_to_other_jar(&mut journal)?;
             Ok(warning.iter().fold(Text::new(), Text::warning).without_json())
         }

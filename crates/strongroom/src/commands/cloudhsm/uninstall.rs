@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use super::journal::Journal;
 use super::layout::{OWN_DIRECTORY, ROOT, TOOLS_WITH_FILE, at, entries};
-use super::{earlier, header};
+use super::{header, legacy};
 use crate::error::CliError;
 
 /// The commands that succeed if an installed package has a path.
@@ -23,7 +23,7 @@ pub(super) struct Removal {
 /// Removes what `on` has recorded.
 pub(super) fn uninstall() -> Result<Removal, CliError> {
     let mut journal = Journal::open()?;
-    earlier::adopt_installation(&mut journal);
+    legacy::adopt_installation(&mut journal);
     disown_shared_paths(&mut journal);
 
     let mut removed = journal.remove(|_| true)?;

@@ -1,9 +1,9 @@
 //! `strongroom configure`, which writes the configuration of the module.
 
-mod describe;
-mod file;
+mod discovery;
+mod document;
 mod http;
-mod sign;
+mod sigv4;
 mod target;
 mod tool;
 
@@ -18,7 +18,7 @@ use crate::args::{Configure, ConfigureCommand, HomeOption, Settings};
 use crate::config::lookup;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, paragraph};
-use file::Document;
+use document::Document;
 use target::Target;
 pub(crate) use tool::Tool;
 
@@ -159,7 +159,7 @@ fn wanted(settings: &Settings, document: &Document) -> Result<Change, CliError> 
         let is_only_id = change == Change { cluster_id: Some(id.clone()), ..Change::default() };
         // With another setting, the id only selects a cluster. Its nodes and the AWS API needn't be there then.
         if is_only_id || endpoint.or(region).is_some() || !document.has_addresses(id) {
-            change.servers = Some(describe::addresses(id, endpoint, region)?);
+            change.servers = Some(discovery::addresses(id, endpoint, region)?);
         }
     }
     Ok(change)

@@ -8,7 +8,7 @@ use strongroom_model::{
 use strongroom_wire::Request;
 
 use super::template::{self, KeyOrigin};
-use super::{describe, id, namesakes, usages};
+use super::{describe, duplicates, id, usages};
 use crate::args::{Pair, PairCommand, Symmetric, SymmetricCommand};
 use crate::attributes;
 use crate::error::CliError;
@@ -87,7 +87,7 @@ fn make_pair(
     let extras = template::terms_of_parts(&session, &pair.share_crypto_users, quorums)?;
     let request = Request::GeneratePair { mechanism: Mechanism::plain(mechanism), public, private };
     let (public, private) = session.call_with_extras(None, &extras, &request)?.into_pair()?;
-    namesakes::warn_of_collisions(&session, &public, None);
+    duplicates::warn_of_collisions(&session, &public, None);
     let warnings = [
         usages::missing(&public, "--public-attributes", &pair.public_attributes),
         usages::missing(&private, "--private-attributes", &pair.private_attributes),

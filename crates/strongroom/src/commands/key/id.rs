@@ -5,7 +5,7 @@ use strongroom_crypto::Key;
 use strongroom_model::{AttributeType as A, Attributes, ObjectInfo, Profile, ReturnCode, Value};
 use strongroom_wire::Request;
 
-use super::file;
+use super::generate_file;
 use crate::attributes::key_id;
 use crate::error::CliError;
 use crate::session::Session;
@@ -42,7 +42,7 @@ pub(super) fn for_unwrapped(
     if !is_wanted(session)? || template.contains(A::ID) {
         return Ok(());
     }
-    let [id, public_key] = file::bytes(session, key, [A::ID, A::PUBLIC_KEY_INFO])?;
+    let [id, public_key] = generate_file::bytes(session, key, [A::ID, A::PUBLIC_KEY_INFO])?;
     if !id.is_empty() {
         return Ok(());
     }

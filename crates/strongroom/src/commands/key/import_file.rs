@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use strongroom_model::{AttributeType as A, ObjectClass, Role, hex};
 use strongroom_seed::{Declaration, Entry, FLAGS, flag_names};
 
-use super::{file, namesakes};
+use super::{duplicates, generate_file};
 use crate::args::ImportFile;
 use crate::attributes;
 use crate::error::{CliError, ErrorCode};
@@ -34,9 +34,9 @@ pub(super) fn run(sessions: &SessionManager, arguments: &ImportFile) -> Result<O
     let mut created = Vec::new();
     for object in loader.created() {
         if object.class == ObjectClass::PublicKey {
-            namesakes::warn_of_collisions(session, object, None);
+            duplicates::warn_of_collisions(session, object, None);
         }
-        let [label, id] = file::bytes(session, object, [A::LABEL, A::ID])?;
+        let [label, id] = generate_file::bytes(session, object, [A::LABEL, A::ID])?;
         created.push(json!({
             "key-reference": object.handle.reference(),
             "label": String::from_utf8_lossy(&label),

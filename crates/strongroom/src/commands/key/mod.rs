@@ -1,16 +1,16 @@
 //! `strongroom key ...`.
 
-mod attribute;
 mod describe;
-mod file;
+mod duplicates;
 mod generate;
+mod generate_file;
 mod id;
-mod import;
 mod import_file;
+mod import_pem;
 mod list;
-mod namesakes;
 mod replicate;
 mod search;
+mod set_attribute;
 mod template;
 mod unwrap;
 mod usages;
@@ -45,13 +45,15 @@ pub(crate) fn run(
         KeyCommand::Delete(key) => delete(sessions, key),
         KeyCommand::GenerateAsymmetricPair(command) => generate::pair(sessions, command),
         KeyCommand::GenerateSymmetric(command) => generate::symmetric(sessions, command),
-        KeyCommand::GenerateFile { key, encoding, path } => file::run(sessions, key, *encoding, path),
+        KeyCommand::GenerateFile { key, encoding, path } => {
+            generate_file::run(sessions, key, *encoding, path)
+        }
         KeyCommand::Import(Import::File(arguments)) => import_file::run(sessions, arguments),
         KeyCommand::Import(Import::Pem { new_key, path, key_type_class, wrapping_filter }) => {
-            import::run(sessions, new_key, path, *key_type_class, wrapping_filter)
+            import_pem::run(sessions, new_key, path, *key_type_class, wrapping_filter)
         }
         KeyCommand::SetAttribute { key, name, value, approval } => {
-            attribute::set(sessions, key, name, value, approval)
+            set_attribute::set(sessions, key, name, value, approval)
         }
         KeyCommand::Share(arguments) => share(sessions, arguments, true),
         KeyCommand::Unshare(arguments) => share(sessions, arguments, false),
@@ -64,10 +66,10 @@ pub(crate) fn run(
 /// Describes a new key with all attributes. `verb` says how it came to be, and `given` has its
 /// `--attributes`.
 fn made(verb: &str, session: &Session, key: &ObjectInfo, given: &[String]) -> Result<Output, CliError> {
-    namesakes::warn_of_collisions(session, key, None);
+    duplicates::warn_of_collisions(session, key, None);
     let view = node_views::describe_key(session, key)?;
     let mut data = json!({"key": view});
-    if verb == import::VERB {
+    if verb == import_pem::VERB {
         data["message"] = "Successfully imported key".into();
     }
 
@@ -101,7 +103,7 @@ fn share(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<O
     let request = Request::Share { handle, user: username.clone(), shared };
     session.call_with_extras(Some(handle), &extras, &request)?.into_done()?;
     if shared {
-        namesakes::warn_of_collisions(&session, &key, Some(username));
+        duplicates::warn_of_collisions(&session, &key, Some(username));
     }
 
     let message = if shared { "Key shared successfully" } else { "Key unshared successfully" };

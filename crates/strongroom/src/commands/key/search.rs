@@ -3,8 +3,8 @@
 use strongroom_model::{AttributeType, Attributes, Handle, ObjectClass, ObjectInfo, ReturnCode};
 use strongroom_wire::{Found, Request};
 
-use super::file::bytes;
-use super::namesakes::{describe_keys, warn_of_hidden};
+use super::duplicates::{describe_keys, warn_of_hidden};
+use super::generate_file::bytes;
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
 use crate::session::{Session, read_all_pages};

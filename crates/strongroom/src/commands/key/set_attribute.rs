@@ -4,7 +4,7 @@ use serde_json::json;
 use strongroom_model::{AttributeType, Attributes, Role, Value};
 use strongroom_wire::Request;
 
-use super::{find_one, named, namesakes};
+use super::{duplicates, find_one, named};
 use crate::args::{ApprovalOption, OneKey};
 use crate::attributes::{self, Filter};
 use crate::error::CliError;
@@ -34,7 +34,7 @@ pub(super) fn set(
     };
     let changed = session.call_with_extras(Some(handle), &extras, &request)?.into_object()?;
     if [AttributeType::LABEL, AttributeType::ID].contains(&attribute) {
-        namesakes::warn_of_collisions(&session, &changed, None);
+        duplicates::warn_of_collisions(&session, &changed, None);
     }
 
     let text = paragraph(format!("Set the attribute {name} of the key {}.", named(&session, changed.handle)));

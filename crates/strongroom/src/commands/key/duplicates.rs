@@ -2,7 +2,7 @@
 
 use strongroom_model::{AttributeType as A, Attributes, ObjectClass, ObjectInfo, Profile, UserName};
 
-use super::file::bytes;
+use super::generate_file::bytes;
 use super::search::{are_one_pair, find_hidden, find_visible};
 use crate::attributes::{Filter, class_name};
 use crate::error::CliError;

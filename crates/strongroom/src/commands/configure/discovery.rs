@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use strongroom_model::DEFAULT_PORT;
 
 use super::http::Endpoint;
-use super::sign::{Credentials, headers};
+use super::sigv4::{Credentials, headers};
 use crate::error::{CliError, ErrorCode};
 
 /// The default address of the AWS API.

@@ -12,7 +12,7 @@ use strongroom_seed::KeyFile;
 use strongroom_wire::{Extras, Operation, Request};
 
 use super::template::{self, KeyOrigin};
-use super::{file, find_one, id, made};
+use super::{find_one, generate_file, id, made};
 use crate::args::{KeyTypeClass, NewKeyArgs};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
@@ -123,7 +123,7 @@ fn with_remedy(error: CliError) -> CliError {
 
 /// Wraps a private key under the public key of an RSA private key, whose attributes include the public key.
 fn by_rsa(session: &Session, wrapping: &ObjectInfo, der: &Blob) -> Result<(Mechanism, Blob), CliError> {
-    let [modulus, exponent] = file::bytes(session, wrapping, [A::MODULUS, A::PUBLIC_EXPONENT])?;
+    let [modulus, exponent] = generate_file::bytes(session, wrapping, [A::MODULUS, A::PUBLIC_EXPONENT])?;
     let attributes = Attributes::new()
         .with(A::MODULUS, Value::Bytes(modulus))
         .with(A::PUBLIC_EXPONENT, Value::Bytes(exponent));

@@ -1,4 +1,7 @@
-//! Audit records in the format of AWS CloudHSM.
+//! Formats audit records as AWS CloudHSM does.
+//!
+//! See the AWS CloudHSM User Guide, "Interpreting HSM Audit Logs":
+//! <https://github.com/awsdocs/aws-cloudhsm-user-guide>
 
 use std::fmt::Write;
 
@@ -7,47 +10,44 @@ use strongroom_model::DateTime;
 
 use crate::output::visible;
 
-/// Returns the lines of a record and an empty line, as in the AWS CloudHSM User Guide, "Interpreting HSM Audit Logs":
-/// <https://github.com/awsdocs/aws-cloudhsm-user-guide>
-pub(super) fn text(record: &Record) -> String {
-    let mut text = format!("Time: {}, usecs:{}\n", time(record.time_usecs), record.time_usecs);
-    let mut field = |name: &str, value: &str| {
-        let _ = writeln!(text, "{name} : {}", visible(value));
-    };
-    field("Version No", &record.version);
-    field("Sequence No", &format!("{:#x}", record.sequence));
-    field("Reboot counter", &format!("{:#x}", record.reboot_counter));
-    field("Command Type(hex)", &record.command_type);
-    field("Opcode", &record.opcode);
-    if let Some(id) = record.user_id {
-        field("User id", &id.to_string());
+/// Formats a record with one line for each of its fields, followed by a blank line.
+pub(super) fn format_record(record: &Record) -> String {
+    let mut text = format!("Time: {}, usecs:{}\n", format_timestamp(record.time_usecs), record.time_usecs);
+    for (name, value) in fields(record) {
+        if let Some(value) = value {
+            let _ = writeln!(text, "{name} : {}", visible(&value));
+        }
     }
-    field("Session Handle", &format!("{:#x}", record.session_handle));
-    field("Response", &record.response);
-    field("Log type", &record.log_type);
-    if let Some(name) = &record.user_name {
-        field("User Name", name);
-    }
-    if let Some(kind) = &record.user_type {
-        field("User Type", kind);
-    }
-    if let Some(handle) = record.secret_key_handle {
-        field("Priv/Secret Key Handle", &handle.to_string());
-    }
-    if let Some(handle) = record.public_key_handle {
-        field("Public Key Handle", &handle.to_string());
-    }
-    if let Some(note) = &record.note {
-        field("Note", note);
-    }
+
     text.push('\n');
     text
 }
 
-/// Formats a time as `MM/DD/YY HH:MM:SS.ffffff`, in UTC.
-fn time(usecs: u64) -> String {
+/// Returns the fields of a record in CloudHSM's order. A field that the record doesn't have is `None`.
+fn fields(record: &Record) -> [(&'static str, Option<String>); 14] {
+    [
+        ("Version No", Some(record.version.clone())),
+        ("Sequence No", Some(format!("{:#x}", record.sequence))),
+        ("Reboot counter", Some(format!("{:#x}", record.reboot_counter))),
+        ("Command Type(hex)", Some(record.command_type.clone())),
+        ("Opcode", Some(record.opcode.clone())),
+        ("User id", record.user_id.map(|id| id.to_string())),
+        ("Session Handle", Some(format!("{:#x}", record.session_handle))),
+        ("Response", Some(record.response.clone())),
+        ("Log type", Some(record.log_type.clone())),
+        ("User Name", record.user_name.clone()),
+        ("User Type", record.user_type.clone()),
+        ("Priv/Secret Key Handle", record.secret_key_handle.map(|handle| handle.to_string())),
+        ("Public Key Handle", record.public_key_handle.map(|handle| handle.to_string())),
+        ("Note", record.note.clone()),
+    ]
+}
+
+/// Formats microseconds since the Unix epoch as `MM/DD/YY HH:MM:SS.ffffff`, in UTC.
+fn format_timestamp(usecs: u64) -> String {
     let DateTime { year, month, day, hour, minute, second } = DateTime::from_unix(usecs / 1_000_000);
-    let (year, fraction) = (year % 100, usecs % 1_000_000);
+    let year = year % 100;
+    let fraction = usecs % 1_000_000;
     format!("{month:02}/{day:02}/{year:02} {hour:02}:{minute:02}:{second:02}.{fraction:06}")
 }
 
@@ -57,11 +57,11 @@ mod tests {
 
     #[test]
     fn times_are_formatted_as_in_the_user_guide() {
-        assert_eq!(time(1_513_717_277_140_812), "12/19/17 21:01:17.140812");
-        assert_eq!(time(0), "01/01/70 00:00:00.000000");
-        assert_eq!(time(951_782_399_000_001), "02/28/00 23:59:59.000001");
-        assert_eq!(time(951_782_400_000_000), "02/29/00 00:00:00.000000");
-        assert_eq!(time(4_107_542_400_000_000), "03/01/00 00:00:00.000000");
+        assert_eq!(format_timestamp(1_513_717_277_140_812), "12/19/17 21:01:17.140812");
+        assert_eq!(format_timestamp(0), "01/01/70 00:00:00.000000");
+        assert_eq!(format_timestamp(951_782_399_000_001), "02/28/00 23:59:59.000001");
+        assert_eq!(format_timestamp(951_782_400_000_000), "02/29/00 00:00:00.000000");
+        assert_eq!(format_timestamp(4_107_542_400_000_000), "03/01/00 00:00:00.000000");
     }
 
     #[test]
@@ -101,6 +101,6 @@ User Name : admin
 User Type : CN_CRYPTO_OFFICER (2)
 
 ";
-        assert_eq!(text(&record), expected);
+        assert_eq!(format_record(&record), expected);
     }
 }

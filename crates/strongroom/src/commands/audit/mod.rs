@@ -1,4 +1,4 @@
-//! `strongroom audit ...`.
+//! `strongroom audit`, which shows, verifies and exports the audit logs of a cluster's nodes.
 
 mod cloudhsm_format;
 mod show;
@@ -19,78 +19,82 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer, paragraph};
 use crate::system::files;
 
-/// Shows, checks and exports audit logs.
+/// Runs a subcommand of `audit`.
 pub(crate) fn run(command: &AuditCommand, printer: Printer) -> Result<Output, CliError> {
     match command {
         AuditCommand::Show { logs, from, format, follow } => {
-            let location = LogLocation::of(logs)?;
-            match format.or((printer.format == OutputFormat::Json).then_some(AuditFormat::Json)) {
-                None if printer.is_text() && !follow => show::table(&location, *from),
-                format => show::lines(&location, *from, format.unwrap_or(AuditFormat::Text), *follow),
-            }
+            let location = LogLocation::select(logs)?;
+            let format = match format {
+                Some(format) => *format,
+                None if printer.format == OutputFormat::Json => AuditFormat::Json,
+                // A table needs all of its rows at once, so it can't follow a growing log.
+                None if printer.is_text() && !follow => return show::table(&location, *from),
+                None => AuditFormat::Text,
+            };
+            show::print_records(&location, *from, format, *follow)
         }
         AuditCommand::Verify { logs, from, file: Some(file), .. } => {
-            verify::export(&super::enter_home(&logs.home)?, file, *from)
+            verify::verify_export(&super::enter_home(&logs.home)?, file, *from)
         }
-        AuditCommand::Verify { logs, from, since, .. } => verify::logs(logs, *from, since.as_deref()),
-        AuditCommand::Export { logs, to } => export(&LogLocation::of(logs)?, to.as_deref()),
+        AuditCommand::Verify { logs, from, since, .. } => verify::verify_logs(logs, *from, since.as_deref()),
+        AuditCommand::Export { logs, to } => export(&LogLocation::select(logs)?, to.as_deref()),
     }
 }
 
-/// The audit logs that a command reads.
+/// The audit logs of one cluster in a home directory.
 struct LogLocation {
     home: Home,
     cluster: String,
+    /// The node whose log is selected, or `None` for the logs of all nodes.
     node: Option<NodeId>,
 }
 
 impl LogLocation {
-    fn of(logs: &AuditLogs) -> Result<Self, CliError> {
-        let home = super::enter_home(&logs.home)?;
-        let cluster = match &logs.cluster {
+    /// Returns the logs that the command line selects. Fails if the cluster or the node has no log.
+    fn select(options: &AuditLogs) -> Result<Self, CliError> {
+        let home = super::enter_home(&options.home)?;
+        let cluster = match &options.cluster {
             Some(cluster) => cluster.clone(),
-            None => first_cluster(&home)?,
+            None => default_cluster(&home)?,
         };
-        // The name becomes part of a path.
+
+        // The name becomes part of a path, which must not lead out of the audit directory.
         if cluster.contains('/') || cluster.starts_with('.') {
             return Err(CliError::new(ErrorCode::Usage, format!("{cluster:?} isn't a cluster's name")));
         }
-        let known = clusters(&home)?;
+
+        let known = clusters_with_logs(&home)?;
         if !known.contains(&cluster) {
             let message = format!("there is no audit log of cluster {cluster}, only of {}", known.join(", "));
             return Err(CliError::new(ErrorCode::NoCluster, message));
         }
-        let location = Self { home, cluster, node: logs.node.map(NodeId) };
+
+        let location = Self { home, cluster, node: options.node.map(NodeId) };
         location.check_node()?;
         Ok(location)
     }
 
-    /// Checks that the node has a log, if one is named.
+    /// Fails if a node is selected that has no log.
     fn check_node(&self) -> Result<(), CliError> {
         let Some(node) = self.node else { return Ok(()) };
-        let nodes = audit::nodes(&self.home, &self.cluster, None)?;
-        if nodes.contains(&node) {
+        let known = audit::nodes(&self.home, &self.cluster, None)?;
+        if known.contains(&node) {
             return Ok(());
         }
-        let nodes: Vec<_> = nodes.iter().map(|node| node.0.to_string()).collect();
-        let (node, cluster, nodes) = (node.0, &self.cluster, nodes.join(", "));
-        Err(CliError::new(
-            ErrorCode::Node,
-            format!("there is no audit log of node {node} of cluster {cluster}, only of {nodes}"),
-        ))
-    }
 
-    fn nodes(&self) -> Result<Vec<NodeId>, CliError> {
-        audit::nodes(&self.home, &self.cluster, self.node).map_err(CliError::from)
-    }
-
-    fn streams(&self) -> Result<Vec<audit::Stream>, CliError> {
-        audit::streams(&self.home, &self.cluster, self.node).map_err(CliError::from)
+        let known: Vec<_> = known.iter().map(|node| node.0.to_string()).collect();
+        let message = format!(
+            "there is no audit log of node {} of cluster {}, only of {}",
+            node.0,
+            self.cluster,
+            known.join(", ")
+        );
+        Err(CliError::new(ErrorCode::Node, message))
     }
 }
 
-/// Returns the clusters of a home directory that have audit logs, or should have some. There is at least one.
-fn clusters(home: &Home) -> Result<Vec<String>, CliError> {
+/// Returns the clusters that have audit logs, or are expected to have them. Fails if there are none.
+fn clusters_with_logs(home: &Home) -> Result<Vec<String>, CliError> {
     let clusters = audit::clusters(home)?;
     if clusters.is_empty() {
         let message = format!("there are no audit logs in {}", home.audit().display());
@@ -99,46 +103,62 @@ fn clusters(home: &Home) -> Result<Vec<String>, CliError> {
     Ok(clusters)
 }
 
-/// Returns the first cluster of the client configuration, or the only one that has logs.
-fn first_cluster(home: &Home) -> Result<String, CliError> {
-    let configured = Config::from_file(&home.client_config()).ok();
-    if let Some(cluster) = configured.and_then(|config| config.clusters.into_iter().next()) {
+/// Returns the cluster to use without `--cluster`: the first cluster in `client.toml`, or else the only
+/// cluster that has logs.
+fn default_cluster(home: &Home) -> Result<String, CliError> {
+    if let Ok(config) = Config::from_file(&home.client_config())
+        && let Some(cluster) = config.clusters.into_iter().next()
+    {
         return Ok(cluster.name);
     }
-    match clusters(home)?.as_slice() {
+
+    match clusters_with_logs(home)?.as_slice() {
         [name] => Ok(name.clone()),
-        names => Err(CliError::new(
-            ErrorCode::Usage,
-            format!("name the cluster with --cluster: there are logs of {}", names.join(", ")),
-        )),
+        names => {
+            let message = format!("name the cluster with --cluster: there are logs of {}", names.join(", "));
+            Err(CliError::new(ErrorCode::Usage, message))
+        }
     }
 }
 
-fn export(location: &LogLocation, to: Option<&Path>) -> Result<Output, CliError> {
-    // This makes the daemon write the current end of each log to its head, which the export needs.
-    verify::heads(&location.home)?;
-    let streams = location.streams()?;
-    let Some(folder) = to else {
-        let mut out = io::stdout().lock();
-        for stream in &streams {
-            out.write_all(&stream.export()).map_err(|error| {
-                CliError::new(
-                    ErrorCode::File,
-                    format!("standard output didn't accept the whole export: {error}"),
-                )
-            })?;
-        }
-        return Ok(Output::Nothing);
-    };
-    files::create_directories(folder)?;
+/// Exports the logs to a file for each node in `directory`, or to standard output if there is no directory.
+fn export(location: &LogLocation, directory: Option<&Path>) -> Result<Output, CliError> {
+    // As a side effect of this query, the daemon updates each log's head, which an export must include.
+    verify::query_heads(&location.home)?;
+    let streams = audit::streams(&location.home, &location.cluster, location.node)?;
+
+    match directory {
+        Some(directory) => export_to_directory(&location.cluster, &streams, directory),
+        None => export_to_stdout(&streams),
+    }
+}
+
+fn export_to_directory(
+    cluster: &str,
+    streams: &[audit::Stream],
+    directory: &Path,
+) -> Result<Output, CliError> {
+    files::create_directories(directory)?;
+
     let mut written = Vec::new();
-    for stream in &streams {
-        let path = folder.join(format!("{}-{}.jsonl", location.cluster, stream.node.0));
+    for stream in streams {
+        let path = directory.join(format!("{cluster}-{}.jsonl", stream.node.0));
         files::replace(&path, PRIVATE, &stream.export())?;
         written.push(path);
     }
+
     let paths: String = written.iter().map(|path| format!("  {}\n", path.display())).collect();
-    Ok(paragraph(format!("Exported the audit logs of cluster {} to:", location.cluster))
-        .copyable(paths)
-        .with_json(json!({"cluster": location.cluster, "files": written})))
+    let text = paragraph(format!("Exported the audit logs of cluster {cluster} to:")).copyable(paths);
+    Ok(text.with_json(json!({"cluster": cluster, "files": written})))
+}
+
+fn export_to_stdout(streams: &[audit::Stream]) -> Result<Output, CliError> {
+    let mut stdout = io::stdout().lock();
+    for stream in streams {
+        stdout.write_all(&stream.export()).map_err(|error| {
+            let message = format!("standard output didn't accept the whole export: {error}");
+            CliError::new(ErrorCode::File, message)
+        })?;
+    }
+    Ok(Output::Nothing)
 }

@@ -1,210 +1,267 @@
-//! `strongroom audit show`.
+//! `strongroom audit show`, which prints audit records without verifying them.
 
 use std::io::{self, Write};
 use std::thread;
 use std::time::Duration;
 
-use strongroom_daemon_audit::{Record, Tail, stored};
+use strongroom_daemon_audit::{self as audit, Record, Tail};
 use strongroom_explore::report::count;
 use strongroom_model::NodeId;
 
-use super::{LogLocation, cloudhsm_format};
+use super::LogLocation;
+use super::cloudhsm_format::format_record;
 use crate::args::AuditFormat;
 use crate::error::{CliError, ErrorCode};
-use crate::output::Column::{Fixed, Label, Optional};
-use crate::output::{self, Output, Row, Text};
+use crate::output::Column::{self, Fixed, Label, Optional};
+use crate::output::{Output, Row, Text, format_time, visible};
 
-/// The time between two searches for new records.
+/// How long `--follow` sleeps when no log has new records.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The cells from which a terminal gets years, roles and whole responses in the table.
-const WIDE: usize = 160;
+/// The minimum terminal width, in cells, for the wide table, which includes years, roles and full responses.
+const MIN_WIDE_TABLE_WIDTH: usize = 160;
 
-/// Prints records while it reads them.
-pub(super) fn lines(
+const WIDE_COLUMNS: [Column; 7] = [
+    Fixed("time"),
+    Fixed("node"),
+    Fixed("seq"),
+    Fixed("opcode"),
+    Label("by"),
+    Label("about"),
+    Label("response"),
+];
+const NARROW_COLUMNS: [Column; 7] = [
+    Fixed("time (UTC)"),
+    Label("opcode"),
+    Fixed("result"),
+    Label("by"),
+    Label("about"),
+    Fixed("node"),
+    Optional("seq"),
+];
+
+/// Prints the records from the sequence number `from` on, as they are read. With `follow`, the function keeps
+/// waiting for new records.
+pub(super) fn print_records(
     location: &LogLocation,
     from: u64,
     format: AuditFormat,
     follow: bool,
 ) -> Result<Output, CliError> {
-    let mut tails = tails(location)?;
-    let mut shown = None;
+    let mut tails = open_tails(location)?;
+    let mut renderer = Renderer { from, format, current_node: None };
+
     loop {
-        let mut is_quiet = true;
+        let mut has_new_lines = false;
         for (node, tail) in &mut tails {
-            loop {
-                let lines = next(tail)?;
-                if lines.is_empty() {
-                    break;
-                }
-                is_quiet = false;
-                let text = render(*node, &lines, from, format, &mut shown);
-                match io::stdout().write_all(text.as_bytes()) {
-                    Ok(()) => {}
-                    // The reader, such as `head`, has seen enough.
-                    Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(Output::Nothing),
-                    Err(error) => {
-                        return Err(CliError::new(
-                            ErrorCode::File,
-                            format!("standard output didn't accept the whole log: {error}"),
-                        ));
-                    }
+            while let Some(lines) = next_lines(tail)? {
+                has_new_lines = true;
+                if let Err(error) = io::stdout().write_all(renderer.render(*node, &lines).as_bytes()) {
+                    return handle_write_error(&error);
                 }
             }
         }
-        match (follow, is_quiet) {
-            (false, _) => return Ok(Output::Nothing),
-            (true, true) => thread::sleep(POLL_INTERVAL),
-            (true, false) => {}
+
+        if !follow {
+            return Ok(Output::Nothing);
+        }
+        if !has_new_lines {
+            thread::sleep(POLL_INTERVAL);
         }
     }
 }
 
-/// Returns a table with a line for each record. The newest are last.
+/// Returns a table of the records from the sequence number `from` on, with the newest record last.
 pub(super) fn table(location: &LogLocation, from: u64) -> Result<Output, CliError> {
     let text = Text::new();
-    let is_brief = text.width().is_some_and(|width| width < WIDE);
-    let (mut rows, mut damaged, mut last_reset) = (Vec::new(), 0, None);
-    for (node, mut tail) in tails(location)? {
-        // The records of a node keep their order, even if the clock was set back.
-        let mut latest = 0;
-        loop {
-            let lines = next(&mut tail)?;
-            if lines.is_empty() {
-                break;
-            }
-            for record in lines.iter().map(|line| stored(&String::from_utf8_lossy(line))) {
-                damaged += usize::from(record.is_none());
-                let Some(record) = record.filter(|record| record.sequence >= from) else { continue };
-                latest = record.time_usecs.max(latest);
-                if record.is_password_reset() {
-                    last_reset = last_reset.max(Some((record.time_usecs, about(&record).join(" "))));
-                }
-                rows.push((latest, if is_brief { brief_row(node, &record) } else { row(node, &record) }));
-            }
-        }
+    let is_narrow = text.width().is_some_and(|width| width < MIN_WIDE_TABLE_WIDTH);
+
+    let mut table = RecordTable { is_narrow, ..RecordTable::default() };
+    for (node, tail) in open_tails(location)? {
+        table.add_log(node, tail, from)?;
     }
-    rows.sort_by_key(|(time, _)| *time);
-    let columns = match is_brief {
-        true => [
-            Fixed("time (UTC)"),
-            Label("opcode"),
-            Fixed("result"),
-            Label("by"),
-            Label("about"),
-            Fixed("node"),
-            Optional("seq"),
-        ],
-        false => [
-            Fixed("time"),
-            Fixed("node"),
-            Fixed("seq"),
-            Fixed("opcode"),
-            Label("by"),
-            Label("about"),
-            Label("response"),
-        ],
-    };
-    let mut text =
-        text.table_or(&columns, rows.into_iter().map(|(_, row)| row), "There are no such records.");
-    if let Some((time, user)) = last_reset {
-        let (time, user) = (output::format_time(time / 1_000_000), output::visible(&user));
-        text =
-            text.warning(format!("The last password reset by the daemon's owner was for {user}, at {time}."));
-    }
-    if damaged > 0 {
-        text = text.warning(format!(
-            "Left out {} without a record: run `strongroom audit verify`.",
-            count(damaged, "line")
-        ));
-    }
-    Ok(text.without_json())
+    Ok(table.append_to(text).without_json())
 }
 
-fn tails(location: &LogLocation) -> Result<Vec<(NodeId, Tail)>, CliError> {
-    let nodes = location.nodes()?.into_iter();
-    Ok(nodes.map(|node| (node, Tail::new(&location.home, &location.cluster, node))).collect())
-}
-
-fn next(tail: &mut Tail) -> Result<Vec<Vec<u8>>, CliError> {
-    tail.next_lines().map_err(CliError::from)
-}
-
-/// Formats lines of a log. `shown` is the node whose heading was printed last.
-fn render(
-    node: NodeId,
-    lines: &[Vec<u8>],
+/// Converts the lines of logs to JSON lines, or to text with a heading wherever the node changes.
+struct Renderer {
+    /// The sequence number of the first record to print.
     from: u64,
     format: AuditFormat,
-    shown: &mut Option<NodeId>,
-) -> String {
-    let mut text = String::new();
-    for line in lines {
-        let line = String::from_utf8_lossy(line);
-        let record = stored(&line);
-        if record.as_ref().is_some_and(|record| record.sequence < from) {
-            continue;
+    /// The node whose heading was printed last.
+    current_node: Option<NodeId>,
+}
+
+impl Renderer {
+    fn render(&mut self, node: NodeId, lines: &[Vec<u8>]) -> String {
+        let mut text = String::new();
+        for line in lines {
+            let line = String::from_utf8_lossy(line);
+            let record = audit::stored(&line);
+            if record.as_ref().is_some_and(|record| record.sequence < self.from) {
+                continue;
+            }
+
+            if self.format == AuditFormat::Json {
+                text.push_str(&line);
+                text.push('\n');
+                continue;
+            }
+
+            if self.current_node != Some(node) {
+                self.current_node = Some(node);
+                let hsm = record.as_ref().map(|record| visible(&record.hsm)).unwrap_or_default();
+                text.push_str(&format!("--- node {}, HSM {hsm}\n\n", node.0));
+            }
+            match record {
+                Some(record) => text.push_str(&format_record(&record)),
+                None => text.push_str("--- a line that isn't a record; run `strongroom audit verify`\n\n"),
+            }
         }
-        if format == AuditFormat::Json {
-            text.push_str(&line);
-            text.push('\n');
-            continue;
-        }
-        if shown.replace(node) != Some(node) {
-            let hsm = record.as_ref().map(|record| output::visible(&record.hsm)).unwrap_or_default();
-            text.push_str(&format!("--- node {}, HSM {hsm}\n\n", node.0));
-        }
-        match record {
-            Some(record) => text.push_str(&cloudhsm_format::text(&record)),
-            None => text.push_str("--- a line that isn't a record; run `strongroom audit verify`\n\n"),
-        }
+        text
     }
-    text
 }
 
-fn row(node: NodeId, record: &Record) -> Row {
-    let (time, sequence) =
-        (output::format_time(record.time_usecs / 1_000_000), format!("{:#x}", record.sequence));
-    let by = record.session_user.as_deref().unwrap_or_default();
-    let about = [about(record), Vec::from_iter(record.note.clone())].concat().join(" ");
-    Row::new(&[&time, &node.0, &sequence, &record.opcode_name(), &by, &about, &response(record)])
-        .highlighted(has_failed(record) || record.is_password_reset())
+/// Merges the logs of several nodes into one table, and collects the warnings to print below the table.
+#[derive(Default)]
+struct RecordTable {
+    is_narrow: bool,
+    /// The rows, each with the time in microseconds by which it's sorted.
+    rows: Vec<(u64, Row)>,
+    /// The number of lines that aren't records.
+    corrupt_lines: usize,
+    /// The time in microseconds and the user of the latest password reset by the daemon's owner.
+    last_reset: Option<(u64, String)>,
 }
 
-/// Returns a row for 80 cells. The response of a failure and the note are below it.
-fn brief_row(node: NodeId, record: &Record) -> Row {
-    let time = output::format_time(record.time_usecs / 1_000_000);
-    let time = time.split_once('-').map_or("", |(_year, rest)| rest);
-    let by = record.session_user.as_deref().unwrap_or_default();
-    let by = by.split_once(':').map_or(by, |(_role, name)| name);
-    let (opcode, has_failed) = (record.opcode_name().trim_start_matches("CN_"), has_failed(record));
-    let result = if has_failed { "failed" } else { "ok" };
-    let notes: Vec<String> =
-        has_failed.then(|| response(record)).into_iter().chain(record.note.clone()).collect();
+impl RecordTable {
+    /// Adds the records of a node's log, from the sequence number `from` on.
+    fn add_log(&mut self, node: NodeId, mut tail: Tail, from: u64) -> Result<(), CliError> {
+        // The sort key never decreases, so a node's records keep their order even if the clock was set back.
+        let mut sort_time = 0;
+
+        while let Some(lines) = next_lines(&mut tail)? {
+            for line in &lines {
+                let Some(record) = audit::stored(&String::from_utf8_lossy(line)) else {
+                    self.corrupt_lines += 1;
+                    continue;
+                };
+                if record.sequence >= from {
+                    sort_time = sort_time.max(record.time_usecs);
+                    self.add_record(node, &record, sort_time);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn add_record(&mut self, node: NodeId, record: &Record, sort_time: u64) {
+        if record.is_password_reset() {
+            let reset = Some((record.time_usecs, subjects(record).join(" ")));
+            self.last_reset = self.last_reset.take().max(reset);
+        }
+
+        let row = if self.is_narrow { narrow_row(node, record) } else { wide_row(node, record) };
+        self.rows.push((sort_time, row.highlighted(has_failed(record) || record.is_password_reset())));
+    }
+
+    fn append_to(mut self, text: Text) -> Text {
+        self.rows.sort_by_key(|(time, _)| *time);
+        let rows = self.rows.into_iter().map(|(_, row)| row);
+        let columns = if self.is_narrow { NARROW_COLUMNS } else { WIDE_COLUMNS };
+        let mut text = text.table_or(&columns, rows, "There are no such records.");
+
+        if let Some((usecs, user)) = self.last_reset {
+            text = text.warning(format!(
+                "The last password reset by the daemon's owner was for {}, at {}.",
+                visible(&user),
+                format_usecs(usecs)
+            ));
+        }
+        if self.corrupt_lines > 0 {
+            let lines = count(self.corrupt_lines, "line");
+            text = text.warning(format!("Left out {lines} without a record: run `strongroom audit verify`."));
+        }
+        text
+    }
+}
+
+/// Returns a reader for the log of each selected node.
+fn open_tails(location: &LogLocation) -> Result<Vec<(NodeId, Tail)>, CliError> {
+    let LogLocation { home, cluster, node } = location;
+    let nodes = audit::nodes(home, cluster, *node)?;
+    Ok(nodes.into_iter().map(|node| (node, Tail::new(home, cluster, node))).collect())
+}
+
+/// Returns the next batch of lines, or `None` at the current end of the log.
+fn next_lines(tail: &mut Tail) -> Result<Option<Vec<Vec<u8>>>, CliError> {
+    let lines = tail.next_lines()?;
+    Ok(if lines.is_empty() { None } else { Some(lines) })
+}
+
+/// Returns the result of the command after a write to standard output has failed.
+fn handle_write_error(error: &io::Error) -> Result<Output, CliError> {
+    // A reader such as `head` closes the pipe once it has read enough, which isn't a failure.
+    if error.kind() == io::ErrorKind::BrokenPipe {
+        return Ok(Output::Nothing);
+    }
+    Err(CliError::new(ErrorCode::File, format!("standard output didn't accept the whole log: {error}")))
+}
+
+fn wide_row(node: NodeId, record: &Record) -> Row {
+    let time = format_usecs(record.time_usecs);
+    let sequence = format!("{:#x}", record.sequence);
+    let user = record.session_user.as_deref().unwrap_or_default();
+    let mut about = subjects(record);
+    about.extend(record.note.clone());
+
     Row::new(&[
         &time,
-        &opcode,
-        &result,
-        &by,
-        &about(record).join(" "),
         &node.0,
-        &format!("{:#x}", record.sequence),
+        &sequence,
+        &record.opcode_name(),
+        &user,
+        &about.join(" "),
+        &short_response(record),
     ])
-    .highlighted(has_failed || record.is_password_reset())
-    .with_note((!notes.is_empty()).then(|| notes.join("; ")))
 }
 
-/// Returns the user and the keys of a record.
-fn about(record: &Record) -> Vec<String> {
-    let keys = [record.secret_key_handle, record.public_key_handle].into_iter().flatten();
-    let keys = keys.filter(|handle| *handle != 0).map(|handle| format!("{handle:#x}"));
+/// Returns a row that fits a terminal of 80 cells. An error response and the record's note go below the row.
+fn narrow_row(node: NodeId, record: &Record) -> Row {
+    let time = format_usecs(record.time_usecs);
+    let time = time.split_once('-').map_or("", |(_year, rest)| rest);
+    let opcode = record.opcode_name().trim_start_matches("CN_");
+    let result = if has_failed(record) { "failed" } else { "ok" };
+    let user = record.session_user.as_deref().unwrap_or_default();
+    let user = user.split_once(':').map_or(user, |(_role, name)| name);
+    let sequence = format!("{:#x}", record.sequence);
+    let row = Row::new(&[&time, &opcode, &result, &user, &subjects(record).join(" "), &node.0, &sequence]);
+
+    let mut notes = Vec::new();
+    if has_failed(record) {
+        notes.push(short_response(record));
+    }
+    notes.extend(record.note.clone());
+
+    if notes.is_empty() { row } else { row.with_note(Some(notes.join("; "))) }
+}
+
+/// Returns the name of the user and the handles of the keys that a record is about.
+fn subjects(record: &Record) -> Vec<String> {
+    let handles = [record.secret_key_handle, record.public_key_handle].into_iter().flatten();
+    let keys = handles.filter(|handle| *handle != 0).map(|handle| format!("{handle:#x}"));
     record.user_name.clone().into_iter().chain(keys).collect()
 }
 
-/// Returns the response without the words that all have.
-fn response(record: &Record) -> String {
+/// Returns a record's response without the prefix `HSM Return: ` or `HSM Error: `.
+fn short_response(record: &Record) -> String {
     record.response.replacen("HSM Return: ", "", 1).replacen("HSM Error: ", "", 1)
 }
 
+/// Returns whether a record's response starts with a nonzero status code.
 fn has_failed(record: &Record) -> bool {
     !record.response.starts_with("0:")
+}
+
+fn format_usecs(usecs: u64) -> String {
+    format_time(usecs / 1_000_000)
 }

@@ -1,160 +1,114 @@
-//! `strongroom audit verify`.
+//! `strongroom audit verify`, which checks that no audit record has been removed or changed.
+//!
+//! The files alone don't reveal that a log has been replaced with an older copy of itself. Therefore logs are
+//! also compared with [`Anchor`]s: records that must exist according to the daemon or to an earlier export.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 use strongroom_daemon_audit as audit;
-use strongroom_daemon_audit::{Anchor, ChainKey, Report};
+use strongroom_daemon_audit::{Anchor, ChainKey, Finding, Report};
 use strongroom_daemon_control::{AuditHead, ControlError, ControlRequest, call};
-use strongroom_daemon_home::Home;
-use strongroom_model::{Blob, NodeId};
+use strongroom_daemon_home::{Home, HomeError};
+use strongroom_model::NodeId;
 
 use super::LogLocation;
 use crate::args::AuditLogs;
+use crate::commands::{enter_home, serve};
 use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
 use crate::output::Column::{Fixed, Label, Optional};
 use crate::output::{Output, Row, Text};
 use crate::system::files;
 
-/// The maximum number of problems in a message; a log can have one for each byte.
-const MAX_TOLD: usize = 20;
-/// The largest export, in MiB: about seven million records. It's all in memory.
+/// The maximum number of problems that a message lists. A corrupt log can have a problem for each byte.
+const MAX_REPORTED_PROBLEMS: usize = 20;
+/// The maximum size of an export in MiB, enough for about seven million records. The whole export is held in
+/// memory.
 const MAX_EXPORT_MIB: u64 = 4096;
 
-/// Checks the logs of one cluster or of all in a home directory: against the daemon if it runs, and against an earlier export.
-pub(super) fn logs(selection: &AuditLogs, from: u64, since: Option<&Path>) -> Result<Output, CliError> {
-    let home = crate::commands::enter_home(&selection.home)?;
-    let key = key(&home)?;
-    let mut earlier = match since {
-        Some(file) => ends(&key, file, from)?,
-        None => BTreeMap::new(),
+/// The last record of each log in an export, by the name of the log's HSM.
+type ExportAnchors = BTreeMap<String, Anchor>;
+
+/// The result of verifying one node's log.
+struct VerifiedLog {
+    /// The log's cluster, or `None` for a log in an export, which doesn't name its cluster.
+    cluster: Option<String>,
+    report: Report,
+}
+
+/// The reason why the logs of a cluster couldn't be verified at all.
+#[derive(Debug, thiserror::Error)]
+enum LogError {
+    #[error(transparent)]
+    Unreadable(#[from] HomeError),
+    #[error(
+        "the log of node {node} of cluster {cluster} is missing, although the daemon writes it: restore {}",
+        path.display()
+    )]
+    Missing { cluster: String, node: u16, path: PathBuf },
+}
+
+/// Verifies the logs of the selected cluster, or of all clusters in the home directory.
+///
+/// The logs must include the last records that the daemon reports, if it's running, and the last records of
+/// the export `since`, if there is one.
+pub(super) fn verify_logs(
+    selection: &AuditLogs,
+    from: u64,
+    since: Option<&Path>,
+) -> Result<Output, CliError> {
+    let home = enter_home(&selection.home)?;
+    let key = chain_key(&home)?;
+    let mut unmatched = match since {
+        Some(export) => read_export_anchors(&key, export, from)?,
+        None => ExportAnchors::new(),
     };
-    let exported = earlier.len();
-    // The daemon comes first, so that records written during the check are behind the end that it reports.
-    let heads = heads(&home)?;
-    let known = heads.as_deref().unwrap_or_default();
+    let exported_count = unmatched.len();
+
+    // The daemon is queried before the files are read, so that the files contain every record it reports.
+    let daemon_heads = query_heads(&home)?;
+    let heads = daemon_heads.as_deref().unwrap_or_default();
     let locations = match selection.cluster {
-        Some(_) => vec![LogLocation::of(selection)?],
-        None => all(&home, selection.node.map(NodeId), known)?,
+        Some(_) => vec![LogLocation::select(selection)?],
+        None => all_locations(&home, selection.node.map(NodeId), heads)?,
     };
-    let (mut checked, mut complaints) = (Vec::new(), Vec::new());
+
+    let mut logs = Vec::new();
+    let mut problems = Vec::new();
     for location in &locations {
-        match check(&key, location, from, known, &mut earlier) {
+        match verify_cluster(&key, location, from, heads, &mut unmatched) {
             Ok(reports) => {
-                complaints.extend(complaint(&format!("cluster {}", location.cluster), &reports));
-                let of_cluster = |report| Checked { cluster: Some(location.cluster.clone()), report };
-                checked.extend(reports.into_iter().map(of_cluster));
+                problems.extend(describe_problems(&format!("cluster {}", location.cluster), &reports));
+                for report in reports {
+                    logs.push(VerifiedLog { cluster: Some(location.cluster.clone()), report });
+                }
             }
-            Err(problem) => complaints.push(problem),
+            Err(error) => problems.push(error.to_string()),
         }
     }
-    // An export can have more logs than those that were selected.
-    let nothing_found = earlier.len() == exported;
-    let is_selected = |hsm: &&String| {
-        let (serial, node) = hsm.rsplit_once('-').unwrap_or((hsm, ""));
-        let is_of_cluster = || checked.iter().any(|log| log.report.hsm.starts_with(serial));
-        selection.node.is_none_or(|wanted| node == wanted.to_string())
-            && (selection.cluster.is_none() || nothing_found || is_of_cluster())
-    };
-    let gone = earlier.keys().filter(is_selected);
-    complaints.extend(
-        gone.map(|hsm| format!("the export has records of HSM {hsm}, whose log is missing or replaced")),
-    );
-    tell(&checked, &complaints, heads.is_some())
-}
 
-/// Returns where the logs of all clusters are: those in the home directory, and those that the daemon writes.
-fn all(home: &Home, node: Option<NodeId>, heads: &[AuditHead]) -> Result<Vec<LogLocation>, CliError> {
-    let mut clusters = super::clusters(home)?;
-    clusters.extend(heads.iter().map(|head| head.cluster.clone()));
-    clusters.sort();
-    clusters.dedup();
-    let location = |cluster| LogLocation { home: home.clone(), cluster, node };
-    let locations: Vec<_> = clusters.into_iter().map(location).collect();
-    let Some(node) = node else { return Ok(locations) };
-    let has_node = |location: &LogLocation| {
-        home.audit_of_node(&location.cluster, node).exists()
-            || heads.iter().any(|head| head.cluster == location.cluster && head.node == node)
-    };
-    let locations: Vec<_> = locations.into_iter().filter(has_node).collect();
-    if locations.is_empty() {
-        let message = format!("no cluster has an audit log of node {}", node.0);
-        return Err(CliError::new(ErrorCode::Node, message));
+    let has_any_match = unmatched.len() < exported_count;
+    for hsm in unmatched.keys() {
+        if is_log_expected(hsm, selection, &logs, has_any_match) {
+            problems.push(format!("the export has records of HSM {hsm}, whose log is missing or replaced"));
+        }
     }
-    Ok(locations)
+
+    summarize(&logs, &problems, daemon_heads.is_some())
 }
 
-/// Checks the logs of a cluster. Takes the records that it finds from `earlier`, the last ones of an export. Fails if a whole log
-/// is missing.
-fn check(
-    key: &ChainKey,
-    location: &LogLocation,
-    from: u64,
-    heads: &[AuditHead],
-    earlier: &mut BTreeMap<String, Anchor>,
-) -> Result<Vec<Report>, String> {
-    let LogLocation { home, cluster, node } = location;
-    let streams = audit::streams(home, cluster, *node).map_err(|error| error.to_string())?;
-    let heads =
-        heads.iter().filter(|head| head.cluster == *cluster && node.is_none_or(|node| head.node == node));
-    let heads: Vec<&AuditHead> = heads.collect();
-    let is_there = |head: &AuditHead| streams.iter().any(|stream| stream.node == head.node);
-    if let Some(head) = heads.iter().find(|head| !is_there(head)) {
-        return Err(format!(
-            "the log of node {} of cluster {cluster} is missing, although the daemon writes it: restore {}",
-            head.node.0,
-            home.audit_of_node(cluster, head.node).display()
-        ));
-    }
-    let reports = streams.iter().map(|stream| {
-        let head = heads.iter().find(|head| head.node == stream.node);
-        let mut anchors: Vec<Anchor> = head.and_then(|head| anchor(head)).into_iter().collect();
-        let hsm = head.map(|head| head.hsm.clone()).or_else(|| stream.hsm(key));
-        anchors.extend(hsm.and_then(|hsm| earlier.remove(&hsm)));
-        audit::verify(key, stream, head.map(|head| head.hsm.as_str()), from, &anchors)
-    });
-    Ok(reports.collect())
+/// Verifies an export by itself, without comparing it with the logs in the home directory.
+pub(super) fn verify_export(home: &Home, export: &Path, from: u64) -> Result<Output, CliError> {
+    let reports = export_reports(&chain_key(home)?, export, from)?;
+    let logs: Vec<_> = reports.into_iter().map(|report| VerifiedLog { cluster: None, report }).collect();
+    summarize(&logs, &[], false)
 }
 
-/// Checks an export alone.
-pub(super) fn export(home: &Home, file: &Path, from: u64) -> Result<Output, CliError> {
-    let reports = audit::verify_export(&key(home)?, &read(file)?, from, &BTreeMap::new());
-    let complaint = complaint(&file.display().to_string(), &reports);
-    let checked: Vec<_> = reports.into_iter().map(|report| Checked { cluster: None, report }).collect();
-    tell(&checked, complaint.as_slice(), false)
-}
-
-fn key(home: &Home) -> Result<ChainKey, CliError> {
-    // Only the daemon may have access to the root keys.
-    let of_daemon = call(home, ControlRequest::AuditKey).map(ChainKey::from_bytes);
-    let key = of_daemon
-        .or_else(|_| crate::commands::serve::key_ring(home).map(|keys| ChainKey::of(keys.first_root())));
-    key.map_err(|error| {
-        let error = error.message();
-        CliError::new(
-            ErrorCode::Home,
-            format!("{error}. The audit log can only be checked with the root key of its home directory"),
-        )
-    })
-}
-
-fn read(file: &Path) -> Result<Blob, CliError> {
-    files::read_required(file, MAX_EXPORT_MIB)
-}
-
-/// Returns the last record of each stream in an export, after checking the export.
-fn ends(key: &ChainKey, file: &Path, from: u64) -> Result<BTreeMap<String, Anchor>, CliError> {
-    let reports = audit::verify_export(key, &read(file)?, from, &BTreeMap::new());
-    if let Some(complaint) = complaint(&file.display().to_string(), &reports) {
-        return Err(CliError::new(ErrorCode::Audit, complaint));
-    }
-    Ok(reports.into_iter().filter_map(|report| Some((report.hsm, report.last?))).collect())
-}
-
-/// Asks the daemon for the end of each log, which it then also writes to the log's head. Returns `None` if no daemon runs.
-pub(super) fn heads(home: &Home) -> Result<Option<Vec<AuditHead>>, CliError> {
+/// Queries the daemon for the last record of each log. The daemon also stores that record's position in the
+/// log's head. Returns `None` if no daemon is running.
+pub(super) fn query_heads(home: &Home) -> Result<Option<Vec<AuditHead>>, CliError> {
     match call(home, ControlRequest::AuditHeads) {
         Ok(heads) => Ok(Some(heads)),
         Err(ControlError::NotRunning { .. }) => Ok(None),
@@ -162,83 +116,198 @@ pub(super) fn heads(home: &Home) -> Result<Option<Vec<AuditHead>>, CliError> {
     }
 }
 
-fn anchor(head: &AuditHead) -> Option<Anchor> {
+/// Returns the key that authenticates the audit records of a home directory.
+fn chain_key(home: &Home) -> Result<ChainKey, CliError> {
+    // The daemon is tried first, because it may be the only process with access to the root keys.
+    if let Ok(bytes) = call(home, ControlRequest::AuditKey) {
+        return Ok(ChainKey::from_bytes(bytes));
+    }
+
+    let keys = serve::key_ring(home).map_err(|error| {
+        let message = format!(
+            "{}. The audit log can only be checked with the root key of its home directory",
+            error.message()
+        );
+        CliError::new(ErrorCode::Home, message)
+    })?;
+    Ok(ChainKey::of(keys.first_root()))
+}
+
+/// Verifies an export, and returns a report for each of its logs. Fails if the export has any problem.
+fn export_reports(key: &ChainKey, export: &Path, from: u64) -> Result<Vec<Report>, CliError> {
+    let content = files::read_required(export, MAX_EXPORT_MIB)?;
+    let reports = audit::verify_export(key, &content, from, &BTreeMap::new());
+
+    match describe_problems(&export.display().to_string(), &reports) {
+        Some(message) => Err(CliError::new(ErrorCode::Audit, message)),
+        None => Ok(reports),
+    }
+}
+
+fn read_export_anchors(key: &ChainKey, export: &Path, from: u64) -> Result<ExportAnchors, CliError> {
+    let reports = export_reports(key, export, from)?;
+    Ok(reports.into_iter().filter_map(|report| Some((report.hsm, report.last?))).collect())
+}
+
+/// Returns the log locations of all clusters that the home directory or the daemon knows. If `node` is given,
+/// clusters without that node are skipped.
+fn all_locations(
+    home: &Home,
+    node: Option<NodeId>,
+    heads: &[AuditHead],
+) -> Result<Vec<LogLocation>, CliError> {
+    let mut clusters = BTreeSet::from_iter(super::clusters_with_logs(home)?);
+    clusters.extend(heads.iter().map(|head| head.cluster.clone()));
+
+    if let Some(node) = node {
+        clusters.retain(|cluster| {
+            home.audit_of_node(cluster, node).exists()
+                || heads.iter().any(|head| head.cluster == *cluster && head.node == node)
+        });
+        if clusters.is_empty() {
+            let message = format!("no cluster has an audit log of node {}", node.0);
+            return Err(CliError::new(ErrorCode::Node, message));
+        }
+    }
+
+    Ok(clusters.into_iter().map(|cluster| LogLocation { home: home.clone(), cluster, node }).collect())
+}
+
+/// Verifies the logs of one cluster. The anchor of each log that is found is removed from `export_anchors`.
+fn verify_cluster(
+    key: &ChainKey,
+    location: &LogLocation,
+    from: u64,
+    heads: &[AuditHead],
+    export_anchors: &mut ExportAnchors,
+) -> Result<Vec<Report>, LogError> {
+    let LogLocation { home, cluster, node } = location;
+    let streams = audit::streams(home, cluster, *node)?;
+    let heads: Vec<&AuditHead> = heads
+        .iter()
+        .filter(|head| head.cluster == *cluster && node.is_none_or(|node| head.node == node))
+        .collect();
+
+    for head in &heads {
+        if !streams.iter().any(|stream| stream.node == head.node) {
+            let path = home.audit_of_node(cluster, head.node);
+            return Err(LogError::Missing { cluster: cluster.clone(), node: head.node.0, path });
+        }
+    }
+
+    let mut reports = Vec::new();
+    for stream in &streams {
+        let head = heads.iter().find(|head| head.node == stream.node);
+        let daemon_anchor = head.and_then(|head| head_anchor(head));
+        let hsm = head.map(|head| head.hsm.clone()).or_else(|| stream.hsm(key));
+        let export_anchor = hsm.and_then(|hsm| export_anchors.remove(&hsm));
+
+        let anchors: Vec<Anchor> = daemon_anchor.into_iter().chain(export_anchor).collect();
+        reports.push(audit::verify(key, stream, head.map(|head| head.hsm.as_str()), from, &anchors));
+    }
+    Ok(reports)
+}
+
+fn head_anchor(head: &AuditHead) -> Option<Anchor> {
     let (sequence, hash) = head.last.clone()?;
     Some(Anchor { sequence, hash })
 }
 
-/// A log that was checked.
-struct Checked {
-    /// `None` for a log in an export, which doesn't name its cluster.
-    cluster: Option<String>,
-    report: Report,
+/// Returns whether the verified logs should have included the log of `hsm`, which an export has.
+///
+/// An export can have logs of other nodes and clusters than the selected ones, and their absence isn't a
+/// problem. But if no log of the export was found at all (`has_any_match` is false), the selected cluster's
+/// logs may have been replaced, so the logs of every cluster are expected.
+fn is_log_expected(hsm: &str, selection: &AuditLogs, logs: &[VerifiedLog], has_any_match: bool) -> bool {
+    let (serial, node) = hsm.rsplit_once('-').unwrap_or((hsm, ""));
+    if selection.node.is_some_and(|selected| node != selected.to_string()) {
+        return false;
+    }
+
+    selection.cluster.is_none() || !has_any_match || logs.iter().any(|log| log.report.hsm.starts_with(serial))
 }
 
-/// Returns what is wrong with the logs of `what`, if something is.
-fn complaint(what: &str, reports: &[Report]) -> Option<String> {
+/// Returns a message about the problems in `reports`, or `None` if the logs are intact. `source` names the
+/// cluster or the export that the logs belong to.
+fn describe_problems(source: &str, reports: &[Report]) -> Option<String> {
     if reports.is_empty() {
-        return Some(format!("there are no audit records in {what}"));
+        return Some(format!("there are no audit records in {source}"));
     }
-    let problems: Vec<String> = reports
+
+    let mut problems: Vec<String> = reports
         .iter()
-        .flat_map(|report| report.problems.iter().map(move |problem| (report, problem)))
-        .map(|(report, problem)| {
-            let stream = if report.hsm.is_empty() { String::new() } else { format!("HSM {}, ", report.hsm) };
-            let line = if problem.line == 0 { String::new() } else { format!(" line {}", problem.line) };
-            format!("{stream}{}{line}: {}", problem.file, problem.what)
-        })
+        .flat_map(|report| report.problems.iter().map(|problem| describe_problem(&report.hsm, problem)))
         .collect();
     if problems.is_empty() {
         return None;
     }
-    let more: u64 = reports.iter().map(|report| report.more).sum();
-    let count = problems.len() as u64 + more;
-    let told = problems.iter().take(MAX_TOLD).cloned().collect::<Vec<_>>().join("; ");
-    let rest = count.saturating_sub(MAX_TOLD as u64);
-    let rest = if rest == 0 { String::new() } else { format!("; and {rest} more") };
-    Some(format!("the audit log of {what} has been altered: {told}{rest}"))
+
+    let total = problems.len() as u64 + reports.iter().map(|report| report.more).sum::<u64>();
+    let omitted = total.saturating_sub(MAX_REPORTED_PROBLEMS as u64);
+    problems.truncate(MAX_REPORTED_PROBLEMS);
+
+    let suffix = if omitted == 0 { String::new() } else { format!("; and {omitted} more") };
+    Some(format!("the audit log of {source} has been altered: {}{suffix}", problems.join("; ")))
 }
 
-fn tell(checked: &[Checked], complaints: &[String], by_daemon: bool) -> Result<Output, CliError> {
-    if !complaints.is_empty() {
-        return Err(CliError::new(ErrorCode::Audit, complaints.join("; ")));
+fn describe_problem(hsm: &str, problem: &Finding) -> String {
+    let prefix = if hsm.is_empty() { String::new() } else { format!("HSM {hsm}, ") };
+    let line = if problem.line == 0 { String::new() } else { format!(" line {}", problem.line) };
+    format!("{prefix}{}{line}: {}", problem.file, problem.what)
+}
+
+/// Returns the command's result: an error that lists the problems, or else a description of the intact logs.
+fn summarize(
+    logs: &[VerifiedLog],
+    problems: &[String],
+    checked_with_daemon: bool,
+) -> Result<Output, CliError> {
+    if !problems.is_empty() {
+        return Err(CliError::new(ErrorCode::Audit, problems.join("; ")));
     }
-    let streams: Vec<Value> = checked.iter().map(described).collect();
-    let mut data = json!({"clean": true, "checked_with_daemon": by_daemon, "streams": streams});
-    let clusters: BTreeSet<&String> = checked.iter().filter_map(|log| log.cluster.as_ref()).collect();
+
+    let streams: Vec<Value> = logs.iter().map(VerifiedLog::to_json).collect();
+    let mut data = json!({"clean": true, "checked_with_daemon": checked_with_daemon, "streams": streams});
+    let clusters: BTreeSet<&String> = logs.iter().filter_map(|log| log.cluster.as_ref()).collect();
     if !clusters.is_empty() {
         data["clusters"] = json!(clusters);
     }
-    Ok(text(checked, by_daemon).with_json(data))
-}
 
-fn text(checked: &[Checked], by_daemon: bool) -> Text {
-    let number = |sequence: Option<u64>| sequence.map(|number| format!("{number:#x}")).unwrap_or_default();
-    let row = |Checked { cluster, report }: &Checked| {
-        let (first, last) = (number(report.first), number(report.last.as_ref().map(|last| last.sequence)));
-        Row::new(&[&cluster.as_deref().unwrap_or_default(), &report.hsm, &report.records, &first, &last])
-    };
     let columns = [Label("cluster"), Fixed("hsm"), Fixed("records"), Optional("first"), Optional("last")];
-    let found = match by_daemon {
-        true => "No record is missing or changed.",
-        false => {
-            "No record is missing or changed, according to the files alone: no daemon was available to compare."
-        }
+    let verdict = if checked_with_daemon {
+        "No record is missing or changed."
+    } else {
+        "No record is missing or changed, according to the files alone: no daemon was available to compare."
     };
-    Text::new().table(&columns, checked.iter().map(row)).paragraph(found)
+    Ok(Text::new().table(&columns, logs.iter().map(VerifiedLog::to_row)).paragraph(verdict).with_json(data))
 }
 
-fn described(Checked { cluster, report }: &Checked) -> Value {
-    let mut described = json!({
-        "hsm": report.hsm,
-        "records": report.records,
-        "first": report.first,
-        "last": report.last.as_ref().map(|last| last.sequence),
-        "hash": report.last.as_ref().map(|last| last.hash.as_str()),
-        "unfinished": report.unfinished,
-    });
-    if let Some(cluster) = cluster {
-        described["cluster"] = cluster.as_str().into();
+impl VerifiedLog {
+    fn to_row(&self) -> Row {
+        let Self { cluster, report } = self;
+        let first = format_sequence(report.first);
+        let last = format_sequence(report.last.as_ref().map(|last| last.sequence));
+        Row::new(&[&cluster.as_deref().unwrap_or_default(), &report.hsm, &report.records, &first, &last])
     }
-    described
+
+    fn to_json(&self) -> Value {
+        let Self { cluster, report } = self;
+        let mut data = json!({
+            "hsm": report.hsm,
+            "records": report.records,
+            "first": report.first,
+            "last": report.last.as_ref().map(|last| last.sequence),
+            "hash": report.last.as_ref().map(|last| last.hash.as_str()),
+            "unfinished": report.unfinished,
+        });
+
+        if let Some(cluster) = cluster {
+            data["cluster"] = cluster.as_str().into();
+        }
+        data
+    }
+}
+
+fn format_sequence(sequence: Option<u64>) -> String {
+    sequence.map(|number| format!("{number:#x}")).unwrap_or_default()
 }

@@ -1,5 +1,5 @@
-//! `strongroom cluster certificates`, `initialize` and `renew-certificate`: certification of a cluster
-//! without the AWS API.
+//! `strongroom cluster certificates`, `initialize` and `renew-certificate`, which manage a cluster's
+//! certificates without going through the AWS API.
 
 use std::path::Path;
 use std::time::SystemTime;
@@ -12,77 +12,64 @@ use strongroom_daemon_control::{
 use strongroom_daemon_home::Home;
 use strongroom_daemon_home::files::PUBLIC;
 
+use super::backup;
 use super::node::select;
 use crate::args::{ClusterSelector, Initialize};
 use crate::config::client_toml::anchor_file;
 use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Text, format_time, paragraph};
-use crate::system::files;
-use crate::system::files::read_key_file;
+use crate::system::files::{self, read_key_file};
 
-/// Returns the certificates of a cluster, and writes them into a directory if one is given.
-pub(crate) fn show(selector: &ClusterSelector, save: Option<&Path>) -> Result<Output, CliError> {
-    let (home, cluster) = select(&selector.home, selector.cluster.as_deref())?;
-    let found = of(&home, &cluster)?;
-    let parts = parts(&found);
-    let mut text = Text::new();
-    if let Some(folder) = save {
-        files::create_directories(folder)?;
-        let folder = std::path::absolute(folder).map_err(|error| {
-            CliError::new(
-                ErrorCode::File,
-                format!("the path {} can't be resolved: {error}", folder.display()),
-            )
-        })?;
-        for (_, file, pem) in &parts {
-            files::replace(&folder.join(file), PUBLIC, pem.as_bytes())?;
-        }
-        let written = parts.iter().map(|(_, file, _)| format!("  {file}\n")).collect::<String>();
-        text = text.paragraph(format!("Wrote these files to {}:", folder.display())).copyable(written);
-    } else {
-        for (_, file, pem) in &parts {
-            text = text.blank_line().paragraph(format!("{file}:")).copyable(pem);
-        }
-    }
-    if parts.is_empty() {
-        text = paragraph("The cluster has no certificates.");
-    }
-    let shown: Map<String, Value> =
-        parts.into_iter().map(|(name, _, pem)| (name.to_owned(), Value::from(pem))).collect();
-    Ok(text.with_json(Value::Object(shown)))
+/// A certificate or a certificate signing request (CSR) of a cluster.
+struct PemFile<'a> {
+    /// The name of the member in the JSON output.
+    member: &'static str,
+    file_name: &'static str,
+    pem: &'a str,
 }
 
-/// Installs the certificate that the customer's CA has signed.
-pub(crate) fn initialize(arguments: &Initialize) -> Result<Output, CliError> {
+/// Prints the certificates of a cluster, or saves them in `directory` if one is given.
+pub(super) fn show(selector: &ClusterSelector, directory: Option<&Path>) -> Result<Output, CliError> {
+    let (home, cluster) = select(&selector.home, selector.cluster.as_deref())?;
+    let certificates = query_certificates(&home, &cluster)?;
+    let pem_files = pem_files(&certificates);
+
+    let mut text = match directory {
+        Some(directory) => save(&pem_files, directory)?,
+        None => describe(&pem_files),
+    };
+    if pem_files.is_empty() {
+        text = paragraph("The cluster has no certificates.");
+    }
+
+    let data: Map<String, Value> =
+        pem_files.iter().map(|file| (file.member.to_owned(), Value::from(file.pem))).collect();
+    Ok(text.with_json(Value::Object(data)))
+}
+
+/// Installs a cluster certificate that the customer's CA has signed, together with its trust anchor.
+pub(super) fn initialize(arguments: &Initialize) -> Result<Output, CliError> {
     let (home, cluster) = select(&arguments.selector.home, arguments.selector.cluster.as_deref())?;
-    let signed = read_key_file(&arguments.signed_cert)?.certificate()?;
+    let certificate = read_key_file(&arguments.signed_cert)?.certificate()?;
     let chain = read_key_file(&arguments.trust_anchor)?.chain()?;
     let anchor = &chain[0];
-    let former_anchor = of(&home, &cluster)?.trust_anchor;
+    let previous_anchor = query_certificates(&home, &cluster)?.trust_anchor;
 
     let request = ControlRequest::Initialize {
         cluster: cluster.clone(),
-        signed_cert: signed.to_pem(),
+        signed_cert: certificate.to_pem(),
         trust_anchor: chain.iter().map(|authority| authority.to_pem()).collect(),
     };
     call::<()>(&home, request).map_err(map_rejection(ErrorCode::Cluster))?;
 
-    let text = paragraph(match former_anchor {
+    let text = paragraph(match previous_anchor {
         None => format!("Initialized cluster {cluster}. Next, run `strongroom cluster activate`."),
         Some(_) => format!("Replaced the certificate of cluster {cluster}."),
     });
-    let mut warnings = Vec::new();
-    let end = signed.not_after().min(anchor.not_after());
-    if end < SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() + RENEWAL_PERIOD {
-        let which = if end < signed.not_after() { "trust anchor" } else { "certificate" };
-        warnings.push(format!(
-            "The {which} expires within a year, at {}. Before that, install a new one with \
-             `strongroom cluster initialize`.",
-            format_time(end)
-        ));
-    }
-    if former_anchor.is_some_and(|former| former != anchor.to_pem()) {
+
+    let mut warnings = Vec::from_iter(expiry_warning(&certificate, anchor));
+    if previous_anchor.is_some_and(|previous| previous != anchor.to_pem()) {
         warnings.push("Clients need the new trust anchor for their next connections over TLS.".to_owned());
         anchor_file(&home, &cluster).map_err(|error| error.after_success("the certificate was replaced"))?;
     }
@@ -94,46 +81,102 @@ pub(crate) fn initialize(arguments: &Initialize) -> Result<Output, CliError> {
     Ok(warnings.iter().fold(text, Text::warning).with_json(data))
 }
 
-/// Renews a certificate of the home directory's CA, or prints the request for the customer's.
-pub(crate) fn renew(selector: &ClusterSelector, renewal: Renewal) -> Result<Output, CliError> {
+/// Renews a cluster certificate that the home directory's CA has issued. If the customer's CA certifies the
+/// cluster, the command prints a certificate signing request instead.
+pub(super) fn renew(selector: &ClusterSelector, renewal: Renewal) -> Result<Output, CliError> {
     let (home, cluster) = select(&selector.home, selector.cluster.as_deref())?;
     let request = ControlRequest::RenewCertificate { cluster: cluster.clone(), renewal };
-    let found: ClusterCertificates = call(&home, request).map_err(map_rejection(ErrorCode::Cluster))?;
-    if let Some(csr) = found.csr {
+    let certificates: ClusterCertificates =
+        call(&home, request).map_err(map_rejection(ErrorCode::Cluster))?;
+
+    if let Some(csr) = certificates.csr {
         let text = paragraph(format!(
             "Your own CA certifies cluster {cluster}. Sign this request, and install the certificate with \
              `strongroom cluster initialize`."
         ));
-        return Ok(text
-            .copyable(&csr)
-            .with_json(json!({"cluster": cluster, "renewed": false, "cluster_csr": csr})));
+        let data = json!({"cluster": cluster, "renewed": false, "cluster_csr": csr});
+        return Ok(text.copyable(&csr).with_json(data));
     }
-    let end = Certificate::from_pem(&found.cluster.ok_or(ControlError::UnexpectedResponse)?)?.not_after();
+
+    let pem = certificates.cluster.ok_or(ControlError::UnexpectedResponse)?;
+    let expiry = Certificate::from_pem(&pem)?.not_after();
     let anchor =
         anchor_file(&home, &cluster).map_err(|error| error.after_success("the certificate was renewed"))?;
-    let text = paragraph(format!("Renewed the certificate of cluster {cluster} until {}.", format_time(end)))
-        .fields(anchor.iter().map(|path| ("clients trust", path.to_string_lossy())));
-    let text =
-        if renewal.new_key { crate::commands::backup::after_new_key(text, &home, &cluster) } else { text };
-    Ok(text.with_json(json!({"cluster": cluster, "renewed": true, "expires": end, "hsm_ca_cert": anchor})))
+
+    let summary = format!("Renewed the certificate of cluster {cluster} until {}.", format_time(expiry));
+    let mut text =
+        paragraph(summary).fields(anchor.iter().map(|path| ("clients trust", path.to_string_lossy())));
+    if renewal.new_key {
+        text = backup::back_up_new_key(text, &home, &cluster);
+    }
+    Ok(text.with_json(json!({"cluster": cluster, "renewed": true, "expires": expiry, "hsm_ca_cert": anchor})))
 }
 
-fn of(home: &Home, cluster: &str) -> Result<ClusterCertificates, CliError> {
+fn query_certificates(home: &Home, cluster: &str) -> Result<ClusterCertificates, CliError> {
     call(home, ControlRequest::Certificates { cluster: cluster.to_owned() })
         .map_err(map_rejection(ErrorCode::Cluster))
 }
 
-/// Returns the member name, file name and text of each certificate that exists.
-fn parts(found: &ClusterCertificates) -> Vec<(&'static str, &'static str, &str)> {
-    let all = [
-        ("cluster_csr", "cluster.csr", &found.csr),
-        ("hsm_certificate", "hsm.crt", &found.hsm),
-        ("aws_hardware_certificate", "aws_hardware.crt", &found.aws_hardware),
-        ("manufacturer_hardware_certificate", "manufacturer_hardware.crt", &found.manufacturer_hardware),
-        ("aws_root_certificate", "aws_root.crt", &found.aws_root),
-        ("manufacturer_root_certificate", "manufacturer_root.crt", &found.manufacturer_root),
-        ("cluster_certificate", "cluster.crt", &found.cluster),
-        ("trust_anchor", "customerCA.crt", &found.trust_anchor),
+/// Lists the certificates and the CSR, skipping any that the cluster doesn't have.
+fn pem_files(certificates: &ClusterCertificates) -> Vec<PemFile<'_>> {
+    let candidates = [
+        ("cluster_csr", "cluster.csr", &certificates.csr),
+        ("hsm_certificate", "hsm.crt", &certificates.hsm),
+        ("aws_hardware_certificate", "aws_hardware.crt", &certificates.aws_hardware),
+        (
+            "manufacturer_hardware_certificate",
+            "manufacturer_hardware.crt",
+            &certificates.manufacturer_hardware,
+        ),
+        ("aws_root_certificate", "aws_root.crt", &certificates.aws_root),
+        ("manufacturer_root_certificate", "manufacturer_root.crt", &certificates.manufacturer_root),
+        ("cluster_certificate", "cluster.crt", &certificates.cluster),
+        ("trust_anchor", "customerCA.crt", &certificates.trust_anchor),
     ];
-    all.into_iter().filter_map(|(name, file, pem)| Some((name, file, pem.as_deref()?))).collect()
+
+    candidates
+        .into_iter()
+        .filter_map(|(member, file_name, pem)| Some(PemFile { member, file_name, pem: pem.as_deref()? }))
+        .collect()
+}
+
+/// Returns a text with the name and the content of each file.
+fn describe(pem_files: &[PemFile<'_>]) -> Text {
+    let mut text = Text::new();
+    for file in pem_files {
+        text = text.blank_line().paragraph(format!("{}:", file.file_name)).copyable(file.pem);
+    }
+    text
+}
+
+/// Writes the files to `directory`, and returns a text that lists them.
+fn save(pem_files: &[PemFile<'_>], directory: &Path) -> Result<Text, CliError> {
+    files::create_directories(directory)?;
+    let directory = std::path::absolute(directory).map_err(|error| {
+        let message = format!("the path {} can't be resolved: {error}", directory.display());
+        CliError::new(ErrorCode::File, message)
+    })?;
+
+    for file in pem_files {
+        files::replace(&directory.join(file.file_name), PUBLIC, file.pem.as_bytes())?;
+    }
+
+    let names: String = pem_files.iter().map(|file| format!("  {}\n", file.file_name)).collect();
+    Ok(paragraph(format!("Wrote these files to {}:", directory.display())).copyable(names))
+}
+
+/// Returns a warning if the certificate or its trust anchor expires within [`RENEWAL_PERIOD`].
+fn expiry_warning(certificate: &Certificate, anchor: &Certificate) -> Option<String> {
+    let expiry = certificate.not_after().min(anchor.not_after());
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+    if expiry >= now + RENEWAL_PERIOD {
+        return None;
+    }
+
+    let subject = if expiry < certificate.not_after() { "trust anchor" } else { "certificate" };
+    Some(format!(
+        "The {subject} expires within a year, at {}. Before that, install a new one with \
+         `strongroom cluster initialize`.",
+        format_time(expiry)
+    ))
 }

@@ -1,4 +1,6 @@
-//! `strongroom cluster ...`.
+//! `strongroom cluster`, whose subcommands act on a cluster as a whole.
+//!
+//! The subcommands that also exist in cloudhsm-cli print the same JSON as that tool.
 
 use std::path::PathBuf;
 
@@ -11,7 +13,7 @@ use strongroom_model::{NodeId, Quirk};
 use strongroom_text::CommandTarget;
 use strongroom_wire::{ClusterInfo, Extras, Request, Response};
 
-use super::{certificates, mtls};
+use super::{backup, certificates, mtls, node};
 use crate::args::{ClusterCommand, ClusterSelector};
 use crate::config::secrets;
 use crate::daemon::map_rejection;
@@ -22,7 +24,11 @@ use crate::output::Column::{Fixed, Optional};
 use crate::output::{Output, Row, Text, paragraph, plain_text};
 use crate::session::{SessionManager, node_views};
 
-/// Manages a cluster as a whole. Commands that cloudhsm-cli has, too, have its output.
+/// The values of `fips-state` in the output of `hsm-info`.
+const FIPS_STATE: &str = "2 [FIPS mode with single factor authentication]";
+const NON_FIPS_STATE: &str = "0 [non-FIPS mode with single factor authentication]";
+
+/// Runs a subcommand of `cluster`.
 pub(crate) fn run(sessions: &SessionManager, command: &ClusterCommand) -> Result<Output, CliError> {
     match command {
         ClusterCommand::Activate { selector, password } => activate(sessions, selector, password.as_ref()),
@@ -38,6 +44,7 @@ pub(crate) fn run(sessions: &SessionManager, command: &ClusterCommand) -> Result
     }
 }
 
+/// Sets the first password of the officer `admin`, which activates a new cluster.
 fn activate(
     sessions: &SessionManager,
     selector: &ClusterSelector,
@@ -46,43 +53,44 @@ fn activate(
     let session = sessions.connect(selector)?;
     let password = password::read_new("the password of the officer admin", password)?;
     session.execute(&Extras::default(), &Request::Activate { password: blob(&password) })?;
+
     let text =
         paragraph(format!("Activated cluster {}. The officer admin can log in now.", session.cluster()));
     Ok(text.with_json("Cluster activation successful".into()))
 }
 
 fn rotate_masking_key(selector: &ClusterSelector) -> Result<Output, CliError> {
-    let (home, cluster) = super::node::select(&selector.home, selector.cluster.as_deref())?;
+    let (home, cluster) = node::select(&selector.home, selector.cluster.as_deref())?;
     let ClusterStatus { name, objects, .. } = call(&home, ControlRequest::RotateMaskingKey { cluster })
         .map_err(map_rejection(ErrorCode::Cluster))?;
+
     let sealed = count(objects as usize, "token object");
     let text = paragraph(format!("Cluster {name} has a new masking key, which seals its {sealed}."));
-    Ok(super::backup::after_new_key(text, &home, &name)
-        .with_json(json!({"cluster": name, "objects": objects})))
+    let text = backup::back_up_new_key(text, &home, &name);
+    Ok(text.with_json(json!({"cluster": name, "objects": objects})))
 }
 
-/// Deletes a cluster. Its table stays in `client.toml`, because the tables' positions are the slots, and its
-/// saved passwords and its twin stay for a restore.
+/// Deletes a cluster, of which the daemon first creates a final backup.
+///
+/// The cluster's table stays in `client.toml`, because slots are numbered by the positions of the tables. Its
+/// saved passwords and its twin also stay, in case the cluster is restored.
 fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliError> {
     let status: Status = call(home, ControlRequest::Status)?;
     if status.unserved.iter().any(|cluster| cluster.name == name) {
-        return delete_unserved(home, name, is_confirmed);
+        return delete_unavailable(home, name, is_confirmed);
     }
-    let cluster = status.clusters.iter().find(|cluster| cluster.name == name).ok_or_else(|| {
-        CliError::new(
-            ErrorCode::Cluster,
-            format!("there is no cluster {name}: `strongroom status` lists them"),
-        )
-    })?;
+    let Some(cluster) = status.clusters.iter().find(|cluster| cluster.name == name) else {
+        let message = format!("there is no cluster {name}: `strongroom status` lists them");
+        return Err(CliError::new(ErrorCode::Cluster, message));
+    };
+
     let objects = count(cluster.objects as usize, "token object");
-    let place = if cluster.is_shared { " on all machines" } else { "" };
-    confirm_deletion(name, &format!("with {objects}{place}"), is_confirmed)?;
+    let scope = if cluster.is_shared { " on all machines" } else { "" };
+    confirm_deletion(name, &format!("with {objects}{scope}"), is_confirmed)?;
+
     let request = ControlRequest::DeleteCluster { cluster: name.to_owned() };
     let BackupInfo { id, .. } = call(home, request).map_err(map_rejection(ErrorCode::Cluster))?;
-    let config = Config::from_file(&home.client_config());
-    let is_first =
-        config.is_ok_and(|config| matches!(&config.clusters[..], [first, _, ..] if first.name == name));
-    let disagreements = super::backup::disagreements(home);
+
     let restore = format!("backup restore --id {id} --name {name} --nodes {}", cluster.nodes.len());
     let restore = CommandTarget::of_home(&status.home).command(&restore);
     let mut text = paragraph(format!("Deleted cluster {name}. To restore it:"))
@@ -90,49 +98,58 @@ fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliErro
         .paragraph(format!(
             "The backup expires as others do, unless you run `strongroom backup keep --id {id}`."
         ));
-    if is_first {
+
+    if is_first_of_several(home, name) {
         text = text.warning("It keeps slot 0, so commands still need --cluster for the other clusters.");
     }
-    for warning in &disagreements {
+    let warnings = backup::consistency_warnings(home);
+    for warning in &warnings {
         text = text.warning(format!("{warning}."));
     }
-    Ok(text.with_json(json!({"cluster": name, "backup": id, "restore": restore, "warnings": disagreements})))
+    Ok(text.with_json(json!({"cluster": name, "backup": id, "restore": restore, "warnings": warnings})))
 }
 
-fn delete_unserved(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliError> {
+/// Deletes a cluster that the daemon can't serve. No backup is possible, so the daemon quarantines the
+/// cluster's files instead.
+fn delete_unavailable(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliError> {
     confirm_deletion(name, "without a last backup, since it can't be served", is_confirmed)?;
-    let request = ControlRequest::DeleteUnserved { cluster: name.to_owned() };
-    let folder: PathBuf = call(home, request).map_err(map_rejection(ErrorCode::Cluster))?;
 
-    let folder = folder.display().to_string();
+    let request = ControlRequest::DeleteUnserved { cluster: name.to_owned() };
+    let quarantine: PathBuf = call(home, request).map_err(map_rejection(ErrorCode::Cluster))?;
+
+    let quarantine = quarantine.display().to_string();
     Ok(paragraph(format!("Deleted cluster {name}. It couldn't be served, so it has no last backup."))
-        .paragraph(format!("Its files and audit logs are in {folder}. Its backups expire as others do."))
-        .with_json(json!({"cluster": name, "set_aside": folder})))
+        .paragraph(format!("Its files and audit logs are in {quarantine}. Its backups expire as others do."))
+        .with_json(json!({"cluster": name, "set_aside": quarantine})))
 }
 
+/// Fails unless the user has passed `--yes`, or types the cluster's name at a prompt.
 fn confirm_deletion(name: &str, details: &str, is_confirmed: bool) -> Result<(), CliError> {
     let question = format!("To delete cluster {name} {details}, type its name");
-    if is_confirmed || prompt::ask(&question).is_ok_and(|answer| answer == name) {
+    if is_confirmed || prompt::ask(&question).is_ok_and(|reply| reply == name) {
         return Ok(());
     }
+
     let message = format!("cluster {name} wasn't deleted: confirm by typing its name, or add --yes");
     Err(CliError::new(ErrorCode::Input, message))
 }
 
+/// Returns whether `client.toml` has several clusters, and `name` is the first, which commands use by
+/// default.
+fn is_first_of_several(home: &Home, name: &str) -> bool {
+    let Ok(config) = Config::from_file(&home.client_config()) else { return false };
+    config.clusters.len() > 1 && config.clusters[0].name == name
+}
+
 fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
     let session = sessions.connect(selector)?;
-    let answers = node_views::query_all_nodes(&session, &Request::Info, Response::into_cluster)?;
-    // Containers use this command as their health check, which must not pass before a seed is loaded.
+    let views = node_views::query_all_nodes(&session, &Request::Info, Response::into_cluster)?;
+
+    // Containers use this command as their health check, which must not pass until `up` has loaded the seed.
     secrets::wait_for_up(session.home())?;
 
     let hsms: Vec<Value> =
-        answers.iter().filter_map(|(node, info)| Some(described(*node, info.as_ref()?))).collect();
-    let row = |hsm: &Value| {
-        let [serial, vendor, model, firmware] =
-            ["serial-number", "vendor", "model", "firmware-id"].map(|name| plain_text(&hsm[name]));
-        let state = if hsm["fips-state"] == FIPS_STATE { "FIPS" } else { "non-FIPS" };
-        Row::new(&[&serial, &firmware, &state, &vendor, &model])
-    };
+        views.iter().filter_map(|(node, info)| Some(hsm_json(*node, info.as_ref()?))).collect();
     let columns = [
         Fixed("serial-number"),
         Fixed("firmware-id"),
@@ -140,19 +157,30 @@ fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Out
         Optional("vendor"),
         Optional("model"),
     ];
-    let mut text = Text::new().table(&columns, hsms.iter().map(row));
-    for (node, _) in answers.iter().filter(|(_, info)| info.is_none()) {
+
+    let mut text = Text::new().table(&columns, hsms.iter().map(hsm_row));
+    for (node, _) in views.iter().filter(|(_, info)| info.is_none()) {
         text = text.warning(format!("Node {} doesn't answer.", node.0));
     }
     Ok(text.with_json(json!({"hsms": hsms})))
 }
 
-const FIPS_STATE: &str = "2 [FIPS mode with single factor authentication]";
-const NON_FIPS_STATE: &str = "0 [non-FIPS mode with single factor authentication]";
+/// Converts the result of [`hsm_json`] to a table row.
+fn hsm_row(hsm: &Value) -> Row {
+    let [serial, vendor, model, firmware] =
+        ["serial-number", "vendor", "model", "firmware-id"].map(|name| plain_text(&hsm[name]));
+    let state = if hsm["fips-state"] == FIPS_STATE { "FIPS" } else { "non-FIPS" };
+    Row::new(&[&serial, &firmware, &state, &vendor, &model])
+}
 
-/// Describes a node. Vendor and model say that it's software, which has no FIPS 140 validation in any mode.
-fn described(node: NodeId, info: &ClusterInfo) -> Value {
-    let is_fips = info.profile_settings().is_fips() && info.profile_settings().has(Quirk::VendorCli);
+/// Describes a node in the format of cloudhsm-cli's `hsm-info`.
+///
+/// `fips-state` only imitates CloudHSM. The vendor and the model show that the node is software, which has no
+/// FIPS 140 validation in any mode.
+fn hsm_json(node: NodeId, info: &ClusterInfo) -> Value {
+    let settings = info.profile_settings();
+    let is_fips = settings.is_fips() && settings.has(Quirk::VendorCli);
+
     json!({
         "vendor": "Strongroom",
         "model": "software HSM",

@@ -1,4 +1,5 @@
-//! `strongroom root-keys ...`.
+//! `strongroom root-keys`, which generates and rotates `root.key` and `maker.key`, the keys that encrypt an
+//! installation's clusters and backups.
 
 use std::path::Path;
 
@@ -13,30 +14,33 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, paragraph};
 use crate::system::files;
 
-/// Replaces or generates root keys.
+/// Runs a subcommand of `root-keys`.
 pub(crate) fn run(command: &RootKeysCommand) -> Result<Output, CliError> {
     match command {
         RootKeysCommand::Rotate { home, keys, force } => {
             rotate(&super::enter_home(home)?, keys.as_deref(), *force)
         }
-        RootKeysCommand::Generate { to } => generate(&Home::new(to)),
+        RootKeysCommand::Generate { to } => generate(to),
     }
 }
 
-/// Reads the keys in a folder that a user has named.
-pub(super) fn read(folder: &Path) -> Result<KeyCopies, CliError> {
-    let folder = Home::new(folder);
+/// Reads `root.key` and `maker.key` from the directory that a `--keys` option names.
+pub(super) fn read_copies(directory: &Path) -> Result<KeyCopies, CliError> {
+    // The key files have the same names as in a home directory.
+    let directory = Home::new(directory);
     Ok(KeyCopies {
-        root: files::read_small(&folder.root_key())?,
-        maker: files::read_small(&folder.maker_key())?,
+        root: files::read_small(&directory.root_key())?,
+        maker: files::read_small(&directory.maker_key())?,
     })
 }
 
-fn rotate(home: &Home, folder: Option<&Path>, force: bool) -> Result<Output, CliError> {
-    let request = ControlRequest::RotateRootKeys { keys: folder.map(read).transpose()?, force };
+/// Has the daemon replace its root keys with the keys in `key_directory`, or else with random keys.
+fn rotate(home: &Home, key_directory: Option<&Path>, force: bool) -> Result<Output, CliError> {
+    let request = ControlRequest::RotateRootKeys { keys: key_directory.map(read_copies).transpose()?, force };
     let RotatedKeys { backup, external_source } =
         call(home, request).map_err(map_rejection(ErrorCode::Home))?;
-    let mut message = match external_source {
+
+    let mut advice = match external_source {
         Some(source) => {
             format!("The next start of the daemon needs the new keys from {source}: put them there now")
         }
@@ -47,22 +51,29 @@ fn rotate(home: &Home, folder: Option<&Path>, force: bool) -> Result<Output, Cli
         ),
     };
     if daemon::running_status(home)?.etcd.is_some() {
-        message += ". Each other machine needs the same keys: run `strongroom root-keys rotate --keys FOLDER` there, with its own --home";
+        advice += ". Each other machine needs the same keys: run `strongroom root-keys rotate --keys FOLDER` \
+                   there, with its own --home";
     }
+
     let text = paragraph(format!("Replaced the root keys, and created {backup} under the new ones."));
-    Ok(text.warning(format!("{message}.")).with_json(json!({ "backup": backup, "message": message })))
+    Ok(text.warning(format!("{advice}.")).with_json(json!({ "backup": backup, "message": advice })))
 }
 
-fn generate(folder: &Home) -> Result<Output, CliError> {
-    let paths = [folder.root_key(), folder.maker_key()];
+/// Writes new random root keys to `directory`. Existing keys are never overwritten.
+fn generate(directory: &Path) -> Result<Output, CliError> {
+    // The key files get the same names as in a home directory.
+    let directory = Home::new(directory);
+    let paths = [directory.root_key(), directory.maker_key()];
     if let Some(path) = paths.iter().find(|path| path.symlink_metadata().is_ok()) {
         let message = format!("{} exists, and may protect data: choose another directory", path.display());
         return Err(CliError::new(ErrorCode::FileExists, message));
     }
-    make_directory(folder.path(), PRIVATE_FOLDER)?;
+
+    make_directory(directory.path(), PRIVATE_FOLDER)?;
     RootKeys::generate()
-        .write(folder.path())
-        .map_err(|error| HomeError::io("write keys to", folder.path(), error))?;
-    Ok(paragraph(format!("Wrote root.key and maker.key to {}.", folder.path().display()))
-        .with_json(json!({ "files": paths })))
+        .write(directory.path())
+        .map_err(|error| HomeError::io("write keys to", directory.path(), error))?;
+
+    let text = paragraph(format!("Wrote root.key and maker.key to {}.", directory.path().display()));
+    Ok(text.with_json(json!({ "files": paths })))
 }

@@ -1,20 +1,25 @@
 //! `strongroom backup restore`.
+//!
+//! The daemon plans and performs the restore. The command starts the daemon if necessary, writes
+//! `client.toml` and `secrets.json`, and restarts the daemon if its configuration has changed.
 
 use std::net::SocketAddr;
+use std::path::Path;
 
 use strongroom_daemon::plan_for_new_home;
 use strongroom_daemon_backups::open_file;
 use strongroom_daemon_control::{
-    BackupCommand as Ask, BackupSource, ClusterSelection, ControlError, ControlRequest, KeyCopies, Part,
+    BackupSource, ClusterSelection, ClusterStatus, ControlError, ControlRequest, KeyCopies, Part,
     PlanSummary, RestoreRequest, Restored, Selection, Status, call,
 };
 use strongroom_daemon_home::Home;
 use strongroom_model::is_service_cluster;
 use strongroom_text::CommandTarget;
 
-use super::transfer::Given;
-use super::{disagreements, failed, key_ring, restore_text};
+use super::transfer::BackupInput;
+use super::{BackupRequest, backup_error, consistency_warnings, key_ring, not_running, restore_text};
 use crate::args::Restore;
+use crate::commands::enter_home;
 use crate::config::client_toml;
 use crate::config::secrets::{self, Secrets};
 use crate::daemon::{self, Service, StartOptions, map_rejection};
@@ -23,130 +28,224 @@ use crate::output::Output;
 use crate::system::libraries;
 use crate::system::privileges::as_caller;
 
-/// Restores an installation or a cluster.
+/// Restores an installation, some of its parts, or a single cluster.
 pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
-    // What is missing must be reported before the restore, not after it.
+    // The module's path is needed only for the output, but a missing module must fail before any change.
     let module = libraries::find_module()?;
-    let home = &crate::commands::enter_home(&options.home)?;
-    let mut given = Given::open(&options.selection)?;
+    let home = enter_home(&options.home)?;
+    let input = BackupInput::open(&options.selection)?;
 
     if options.no_slot
         && let Some(name) = &options.name
-        && client_toml::slot_of(home, name).is_some()
+        && client_toml::slot_of(&home, name).is_some()
     {
         let message =
             format!("client.toml already has a slot for {name}: with --no-slot, choose another --name");
         return Err(CliError::new(ErrorCode::Usage, message));
     }
 
-    let is_running = daemon::status(home)?.is_some();
+    let was_running = daemon::status(&home)?.is_some();
+    let mut restorer = Restorer { home: &home, options, input, was_running };
     if options.dry_run {
-        return restore_text::planned(home, &plan(home, is_running, &mut given, options)?);
+        return restore_text::describe_dry_run(&home, &restorer.dry_run()?);
     }
-
-    if !is_running {
-        home.prepare().map_err(CliError::from)?;
-    }
-    let _alone = secrets::lock(home)?;
-    let mut restored = request(home, is_running, &mut given, options)?;
-    restore_files(home, &restored)?;
-    let status = match options.name {
-        Some(_) => daemon::running_status(home)?,
-        None => restart(home, is_running, &mut restored)?,
-    };
-    check_served(&restored.plan, &status)?;
-    restored.warnings.extend(disagreements(home));
-
-    let Some(name) = &options.name else {
-        client_toml::update(home)?;
-        return restore_text::of_parts(home, &module, &restored, &status);
-    };
-    let cluster = status
-        .clusters
-        .iter()
-        .find(|cluster| cluster.name == *name)
-        .ok_or(ControlError::UnexpectedResponse)?;
-
-    let mut slot = None;
-    if options.no_slot {
-        client_toml::set_hidden(home, name, true)?;
-    } else if !is_service_cluster(name) {
-        slot = Some(client_toml::slot_id(cluster, client_toml::assign_slot(home, name)?));
-    }
-    Ok(restore_text::of_cluster(home, &module, &restored, cluster, slot))
+    restorer.restore(&module)
 }
 
-/// Returns the plan. It leaves a daemon as it has found it, and creates no home directory.
-fn plan(home: &Home, is_running: bool, given: &mut Given, options: &Restore) -> Result<Restored, CliError> {
-    let is_new = home.path().read_dir().map_or(true, |mut files| files.next().is_none());
-    if !is_running && is_new {
-        let not_running = || ControlError::NotRunning { home: home.path().to_owned() };
-        let path = options.selection.file.as_ref().ok_or_else(not_running)?;
-        let keys = key_ring(home, given.keys.as_ref())?;
-        return as_caller(path, || {
-            let request = to_request(options, BackupSource::File(path.clone()), None);
-            plan_for_new_home(home, &open_file(path, &keys).map_err(failed)?, &request).map_err(failed)
-        });
-    }
-    if !is_running && home.needs_upgrade()? {
-        let message = format!(
-            "a dry run needs the daemon, whose start would upgrade the home directory so that earlier versions can't \
-             read it. To upgrade, run `{}`, then this command again",
-            CommandTarget::of_home(home.path()).command("up")
-        );
-        return Err(CliError::new(ErrorCode::Version, message));
-    }
-    let _alone = secrets::lock(home)?;
-    let planned = request(home, is_running, given, options);
-    if !is_running && daemon::status(home)?.is_some() {
-        daemon::stop_with_service(home)?;
-    }
-
-    let mut planned = planned?;
-    if is_running
-        && options.name.is_none()
-        && let Restart::ByUser(advice) = Restart::of(home, true, &planned, &daemon::running_status(home)?)
-    {
-        planned.warnings.push(advice);
-    }
-    Ok(planned)
+/// The inputs of one `backup restore` command.
+struct Restorer<'a> {
+    home: &'a Home,
+    options: &'a Restore,
+    input: BackupInput,
+    /// Whether the daemon was already running when the command started.
+    was_running: bool,
 }
 
-fn to_request(options: &Restore, source: BackupSource, keys: Option<KeyCopies>) -> RestoreRequest {
-    let selection = match (options.name.clone(), options.only) {
-        (Some(name), _) => Selection::Cluster(ClusterSelection {
-            name,
+/// What has to happen so that the daemon uses a restored configuration.
+enum Restart {
+    /// The running daemon already matches the restored configuration.
+    Unnecessary,
+    /// The command must not restart the daemon, because the daemon isn't the packaged service, or because
+    /// applications may be using its clusters. The user gets `advice` instead.
+    Manual { advice: String },
+    /// The command restarts the daemon, with the AWS APIs at the address `aws`.
+    Automatic { aws: Option<SocketAddr> },
+}
+
+impl Restorer<'_> {
+    /// Performs the restore, and describes the result. `module` is the path of the PKCS#11 module.
+    fn restore(&mut self, module: &Path) -> Result<Output, CliError> {
+        let home = self.home;
+        if !self.was_running {
+            home.prepare()?;
+        }
+
+        let _lock = secrets::lock(home)?;
+        let mut restored = self.start_daemon_and_send()?;
+        restore_client_files(home, &restored)?;
+
+        let status = match self.options.name {
+            Some(_) => daemon::running_status(home)?,
+            None => self.restart_if_needed(&mut restored)?,
+        };
+        check_clusters_available(&restored.plan, &status)?;
+        restored.warnings.extend(consistency_warnings(home));
+
+        let Some(name) = &self.options.name else {
+            client_toml::update(home)?;
+            return restore_text::describe_installation(home, module, &restored, &status);
+        };
+
+        let cluster = status.clusters.iter().find(|cluster| cluster.name == *name);
+        let cluster = cluster.ok_or(ControlError::UnexpectedResponse)?;
+        let slot = self.configure_slot(cluster)?;
+        Ok(restore_text::describe_cluster(home, module, &restored, cluster, slot))
+    }
+
+    /// Returns what the restore would do. A dry run never creates a home directory, and stops the daemon
+    /// again if it had to start it.
+    fn dry_run(&mut self) -> Result<Restored, CliError> {
+        let home = self.home;
+        if !self.was_running {
+            if is_missing_or_empty(home.path()) {
+                return self.dry_run_without_daemon();
+            }
+            check_no_upgrade_needed(home)?;
+        }
+
+        let _lock = secrets::lock(home)?;
+        let result = self.start_daemon_and_send();
+        if !self.was_running && daemon::status(home)?.is_some() {
+            daemon::stop_with_service(home)?;
+        }
+
+        let mut planned = result?;
+        if self.was_running
+            && self.options.name.is_none()
+            && let Restart::Manual { advice } =
+                self.required_restart(&planned, &daemon::running_status(home)?)
+        {
+            planned.warnings.push(advice);
+        }
+        Ok(planned)
+    }
+
+    /// Plans a restore into a new home directory in this process, because starting a daemon would create the
+    /// directory.
+    fn dry_run_without_daemon(&self) -> Result<Restored, CliError> {
+        let Self { home, options, .. } = *self;
+        let path = options.selection.file.as_ref().ok_or_else(|| not_running(home))?;
+        let keys = key_ring(home, self.input.keys.as_ref())?;
+
+        as_caller(path, || {
+            let request = build_request(options, BackupSource::File(path.clone()), None);
+            let archive = open_file(path, &keys).map_err(backup_error)?;
+            plan_for_new_home(home, &archive, &request).map_err(backup_error)
+        })
+    }
+
+    /// Sends the restore request, after starting the daemon if it isn't running.
+    fn start_daemon_and_send(&mut self) -> Result<Restored, CliError> {
+        if self.was_running {
+            return self.send();
+        }
+        daemon::start_and_run(self.home, StartOptions::default(), |_| self.send())
+    }
+
+    fn send(&mut self) -> Result<Restored, CliError> {
+        let (source, _staged) = self.input.stage(self.home)?;
+        let request = build_request(self.options, source, self.input.keys.clone());
+        let response = call(self.home, ControlRequest::Backup(BackupRequest::Restore(request)));
+
+        if let Err(ControlError::Exists) = response
+            && let Some(name) = &self.options.name
+        {
+            return Err(cluster_exists_error(name, daemon::status(self.home)?.as_ref()));
+        }
+        response.map_err(map_rejection(ErrorCode::Backup))
+    }
+
+    /// Applies the restored configuration by restarting the daemon, or adds a warning that the user has to do
+    /// so. Returns the daemon's resulting status.
+    fn restart_if_needed(&self, restored: &mut Restored) -> Result<Status, CliError> {
+        let status = daemon::running_status(self.home)?;
+
+        match self.required_restart(restored, &status) {
+            Restart::Unnecessary => Ok(status),
+            Restart::Manual { advice } => {
+                restored.warnings.push(advice);
+                Ok(status)
+            }
+            Restart::Automatic { aws } => restart_daemon(self.home, aws, &mut restored.warnings),
+        }
+    }
+
+    fn required_restart(&self, restored: &Restored, status: &Status) -> Restart {
+        let aws = status.aws.or(restored.aws);
+        if !restored.needs_restart && aws == status.aws {
+            return Restart::Unnecessary;
+        }
+
+        let may_be_in_use = restored.plan.kept.iter().any(|part| matches!(part, Part::Cluster(_)));
+        if self.was_running && (may_be_in_use || !Service::is_installed_for(self.home)) {
+            let option = aws.map(|address| format!(" with --aws {address}")).unwrap_or_default();
+            let advice = format!("Restart the daemon{option}, so that it serves everything as before");
+            return Restart::Manual { advice };
+        }
+        Restart::Automatic { aws }
+    }
+
+    /// Gives a restored cluster a slot in `client.toml`, and returns the slot's ID. A cluster gets no slot
+    /// with `--no-slot`, or if it holds the keys of KMS or Private CA.
+    fn configure_slot(&self, cluster: &ClusterStatus) -> Result<Option<u64>, CliError> {
+        if self.options.no_slot {
+            client_toml::set_hidden(self.home, &cluster.name, true)?;
+            return Ok(None);
+        }
+        if is_service_cluster(&cluster.name) {
+            return Ok(None);
+        }
+
+        let position = client_toml::assign_slot(self.home, &cluster.name)?;
+        Ok(Some(client_toml::slot_id(cluster, position)))
+    }
+}
+
+fn build_request(options: &Restore, source: BackupSource, keys: Option<KeyCopies>) -> RestoreRequest {
+    let selection = match &options.name {
+        Some(name) => Selection::Cluster(ClusterSelection {
+            name: name.clone(),
             source: options.cluster.clone(),
             nodes: options.nodes,
             label: options.token_label.clone(),
         }),
-        (None, Some(part)) => Selection::Only(part.into()),
-        (None, None) => Selection::Everything,
+        None => options.only.map_or(Selection::Everything, |part| Selection::Only(part.into())),
     };
 
     let Restore { replace, all_settings, dry_run, .. } = *options;
     RestoreRequest { source, keys, selection, replace, all_settings, is_dry_run: dry_run }
 }
 
-fn request(
-    home: &Home,
-    is_running: bool,
-    given: &mut Given,
-    options: &Restore,
-) -> Result<Restored, CliError> {
-    let mut send = || {
-        let (source, _staged) = given.source(home)?;
-        let request = to_request(options, source, given.keys.clone());
-        match (call(home, ControlRequest::Backup(Ask::Restore(request))), &options.name) {
-            (Err(ControlError::Exists), Some(name)) => Err(taken(home, name)?),
-            (result, _) => result.map_err(map_rejection(ErrorCode::Backup)),
-        }
-    };
-    if is_running { send() } else { daemon::start_and_run(home, StartOptions::default(), |_| send()) }
+fn is_missing_or_empty(directory: &Path) -> bool {
+    directory.read_dir().map_or(true, |mut entries| entries.next().is_none())
 }
 
-/// Restores the files that commands write.
-fn restore_files(home: &Home, restored: &Restored) -> Result<(), CliError> {
+/// Fails if starting the daemon would upgrade the home directory's format, which a dry run must not cause.
+fn check_no_upgrade_needed(home: &Home) -> Result<(), CliError> {
+    if !home.needs_upgrade()? {
+        return Ok(());
+    }
+
+    let message = format!(
+        "a dry run needs the daemon, whose start would upgrade the home directory so that earlier versions \
+         can't read it. To upgrade, run `{}`, then this command again",
+        CommandTarget::of_home(home.path()).command("up")
+    );
+    Err(CliError::new(ErrorCode::Version, message))
+}
+
+/// Restores `client.toml` and `secrets.json`, which are written by commands rather than by the daemon.
+fn restore_client_files(home: &Home, restored: &Restored) -> Result<(), CliError> {
     if let Some(content) = &restored.client_config {
         client_toml::restore(home, content)?;
     }
@@ -156,57 +255,28 @@ fn restore_files(home: &Home, restored: &Restored) -> Result<(), CliError> {
     Ok(())
 }
 
-/// How the daemon comes to use a restored configuration.
-enum Restart {
-    Needless,
-    /// Somebody else manages the daemon or may be using it, and gets this advice.
-    ByUser(String),
-    /// The command restarts it, with the AWS APIs at this address.
-    Now(Option<SocketAddr>),
-}
+/// Restarts the daemon with the AWS APIs at the address `aws`.
+///
+/// The address may belong to the machine on which the backup was created. So if the start fails, the function
+/// adds a warning and tries again without the address.
+fn restart_daemon(
+    home: &Home,
+    aws: Option<SocketAddr>,
+    warnings: &mut Vec<String>,
+) -> Result<Status, CliError> {
+    daemon::stop_with_service(home)?;
 
-impl Restart {
-    fn of(home: &Home, was_running: bool, restored: &Restored, status: &Status) -> Self {
-        let aws = status.aws.or(restored.aws);
-        if !restored.needs_restart && aws == status.aws {
-            return Self::Needless;
-        }
-
-        let is_used = restored.plan.kept.iter().any(|part| matches!(part, Part::Cluster(_)));
-        if was_running && (is_used || !Service::is_installed_for(home)) {
-            let option = aws.map(|address| format!(" with --aws {address}")).unwrap_or_default();
-            return Self::ByUser(format!(
-                "Restart the daemon{option}, so that it serves everything as before"
-            ));
-        }
-        Self::Now(aws)
-    }
-}
-
-fn restart(home: &Home, was_running: bool, restored: &mut Restored) -> Result<Status, CliError> {
-    let status = daemon::running_status(home)?;
-    let aws = match Restart::of(home, was_running, restored, &status) {
-        Restart::Needless => return Ok(status),
-        Restart::ByUser(advice) => {
-            restored.warnings.push(advice);
-            return Ok(status);
-        }
-        Restart::Now(aws) => aws,
+    let options = StartOptions { aws: aws.map(Some), ..StartOptions::default() };
+    let error = match daemon::start_and_run(home, options, Ok) {
+        Ok(status) => return Ok(status),
+        Err(error) => error,
     };
 
-    daemon::stop_with_service(home)?;
-    let start = |aws| daemon::start_and_run(home, StartOptions { aws, ..StartOptions::default() }, Ok);
-    // The address may belong to the former machine.
-    let started = start(aws.map(Some)).or_else(|error| {
-        restored
-            .warnings
-            .push(format!("The AWS APIs aren't served at their former address: {}", error.message()));
-        start(None)
-    });
-    started.map_err(|error| {
+    warnings.push(format!("The AWS APIs aren't served at their former address: {}", error.message()));
+    daemon::start_and_run(home, StartOptions::default(), Ok).map_err(|error| {
         let message = format!(
-            "everything was restored, but the daemon doesn't start with the backup's configuration: {}. Correct {}, and run \
-             `strongroom up`",
+            "everything was restored, but the daemon doesn't start with the backup's configuration: {}. \
+             Correct {}, and run `strongroom up`",
             error.message(),
             home.config().display()
         );
@@ -214,35 +284,39 @@ fn restart(home: &Home, was_running: bool, restored: &mut Restored) -> Result<St
     })
 }
 
-/// Fails if a restored cluster isn't served, as when the restored configuration gives other root keys.
-fn check_served(plan: &PlanSummary, status: &Status) -> Result<(), CliError> {
-    let is_served = |name: &str| status.clusters.iter().any(|cluster| cluster.name == name);
-    let Some(name) = plan.restored.iter().find_map(|part| match part {
-        Part::Cluster(name) if !is_served(name) => Some(name),
-        _ => None,
-    }) else {
-        return Ok(());
-    };
-    let unserved = status.unserved.iter().find(|cluster| cluster.name == *name);
-    let problem =
-        unserved.map_or_else(|| format!("cluster {name} is gone"), |cluster| cluster.problem.clone());
-    let message =
-        format!("the backup was restored, but with its configuration {problem}. See `strongroom status`");
-    Err(CliError::new(ErrorCode::Config, message))
+/// Fails if the daemon doesn't serve a restored cluster. This happens, for example, if the restored
+/// configuration selects different root keys.
+fn check_clusters_available(plan: &PlanSummary, status: &Status) -> Result<(), CliError> {
+    for part in &plan.restored {
+        let Part::Cluster(name) = part else { continue };
+        if status.clusters.iter().any(|cluster| cluster.name == *name) {
+            continue;
+        }
+
+        let problem = match status.unserved.iter().find(|cluster| cluster.name == *name) {
+            Some(unavailable) => unavailable.problem.clone(),
+            None => format!("cluster {name} is gone"),
+        };
+        let message =
+            format!("the backup was restored, but with its configuration {problem}. See `strongroom status`");
+        return Err(CliError::new(ErrorCode::Config, message));
+    }
+    Ok(())
 }
 
-/// Returns the failure for the name of a cluster that works.
-fn taken(home: &Home, name: &str) -> Result<CliError, CliError> {
-    let status = daemon::status(home)?;
-    let found = status.iter().flat_map(|status| &status.clusters).find(|cluster| cluster.name == name);
-    let message = match found {
-        Some(cluster) if cluster.objects == 0 => format!(
-            "cluster {name} already exists. It has no objects, so you can add --replace to put the backup in its place, or \
-             choose another --name"
-        ),
-        _ => format!(
+/// Returns the error for a `--name` that belongs to a working cluster.
+fn cluster_exists_error(name: &str, status: Option<&Status>) -> CliError {
+    let existing = status.and_then(|status| status.clusters.iter().find(|cluster| cluster.name == name));
+
+    let message = if existing.is_some_and(|cluster| cluster.objects == 0) {
+        format!(
+            "cluster {name} already exists. It has no objects, so you can add --replace to put the backup \
+             in its place, or choose another --name"
+        )
+    } else {
+        format!(
             "cluster {name} already exists, and a restore never overwrites a cluster: choose another --name"
-        ),
+        )
     };
-    Ok(CliError::new(ErrorCode::ClusterExists, message))
+    CliError::new(ErrorCode::ClusterExists, message)
 }

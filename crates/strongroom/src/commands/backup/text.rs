@@ -1,34 +1,14 @@
-//! Backups for people.
+//! Describes backups as text and as JSON, for all subcommands of `backup` except `restore`.
 
+use serde_json::{Map, Value, json};
 use strongroom_daemon_control::{BackupInfo, BackupState, VerifiedBackup};
 use strongroom_explore::report::count;
 
 use crate::output::Column::{Fixed, Label, Optional};
 use crate::output::{Row, Text, format_time, paragraph};
 
-/// Returns a table with a line for each backup.
-pub(super) fn table(all: &[BackupInfo], cluster: Option<&str>) -> Text {
-    let row = |info: &BackupInfo| {
-        let state = match info.delete_at {
-            Some(_) => "deleted",
-            None if info.state == BackupState::Damaged => "damaged",
-            None if info.never_expires || info.source.is_some() => "kept",
-            None => "ready",
-        };
-        // The list knows only the counts of the first cluster.
-        let total =
-            |count: u64| if info.parts.clusters.is_empty() { count.to_string() } else { "-".to_owned() };
-        Row::new(&[
-            &info.id,
-            &if info.parts.is_installation { "(all)" } else { &info.cluster },
-            &format_time(info.created),
-            &state,
-            &total(info.objects),
-            &total(info.users),
-            &info.reason,
-        ])
-        .with_note(info.delete_at.map(|at| format!("can be undeleted until {}", format_time(at))))
-    };
+/// Returns a table with a row for each backup. `cluster` is the name by which the list was filtered, if any.
+pub(super) fn table(backups: &[BackupInfo], cluster: Option<&str>) -> Text {
     let columns = [
         Fixed("id"),
         Label("cluster"),
@@ -38,67 +18,140 @@ pub(super) fn table(all: &[BackupInfo], cluster: Option<&str>) -> Text {
         Optional("users"),
         Optional("reason"),
     ];
-    let if_empty = match cluster {
+    let empty_message = match cluster {
         Some(name) => format!("No backup has a cluster {name}. `strongroom backup list` shows all."),
         None => "There are no backups. `strongroom backup create` makes one.".to_owned(),
     };
-    Text::new().table_or(&columns, all.iter().map(row), &if_empty)
+
+    Text::new().table_or(&columns, backups.iter().map(row), &empty_message)
 }
 
-/// Describes a new backup.
-pub(super) fn created(info: &BackupInfo) -> Text {
-    let mut fields = vec![("created", format!("{} UTC", format_time(info.created)))];
-    let text = if info.parts.is_installation {
-        fields.push(("clusters", info.clusters().collect::<Vec<_>>().join(", ")));
-        let extent = if info.parts.missing.is_empty() { "the whole" } else { "a part of the" };
-        paragraph(format!("Created {} of {extent} installation.", info.id))
-    } else {
-        fields.extend([("users", info.users.to_string()), ("objects", info.objects.to_string())]);
-        paragraph(format!("Created {} of cluster {}.", info.id, info.cluster))
+fn row(backup: &BackupInfo) -> Row {
+    let cluster = if backup.parts.is_installation { "(all)" } else { &backup.cluster };
+    let state = match backup.delete_at {
+        Some(_) => "deleted",
+        None if backup.state == BackupState::Damaged => "damaged",
+        None if backup.never_expires || backup.source.is_some() => "kept",
+        None => "ready",
     };
-    fields.push(("AWS APIs", info.parts.apis.join(", ")));
-    let text = with_missing(text.wrapped_fields(fields), &info.parts.missing);
-    match info.parts.referenced_files.join(", ") {
-        files if files.is_empty() => text,
-        files => text.warning(format!(
-            "The configuration needs files that no backup contains, so store them, too: {files}."
-        )),
-    }
+
+    // The counts cover only a backup's first cluster, so they are omitted if the backup has more clusters.
+    let [objects, users] = [backup.objects, backup.users]
+        .map(|count| if backup.parts.clusters.is_empty() { count.to_string() } else { "-".to_owned() });
+
+    let created = format_time(backup.created);
+    let note = backup.delete_at.map(|time| format!("can be undeleted until {}", format_time(time)));
+    Row::new(&[&backup.id, &cluster, &created, &state, &objects, &users, &backup.reason]).with_note(note)
 }
 
-/// Describes the content of a backup.
-pub(super) fn verified(backup: &VerifiedBackup) -> Text {
-    let mut fields = vec![
-        ("created", format!("{} UTC", format_time(backup.created))),
-        ("scope", if backup.is_installation { "the whole installation" } else { "one cluster" }.to_owned()),
-    ];
+/// Describes a new backup, with warnings about anything that it doesn't contain.
+pub(super) fn describe_created(backup: &BackupInfo) -> Text {
+    let mut fields = vec![("created", format!("{} UTC", format_time(backup.created)))];
+    let summary = if backup.parts.is_installation {
+        fields.push(("clusters", backup.clusters().collect::<Vec<_>>().join(", ")));
+        let extent = if backup.parts.missing.is_empty() { "the whole" } else { "a part of the" };
+        format!("Created {} of {extent} installation.", backup.id)
+    } else {
+        fields.extend([("users", backup.users.to_string()), ("objects", backup.objects.to_string())]);
+        format!("Created {} of cluster {}.", backup.id, backup.cluster)
+    };
+    fields.push(("AWS APIs", backup.parts.apis.join(", ")));
+
+    let text = warn_of_missing_parts(paragraph(summary).wrapped_fields(fields), &backup.parts.missing);
+    let referenced_files = backup.parts.referenced_files.join(", ");
+    if referenced_files.is_empty() {
+        return text;
+    }
+    text.warning(format!(
+        "The configuration needs files that no backup contains, so store them, too: {referenced_files}."
+    ))
+}
+
+/// Describes the content of a backup that has passed verification.
+pub(super) fn describe_verified(backup: &VerifiedBackup) -> Text {
+    let scope = if backup.is_installation { "the whole installation" } else { "one cluster" };
+    let mut fields =
+        vec![("created", format!("{} UTC", format_time(backup.created))), ("scope", scope.to_owned())];
+
     for (name, users, objects) in &backup.clusters {
         let content = format!("{}, {}", count(*users as usize, "user"), count(*objects as usize, "object"));
         fields.push(("cluster", if name.is_empty() { content } else { format!("{name}: {content}") }));
     }
-    for (api, inventory) in &backup.apis {
-        let counts: Vec<_> = inventory.iter().map(|(kind, count)| format!("{kind}: {count}")).collect();
+    for (api, resources) in &backup.apis {
+        let counts: Vec<_> = resources.iter().map(|(kind, count)| format!("{kind}: {count}")).collect();
         fields.push((api, counts.join(", ")));
     }
     fields.push(("files", backup.files.join(", ")));
-    let text = paragraph(format!("Verified {}: it's intact.", backup.id));
-    with_missing(text.wrapped_fields(fields), &backup.missing)
+
+    let text = paragraph(format!("Verified {}: it's intact.", backup.id)).wrapped_fields(fields);
+    warn_of_missing_parts(text, &backup.missing)
 }
 
-fn with_missing(text: Text, missing: &[String]) -> Text {
-    missing
-        .iter()
-        .fold(text, |text, part| text.warning(format!("It lacks {part}, which the daemon couldn't read.")))
+/// Reports that a backup was deleted, and how long the deletion can be undone.
+pub(super) fn describe_deleted(backup: &BackupInfo) -> Text {
+    let id = &backup.id;
+    let undo_advice = backup.delete_at.map(|time| {
+        format!(" Until {} UTC, `strongroom backup undelete --id {id}` brings it back.", format_time(time))
+    });
+    paragraph(format!("Deleted {id}.{}", undo_advice.unwrap_or_default()))
 }
 
-/// Returns the sentences about a deleted backup.
-pub(super) fn deleted(info: &BackupInfo) -> String {
-    let undo = |at| {
-        format!(
-            " Until {} UTC, `strongroom backup undelete --id {}` brings it back.",
-            format_time(at),
-            info.id
-        )
-    };
-    format!("Deleted {}.{}", info.id, info.delete_at.map(undo).unwrap_or_default())
+fn warn_of_missing_parts(mut text: Text, missing: &[String]) -> Text {
+    for part in missing {
+        text = text.warning(format!("It lacks {part}, which the daemon couldn't read."));
+    }
+    text
+}
+
+/// Returns the JSON form of an entry in the daemon's list of backups.
+pub(super) fn backup_json(backup: &BackupInfo) -> Value {
+    json!({
+        "id": backup.id,
+        "state": backup.state,
+        "cluster": backup.cluster,
+        "cluster-serial": backup.serial,
+        "created": backup.created,
+        "reason": backup.reason,
+        "never-expires": backup.never_expires,
+        "delete-at": backup.delete_at,
+        "source": backup.source,
+        "bytes": backup.bytes,
+        "users": backup.users,
+        "objects": backup.objects,
+        "installation": backup.parts.is_installation,
+        "clusters": backup.clusters().collect::<Vec<_>>(),
+        "apis": backup.parts.apis,
+        "missing": backup.parts.missing,
+        "referenced-files": backup.parts.referenced_files,
+    })
+}
+
+/// Returns the JSON output of `backup verify`.
+pub(super) fn verified_json(backup: &VerifiedBackup) -> Value {
+    let mut clusters = Vec::new();
+    for (name, users, objects) in &backup.clusters {
+        // Archives of formats 1 and 2 don't store the name of their cluster.
+        let name = if name.is_empty() { None } else { Some(name) };
+        clusters.push(json!({ "name": name, "users": users, "objects": objects }));
+    }
+
+    let mut apis = Map::new();
+    for (api, resources) in &backup.apis {
+        let counts = resources.iter().map(|(kind, count)| (kind.replace(' ', "-"), *count));
+        apis.insert(api.clone(), counts.collect());
+    }
+
+    json!({
+        "message": "The backup is intact",
+        "id": backup.id,
+        "cluster-serial": backup.serial,
+        "created": backup.created,
+        "users": backup.users,
+        "objects": backup.objects,
+        "installation": backup.is_installation,
+        "clusters": clusters,
+        "apis": apis,
+        "files": backup.files,
+        "missing": backup.missing,
+    })
 }

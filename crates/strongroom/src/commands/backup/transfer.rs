@@ -1,97 +1,151 @@
-//! Passes images and root keys between a user and the daemon.
+//! Passes backup archives and root keys between the user's files and the daemon.
+//!
+//! The daemon may run as another user, or as a service that can't see all directories. Therefore the command
+//! opens the user's files itself, and exchanges archives with the daemon through a [`StagedArchive`].
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Seek};
 use std::path::{Path, PathBuf};
 
 use strongroom_daemon_backups::check_file;
-use strongroom_daemon_control::{BackupSource, KeyCopies};
+use strongroom_daemon_control::{BackupInfo, BackupSource, KeyCopies};
 use strongroom_daemon_home::Home;
 use strongroom_os::files::{IfExists, PRIVATE, create, space};
 
-use super::unusable;
+use super::{BackupRequest, backup_error, file_error, not_running, send};
 use crate::args::BackupSelector;
 use crate::commands::root_keys;
+use crate::config::secrets;
+use crate::daemon;
 use crate::error::{CliError, ErrorCode};
 use crate::system::privileges::as_caller;
 
-/// The disk space that a copy of an image leaves.
-const SPARE_BYTES: u64 = 1024 * 1024;
+/// The disk space that must remain free after an archive has been copied into the home directory.
+const MIN_FREE_BYTES: u64 = 1024 * 1024;
 
-/// A backup and root keys that a user has named, opened with the rights of that user.
-pub(super) struct Given {
+/// The backup and the root keys that the command line names, opened with the caller's privileges.
+pub(super) struct BackupInput {
     id: Option<String>,
     file: Option<(PathBuf, File)>,
     pub(super) keys: Option<KeyCopies>,
 }
 
-impl Given {
+impl BackupInput {
+    /// Opens the archive of `--file` and reads the keys of `--keys`, if these options are present.
     pub(super) fn open(selection: &BackupSelector) -> Result<Self, CliError> {
-        let file = selection.file.as_ref().map(|path| open_image(path).map(|file| (path.clone(), file)));
-        let keys = selection.keys.as_deref().map(root_keys::read);
+        let file = selection.file.as_ref().map(|path| open_archive(path).map(|file| (path.clone(), file)));
+        let keys = selection.keys.as_deref().map(root_keys::read_copies);
         Ok(Self { id: selection.id.clone(), file: file.transpose()?, keys: keys.transpose()? })
     }
 
-    /// Returns the backup as the daemon finds it.
-    pub(super) fn source(&mut self, home: &Home) -> Result<(BackupSource, Option<Staged>), CliError> {
-        match (&self.id, &mut self.file) {
-            (Some(id), _) => Ok((BackupSource::Id(id.clone()), None)),
-            (None, Some((path, file))) => {
-                let staged = Staged::new(home)?;
-                staged
-                    .fill(home, file)
-                    .map_err(|error| unusable(path, "copied to the home directory", &error))?;
-                Ok((BackupSource::File(staged.0.clone()), Some(staged)))
-            }
-            (None, None) => Err(CliError::new(ErrorCode::Usage, "name the backup with --id or --file")),
+    /// Makes the backup accessible to the daemon, and returns its location.
+    ///
+    /// An archive file is copied into the home directory. The caller must keep the returned
+    /// [`StagedArchive`] until the daemon has responded.
+    pub(super) fn stage(&mut self, home: &Home) -> Result<(BackupSource, Option<StagedArchive>), CliError> {
+        if let Some(id) = &self.id {
+            return Ok((BackupSource::Id(id.clone()), None));
         }
+        let Some((path, file)) = &mut self.file else {
+            return Err(CliError::new(ErrorCode::Usage, "name the backup with --id or --file"));
+        };
+
+        let staged = StagedArchive::new(home)?;
+        staged
+            .copy_from(home, file)
+            .map_err(|error| file_error(path, "copied to the home directory", &error))?;
+        Ok((BackupSource::File(staged.path.clone()), Some(staged)))
     }
 }
 
-/// Opens a file, if its length and its header are those of an image.
-fn open_image(path: &Path) -> Result<File, CliError> {
-    // Opening a pipe would wait for its writer.
-    let open = || {
-        if fs::metadata(path)?.is_file() {
-            File::open(path)
-        } else {
-            Err(io::Error::other("it isn't a file"))
+/// A temporary file in the home directory, which both the command and the daemon can access. The file is
+/// deleted on drop.
+pub(super) struct StagedArchive {
+    path: PathBuf,
+}
+
+impl StagedArchive {
+    /// Reserves the path without creating the file. All commands use the same path, so the caller must hold
+    /// the lock from [`secrets::lock`].
+    fn new(home: &Home) -> Result<Self, CliError> {
+        let path = home.path().join("image.new");
+
+        // A command that was killed may have left its file behind.
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(file_error(&path, "deleted", &error)),
+            _ => Ok(Self { path }),
         }
+    }
+
+    fn copy_from(&self, home: &Home, source: &mut File) -> io::Result<()> {
+        // Running clusters store their state on the same disk, so the copy must not fill it.
+        let len = source.metadata()?.len();
+        if space(home.path())?.free < len.saturating_add(MIN_FREE_BYTES) {
+            return Err(ErrorKind::StorageFull.into());
+        }
+
+        let mut file = create(&self.path, PRIVATE, IfExists::Fail)?;
+        source.rewind()?;
+        io::copy(&mut source.take(len), &mut file)?;
+        Ok(())
+    }
+
+    fn copy_to(&self, target: &mut File) -> io::Result<()> {
+        io::copy(&mut File::open(&self.path)?, target)?;
+        target.sync_all()
+    }
+}
+
+impl Drop for StagedArchive {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.path);
+    }
+}
+
+/// Writes the archive of the backup `id` to a new file, and returns the backup's description. If the copy
+/// fails, the file is deleted.
+pub(super) fn export_archive(home: &Home, id: &str, path: &Path) -> Result<BackupInfo, CliError> {
+    let mut file = match as_caller(path, || create(path, PRIVATE, IfExists::Fail)) {
+        Ok(file) => file,
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+            let message = format!("{} exists: choose another name, or delete it", path.display());
+            return Err(CliError::new(ErrorCode::FileExists, message));
+        }
+        Err(error) => return Err(file_error(path, "written", &error)),
     };
-    let file = as_caller(path, open).map_err(|error| unusable(path, "read", &error))?;
-    check_file(&file).map_err(super::failed)?;
+
+    let result = copy_from_daemon(home, id, &mut file, path);
+    if result.is_err() {
+        let _ = as_caller(path, || fs::remove_file(path));
+    }
+    result
+}
+
+/// Has the daemon stage the archive of the backup `id`, and copies it to `file`, which is open at `path`.
+fn copy_from_daemon(home: &Home, id: &str, file: &mut File, path: &Path) -> Result<BackupInfo, CliError> {
+    if daemon::status(home)?.is_none() {
+        return Err(not_running(home));
+    }
+
+    let _lock = secrets::lock(home)?;
+    let staged = StagedArchive::new(home)?;
+    let backup = send(home, BackupRequest::Copy { id: id.to_owned(), to: Some(staged.path.clone()) })?;
+    staged.copy_to(file).map_err(|error| file_error(path, "written", &error))?;
+    Ok(backup)
+}
+
+/// Opens an archive, and checks its length and its header.
+fn open_archive(path: &Path) -> Result<File, CliError> {
+    let file =
+        as_caller(path, || open_regular_file(path)).map_err(|error| file_error(path, "read", &error))?;
+    check_file(&file).map_err(backup_error)?;
     Ok(file)
 }
 
-/// A file in the home directory that passes an image between a user and the daemon. The daemon may run as
-/// another user, and a service doesn't see all folders. Dropping this deletes the file. The caller has locked
-/// the home directory.
-pub(super) struct Staged(pub(super) PathBuf);
-
-impl Staged {
-    pub(super) fn new(home: &Home) -> Result<Self, CliError> {
-        let path = home.path().join("image.new");
-        // A command that was killed may have left it.
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(unusable(&path, "deleted", &error)),
-            _ => Ok(Self(path)),
-        }
+/// Opens a file only if it's a regular file, because opening a named pipe blocks until the pipe has a writer.
+fn open_regular_file(path: &Path) -> io::Result<File> {
+    if !fs::metadata(path)?.is_file() {
+        return Err(io::Error::other("it isn't a file"));
     }
-
-    fn fill(&self, home: &Home, from: &mut File) -> io::Result<()> {
-        let len = from.metadata()?.len();
-        // The clusters that run need their disk.
-        if space(home.path())?.free < len.saturating_add(SPARE_BYTES) {
-            return Err(ErrorKind::StorageFull.into());
-        }
-        let mut file = create(&self.0, PRIVATE, IfExists::Fail)?;
-        from.rewind()?;
-        io::copy(&mut from.take(len), &mut file).map(drop)
-    }
-}
-
-impl Drop for Staged {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
-    }
+    File::open(path)
 }

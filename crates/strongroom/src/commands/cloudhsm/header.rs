@@ -1,7 +1,8 @@
-//! The header that C programs for AWS CloudHSM include.
+//! The C header with AWS CloudHSM's vendor-defined PKCS#11 names, which programs for CloudHSM include.
 
-/// Where AWS's client has it, below `/opt/cloudhsm`.
+/// The path of the header in AWS's client, relative to `/opt/cloudhsm`.
 pub(super) const PATH: &str = "include/pkcs11/cloudhsm_pkcs11_vendor_defs.h";
+/// The content of the header.
 pub(super) const TEXT: &str = include_str!("vendor_defs.h");
 
 #[cfg(test)]
@@ -12,7 +13,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns the numbers of the macros with a prefix.
+    /// Returns the numeric values of the header's macros whose names start with `prefix`.
     fn numbers(prefix: &str) -> BTreeMap<&'static str, u64> {
         let definitions = TEXT.lines().filter_map(|line| line.strip_prefix("#define ")?.split_once(" 0x"));
         definitions

@@ -1,4 +1,6 @@
-//! `strongroom cloudhsm on`.
+//! `strongroom cloudhsm on`, which installs Strongroom at the paths of AWS CloudHSM's client.
+//!
+//! Files of another installation, such as AWS's own packages, are never replaced.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,19 +12,21 @@ use strongroom_os::process::own_program;
 
 use super::journal::{Content, Journal};
 use super::layout::{
-    COMMAND, JAR, MODULE, OPENSSL, OPENSSL_LIBRARIES, PACKAGE_DIRECTORIES, PROGRAMS, ROOT, TOOLS_WITH_FILE,
-    at, jars, openssl_links, own,
+    COMMAND, JAR, Link, MODULE, OPENSSL, OPENSSL_LIBRARIES, PACKAGE_DIRECTORIES, PROGRAMS, ROOT,
+    TOOLS_WITH_FILE, aws_path, existing_jars, openssl_links, own_path,
 };
-use super::{draft, failure, header, legacy, replace_file};
+use super::{header, legacy, map_change_error, replace_file, temporary_path};
 use crate::cloudhsm_cli;
 use crate::error::{CliError, ErrorCode};
 use crate::system::{files, libraries};
 
-/// The versions that the builds of AWS's samples name, and the newest.
+/// The versions under whose file names the jar is always installed: the versions that the builds of AWS's
+/// samples require, and AWS's newest version.
 const JAR_VERSIONS: [&str; 3] = ["5.10.0", "5.18.0", "5.18.1"];
+/// The file mode of programs and libraries.
 const EXECUTABLE: u32 = 0o755;
 
-/// An installation in progress, and then its result.
+/// The state of an installation while it's in progress, and its result afterward.
 pub(super) struct Installation {
     journal: Journal,
     /// The paths of AWS's client that lead to Strongroom.
@@ -30,7 +34,9 @@ pub(super) struct Installation {
     pub(super) warnings: Vec<String>,
 }
 
-/// Installs everything whose path is free. Fails afterward if that doesn't include the module and the CLI.
+/// Installs every file whose path doesn't belong to another installation.
+///
+/// If the PKCS#11 module or `cloudhsm-cli` had to be skipped, the function fails, but the other files stay.
 pub(super) fn install(jar: Option<&Path>, versions: &[String]) -> Result<Installation, CliError> {
     let module = libraries::read_module()?;
     let mut journal = Journal::create()?;
@@ -48,55 +54,70 @@ pub(super) fn install(jar: Option<&Path>, versions: &[String]) -> Result<Install
     Ok(installation)
 }
 
-/// Removes our jars if there is another, and returns a warning then. Programs load all jars of that
-/// directory, or the last one, so ours could take the place of AWS's under any name.
-pub(super) fn yield_to_other_jar(journal: &mut Journal) -> Result<Option<String>, CliError> {
-    let Some(other) = jars().into_iter().find(|jar| is_other_jar(jar, journal)) else { return Ok(None) };
+/// Removes Strongroom's links from `/opt/cloudhsm/java` if another installation has a jar there, and returns
+/// a warning in that case.
+///
+/// Programs load all jars in that directory, or the last one. So Strongroom's jar could shadow AWS's jar even
+/// under a different file name.
+pub(super) fn yield_to_foreign_jar(journal: &mut Journal) -> Result<Option<String>, CliError> {
+    let Some(foreign_jar) = existing_jars().into_iter().find(|jar| is_foreign_jar(jar, journal)) else {
+        return Ok(None);
+    };
 
-    if !journal.remove(|path| path.starts_with(at("java")))?.is_empty() {
+    let removed = journal.remove_files(|path| path.starts_with(aws_path("java")))?;
+    if !removed.is_empty() {
         journal.save()?;
     }
+
     Ok(Some(format!(
         "{} belongs to another installation, so Strongroom's Java provider has no links beside it.",
-        other.display()
+        foreign_jar.display()
     )))
 }
 
-/// An administrator's own link to our jar is no other jar.
-fn is_other_jar(jar: &Path, journal: &Journal) -> bool {
-    let leads_to_ours = journal.owns(&own(JAR)) && canonical(jar).ok() == canonical(&own(JAR)).ok();
-    jar.exists() && !journal.owns(jar) && !leads_to_ours
+/// Returns whether a jar belongs to another installation. A link that an administrator has created to
+/// Strongroom's jar doesn't count as foreign.
+fn is_foreign_jar(jar: &Path, journal: &Journal) -> bool {
+    let leads_to_own_jar =
+        journal.owns(&own_path(JAR)) && canonical(jar).ok() == canonical(&own_path(JAR)).ok();
+    jar.exists() && !journal.owns(jar) && !leads_to_own_jar
 }
 
 impl Installation {
+    /// Installs the PKCS#11 module and its C header.
     fn add_module(&mut self, module: &[u8]) -> Result<(), CliError> {
-        if self.write(&own(MODULE), module, EXECUTABLE)? {
-            self.publish(&own(MODULE), &at("lib").join(MODULE))?;
+        if self.write_file(&own_path(MODULE), module, EXECUTABLE)? {
+            self.publish(&own_path(MODULE), &aws_path("lib").join(MODULE))?;
         }
 
-        self.write(&at(header::PATH), header::TEXT.as_bytes(), PUBLIC).map(drop)
+        self.write_file(&aws_path(header::PATH), header::TEXT.as_bytes(), PUBLIC)?;
+        Ok(())
     }
 
+    /// Installs this program under the names of AWS's tools, and creates missing configuration files.
     fn add_commands(&mut self) -> Result<(), CliError> {
-        if !self.copy(&own_program().map_err(failure(Path::new(COMMAND)))?, COMMAND)? {
+        let program = own_program().map_err(map_change_error(Path::new(COMMAND)))?;
+        if !self.copy(&program, COMMAND)? {
             return Ok(());
         }
+
         for name in PROGRAMS {
-            self.publish(&own(COMMAND), &at("bin").join(name))?;
+            self.publish(&own_path(COMMAND), &aws_path("bin").join(name))?;
         }
 
-        for directory in ["etc", "run"].map(at) {
+        for directory in ["etc", "run"].map(aws_path) {
             self.journal.create_directory(&directory)?;
         }
         for tool in TOOLS_WITH_FILE {
-            let file = Path::new(tool.usual_file);
-            if self.links.contains(&at("bin").join(tool.name)) && file.symlink_metadata().is_err() {
-                self.write(file, tool.installed_content().as_bytes(), PUBLIC)?;
+            let file = Path::new(tool.default_file);
+            if self.links.contains(&aws_path("bin").join(tool.name)) && file.symlink_metadata().is_err() {
+                self.write_file(file, tool.initial_content().as_bytes(), PUBLIC)?;
             }
         }
         Ok(())
     }
 
+    /// Installs the library that is both the OpenSSL engine and the OpenSSL provider.
     fn add_openssl(&mut self) -> Result<(), CliError> {
         let Ok(library) = libraries::find_openssl_library() else {
             let warning =
@@ -109,13 +130,14 @@ impl Installation {
         }
 
         for name in OPENSSL_LIBRARIES {
-            self.publish(&own(OPENSSL), &at(name))?;
+            self.publish(&own_path(OPENSSL), &aws_path(name))?;
         }
 
-        // The rest works without these, for example if only /opt is writable.
-        for (target, link) in openssl_links() {
+        // Most of these links are in system directories. A failure is only a warning, because the rest of the
+        // installation works without them, for example if only /opt is writable.
+        for Link { path, target } in openssl_links() {
             if self.links.contains(&target)
-                && let Err(error) = self.publish(&target, &link)
+                && let Err(error) = self.publish(&target, &path)
             {
                 self.warnings.push(format!("{}.", error.message()));
             }
@@ -123,8 +145,10 @@ impl Installation {
         Ok(())
     }
 
+    /// Installs the Java provider, with a link for each of [`JAR_VERSIONS`] and `versions`. Without a
+    /// `source`, the links lead to the jar that an earlier run has copied.
     fn add_jar(&mut self, source: Option<&Path>, versions: &[String]) -> Result<(), CliError> {
-        if let Some(warning) = yield_to_other_jar(&mut self.journal)? {
+        if let Some(warning) = yield_to_foreign_jar(&mut self.journal)? {
             self.warnings.push(warning);
             return Ok(());
         }
@@ -133,64 +157,71 @@ impl Installation {
             if !self.copy(source, JAR)? {
                 return Ok(());
             }
-        } else if !self.journal.owns(&own(JAR)) || !own(JAR).exists() {
+        } else if !self.journal.owns(&own_path(JAR)) || !own_path(JAR).exists() {
             self.warnings.push("This installation has no Java provider: name its jar with --jar.".to_owned());
             return Ok(());
         }
 
         for version in JAR_VERSIONS.into_iter().chain(versions.iter().map(String::as_str)) {
-            self.publish(&own(JAR), &at(&format!("java/cloudhsm-jce-{version}.jar")))?;
+            self.publish(&own_path(JAR), &aws_path(&format!("java/cloudhsm-jce-{version}.jar")))?;
         }
         Ok(())
     }
 
-    /// An image must not build if its tests would then reach a real HSM, or none.
+    /// Fails unless the module and `cloudhsm-cli` lead to Strongroom.
+    ///
+    /// The failure stops the build of a container image whose tests would otherwise reach a real HSM, or no
+    /// HSM at all.
     fn check_essentials(&self) -> Result<(), CliError> {
-        let essentials = [at("lib").join(MODULE), at("bin").join(cloudhsm_cli::NAME)];
+        let essentials = [aws_path("lib").join(MODULE), aws_path("bin").join(cloudhsm_cli::NAME)];
         let Some(missing) = essentials.iter().find(|path| !self.links.contains(*path)) else { return Ok(()) };
 
         let message = format!(
-            "programs that use {} won't reach Strongroom. {} Remove the other installation's files from {ROOT}, and \
-             run the command again. The free paths have Strongroom now, until `strongroom cloudhsm off`",
+            "programs that use {} won't reach Strongroom. {} Remove the other installation's files from \
+             {ROOT}, and run the command again. The free paths have Strongroom now, until \
+             `strongroom cloudhsm off`",
             missing.display(),
             self.warnings.join(" ")
         );
         Err(CliError::new(ErrorCode::File, message))
     }
 
-    /// Puts a file into our directory, and returns whether its name was free.
+    /// Installs `source` as the file `name` in Strongroom's own directory. Returns false if another
+    /// installation has a different file there.
     ///
-    /// A file of the system's packages is linked. Any other is copied: root must not run what a user can
-    /// replace, and other users may not reach a home directory.
+    /// A file of Strongroom's system packages is linked. Any other file is copied, because root must not run
+    /// a program that a user can replace, and because other users may have no access to the source's
+    /// directory.
     fn copy(&mut self, source: &Path, name: &str) -> Result<bool, CliError> {
         if PACKAGE_DIRECTORIES.iter().any(|directory| source == Path::new(directory).join(name)) {
-            return self.link(source, &own(name));
+            return self.write_link(source, &own_path(name));
         }
-        self.write(&own(name), &files::read_program(source)?, EXECUTABLE)
+        self.write_file(&own_path(name), &files::read_program(source)?, EXECUTABLE)
     }
 
-    /// Makes one of AWS's paths lead to Strongroom.
+    /// Creates a link at one of AWS's paths, and adds the path to [`Self::links`] unless it's taken.
     fn publish(&mut self, target: &Path, link: &Path) -> Result<(), CliError> {
-        if self.link(target, link)? {
+        if self.write_link(target, link)? {
             self.links.insert(link.to_owned());
         }
         Ok(())
     }
 
-    fn link(&mut self, target: &Path, link: &Path) -> Result<bool, CliError> {
-        // Programs that start during an upgrade find the old or the new link.
-        self.put(link, Content::Link(target.to_owned()), || {
-            create_link(target, &draft(link))?;
-            fs::rename(draft(link), link)
+    fn write_link(&mut self, target: &Path, link: &Path) -> Result<bool, CliError> {
+        // The rename is atomic, so a program that starts during an upgrade finds the old or the new link.
+        self.write_unless_foreign(link, Content::Link(target.to_owned()), || {
+            create_link(target, &temporary_path(link))?;
+            fs::rename(temporary_path(link), link)
         })
     }
 
-    fn write(&mut self, path: &Path, bytes: &[u8], mode: u32) -> Result<bool, CliError> {
-        self.put(path, Content::of_bytes(bytes), || replace_file(path, bytes, mode))
+    fn write_file(&mut self, path: &Path, bytes: &[u8], mode: u32) -> Result<bool, CliError> {
+        self.write_unless_foreign(path, Content::from_bytes(bytes), || replace_file(path, bytes, mode))
     }
 
-    /// Creates or replaces a path, unless another installation has it. Returns whether it has the content.
-    fn put(
+    /// Creates or replaces `path` by calling `create`, unless the path belongs to another installation.
+    /// Returns whether the path has `content` afterward.
+    fn write_unless_foreign(
         &mut self,
         path: &Path,
         content: Content,
@@ -198,14 +229,16 @@ impl Installation {
     ) -> Result<bool, CliError> {
         if path.symlink_metadata().is_err() || self.journal.owns(path) {
             self.journal.create_directory(path.parent().unwrap_or(path))?;
-            return self.journal.write(path, content, create).map(|()| true);
+            self.journal.write(path, content, create)?;
+            return Ok(true);
         }
 
-        let is_equal = Content::at(path) == Some(content);
-        if !is_equal {
-            self.warnings
-                .push(format!("{} belongs to another installation, and stays as it is.", path.display()));
+        if Content::read(path) == Some(content) {
+            return Ok(true);
         }
-        Ok(is_equal)
+
+        let warning = format!("{} belongs to another installation, and stays as it is.", path.display());
+        self.warnings.push(warning);
+        Ok(false)
     }
 }

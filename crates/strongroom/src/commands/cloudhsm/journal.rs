@@ -1,5 +1,7 @@
-//! What `on` has created. A path is Strongroom's only while it has exactly the recorded content, so `on`
-//! replaces and `off` removes nothing else.
+//! The journal of the files, links and directories that `cloudhsm on` has created.
+//!
+//! Strongroom *owns* a path only while the path has exactly the recorded content. `cloudhsm on` replaces, and
+//! `cloudhsm off` removes, only owned paths, so neither command touches the files of AWS's packages.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -12,47 +14,51 @@ use strongroom_daemon_home::files::PUBLIC;
 use strongroom_model::{Hash, hex};
 use strongroom_os::files::{self as system, User};
 
-use super::failure;
 use super::layout::ROOT;
+use super::map_change_error;
 use crate::error::{CliError, ErrorCode};
 use crate::system::files;
 
-const FILE: &str = "/opt/cloudhsm/.strongroom.json";
+const JOURNAL_PATH: &str = "/opt/cloudhsm/.strongroom.json";
 
-/// What is at a path.
+/// The content of a path, as the journal records it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Content {
     Directory,
     /// A symbolic link with its target.
     Link(PathBuf),
-    /// A file with the SHA-256 hash of its bytes.
+    /// A regular file, with the SHA-256 hash of its bytes in hexadecimal.
     File(String),
 }
 
-/// The journal, which is locked while this value exists.
+/// The journal in memory. Other commands can't open the journal while this value exists.
 #[derive(Default)]
 pub(super) struct Journal {
-    /// A path has two entries while it's being replaced.
+    /// The recorded paths. While a path is being replaced, it has entries for both its old and new content.
     entries: BTreeSet<(PathBuf, Content)>,
-    /// The paths that are as `on` has left them.
+    /// The recorded paths whose content on disk matches an entry.
     owned: BTreeSet<PathBuf>,
+    /// The lock on [`ROOT`], or `None` if that directory doesn't exist.
     _lock: Option<File>,
 }
 
 impl Content {
-    pub(super) fn of_bytes(bytes: &[u8]) -> Self {
+    /// Returns the content of a regular file with these bytes.
+    pub(super) fn from_bytes(bytes: &[u8]) -> Self {
         Self::File(hex(&digest(Hash::Sha256, &[bytes])))
     }
 
-    /// Returns `None` if the path is missing or unreadable, or is a special file.
-    pub(super) fn at(path: &Path) -> Option<Self> {
-        let kind = path.symlink_metadata().ok()?.file_type();
-        if kind.is_symlink() {
+    /// Reads the content of a path, without following links. Returns `None` if the path is missing or
+    /// unreadable, or is a special file.
+    pub(super) fn read(path: &Path) -> Option<Self> {
+        let file_type = path.symlink_metadata().ok()?.file_type();
+
+        if file_type.is_symlink() {
             fs::read_link(path).ok().map(Self::Link)
-        } else if kind.is_file() {
-            files::read_program(path).ok().map(|bytes| Self::of_bytes(&bytes))
-        } else if kind.is_dir() {
+        } else if file_type.is_file() {
+            files::read_program(path).ok().map(|bytes| Self::from_bytes(&bytes))
+        } else if file_type.is_dir() {
             Some(Self::Directory)
         } else {
             None
@@ -61,23 +67,25 @@ impl Content {
 }
 
 impl Journal {
-    /// Reads the journal. It's empty if there is none.
+    /// Locks and reads the journal. Returns an empty journal if there is none on disk.
     pub(super) fn open() -> Result<Self, CliError> {
         let root = Path::new(ROOT);
         if !root.is_dir() {
             return Ok(Self::default());
         }
 
-        let lock = files::lock_directory(root).map_err(failure(root))?;
-        let mut journal = Self { entries: read()?, owned: BTreeSet::new(), _lock: Some(lock) };
-        journal.find_owned();
+        let lock = files::lock_directory(root).map_err(map_change_error(root))?;
+        let mut journal = Self { entries: read_entries()?, owned: BTreeSet::new(), _lock: Some(lock) };
+        journal.refresh_ownership();
         Ok(journal)
     }
 
-    /// Reads the journal, after creating its directory.
+    /// Opens the journal like [`Self::open`], but first creates [`ROOT`] if necessary. The directories that
+    /// had to be created are recorded as owned.
     pub(super) fn create() -> Result<Self, CliError> {
-        let missing = missing_directories(Path::new(ROOT));
-        files::create_public_directories(Path::new(ROOT)).map_err(failure(Path::new(ROOT)))?;
+        let root = Path::new(ROOT);
+        let missing = missing_directories(root);
+        files::create_public_directories(root).map_err(map_change_error(root))?;
 
         let mut journal = Self::open()?;
         for directory in missing {
@@ -86,12 +94,12 @@ impl Journal {
         Ok(journal)
     }
 
-    /// Returns whether `on` has written a path, which may have changed since.
+    /// Returns whether the journal records a path, even if the path's content has changed since.
     pub(super) fn has_entry(&self, path: &Path) -> bool {
         self.entries.iter().any(|(recorded, _)| recorded == path)
     }
 
-    /// Returns whether a path is as `on` has left it.
+    /// Returns whether a path still has the content that `cloudhsm on` gave it.
     pub(super) fn owns(&self, path: &Path) -> bool {
         self.owned.contains(path)
     }
@@ -100,31 +108,32 @@ impl Journal {
         self.entries.is_empty()
     }
 
-    /// Records an existing path as Strongroom's.
+    /// Records an existing path as owned, with its current content.
     pub(super) fn adopt(&mut self, path: &Path) {
-        if let Some(content) = Content::at(path) {
+        if let Some(content) = Content::read(path) {
             self.replace_entries(path, content);
         }
     }
 
-    /// Leaves a path to another installation.
+    /// Gives up the ownership of a path, so that it isn't removed.
     pub(super) fn disown(&mut self, path: &Path) {
         self.owned.remove(path);
     }
 
-    /// Compares each recorded path with its entry.
-    pub(super) fn find_owned(&mut self) {
+    /// Determines which paths are owned, by comparing each entry with the content on disk.
+    pub(super) fn refresh_ownership(&mut self) {
         let unchanged =
-            self.entries.iter().filter(|(path, content)| Content::at(path).as_ref() == Some(content));
+            self.entries.iter().filter(|(path, content)| Content::read(path).as_ref() == Some(content));
         self.owned = unchanged.map(|(path, _)| path.clone()).collect();
 
-        // `cp` writes through a link into our copy. The links to that copy then lead to somebody else's file.
+        // Copying a library onto one of Strongroom's links with `cp` overwrites the link's target. The links
+        // to that target are unchanged, but they lead to a foreign file, so they aren't owned either.
         while let Some(link) = self.owned.iter().find(|path| self.leads_to_changed_file(path)).cloned() {
             self.owned.remove(&link);
         }
     }
 
-    /// Creates a directory and those above it, unless they exist.
+    /// Creates a directory and its missing parents, and records each directory that it creates.
     pub(super) fn create_directory(&mut self, directory: &Path) -> Result<(), CliError> {
         for missing in missing_directories(directory).into_iter().rev() {
             self.write(missing, Content::Directory, || files::create_public_directories(missing))?;
@@ -132,7 +141,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Records a path before `create` writes it, so that `off` also works after an interruption.
+    /// Calls `create` to give `path` its `content`. The entry is saved to disk first, so that `cloudhsm off`
+    /// can clean up even if this command is interrupted.
     pub(super) fn write(
         &mut self,
         path: &Path,
@@ -148,73 +158,86 @@ impl Journal {
                 self.entries.remove(&entry);
                 self.save()?;
             }
-            return Err(failure(path)(error));
+            return Err(map_change_error(path)(error));
         }
+
         self.replace_entries(path, entry.1);
         Ok(())
     }
 
-    /// Removes those of the owned files and links that are wanted, and returns them.
-    pub(super) fn remove(&mut self, is_wanted: impl Fn(&Path) -> bool) -> Result<Vec<PathBuf>, CliError> {
+    /// Deletes the owned files and links that match `predicate`, and returns their paths. Directories stay.
+    pub(super) fn remove_files(
+        &mut self,
+        predicate: impl Fn(&Path) -> bool,
+    ) -> Result<Vec<PathBuf>, CliError> {
         let mut removed: Vec<_> = self.owned.iter().cloned().collect();
-        removed.retain(|path| is_wanted(path) && (path.is_symlink() || !path.is_dir()));
+        removed.retain(|path| predicate(path) && (path.is_symlink() || !path.is_dir()));
 
         for path in &removed {
-            fs::remove_file(path).map_err(failure(path))?;
+            fs::remove_file(path).map_err(map_change_error(path))?;
             self.owned.remove(path);
             self.entries.retain(|(recorded, _)| recorded != path);
         }
         Ok(removed)
     }
 
+    /// Writes the entries to disk atomically.
     pub(super) fn save(&self) -> Result<(), CliError> {
-        let content = serde_json::to_vec(&self.entries).map_err(io::Error::other);
-        let file = Path::new(FILE);
-        content.and_then(|content| super::replace_file(file, &content, PUBLIC)).map_err(failure(file))
+        let file = Path::new(JOURNAL_PATH);
+        let bytes = serde_json::to_vec(&self.entries).map_err(io::Error::other);
+        bytes.and_then(|bytes| super::replace_file(file, &bytes, PUBLIC)).map_err(map_change_error(file))
     }
 
-    /// Deletes the journal and the owned directories that are empty. Returns the recorded paths that stay.
+    /// Deletes the journal and the owned directories that are empty. Returns the recorded paths that still
+    /// exist.
     pub(super) fn delete(self) -> Result<Vec<PathBuf>, CliError> {
-        if Path::new(FILE).exists() {
-            fs::remove_file(FILE).map_err(failure(Path::new(FILE)))?;
+        let file = Path::new(JOURNAL_PATH);
+        if file.exists() {
+            fs::remove_file(file).map_err(map_change_error(file))?;
         }
 
-        // In this order, a directory comes after those in it.
+        // The reverse order visits subdirectories before their parents. Removing a directory that isn't empty
+        // fails, as intended.
         for directory in self.owned.iter().rev() {
             let _ = fs::remove_dir(directory);
         }
+
         let paths = self.entries.into_iter().map(|(path, _)| path);
         Ok(paths.filter(|path| path.symlink_metadata().is_ok()).collect())
     }
 
+    /// Makes `content` the only entry of `path`, and marks the path as owned.
     fn replace_entries(&mut self, path: &Path, content: Content) {
         self.entries.retain(|(recorded, _)| recorded != path);
         self.entries.insert((path.to_owned(), content));
         self.owned.insert(path.to_owned());
     }
 
+    /// Returns whether `link` points to a recorded path that still exists, but is no longer owned.
     fn leads_to_changed_file(&self, link: &Path) -> bool {
         fs::read_link(link)
             .is_ok_and(|target| target.exists() && self.has_entry(&target) && !self.owns(&target))
     }
 }
 
-fn read() -> Result<BTreeSet<(PathBuf, Content)>, CliError> {
-    let file = Path::new(FILE);
-    // Another user's journal could make root delete any file.
-    let is_trusted =
-        system::access(file).is_ok_and(|found| found.owner == User::current() || found.owner.id() == Some(0));
+/// Reads the entries from disk. A missing or untrusted journal counts as empty.
+fn read_entries() -> Result<BTreeSet<(PathBuf, Content)>, CliError> {
+    let file = Path::new(JOURNAL_PATH);
+
+    // If another user could supply the journal, that user could make root delete any file.
+    let is_trusted = system::access(file)
+        .is_ok_and(|access| access.owner == User::current() || access.owner.id() == Some(0));
     if !is_trusted || file.is_symlink() {
         return Ok(BTreeSet::new());
     }
 
     serde_json::from_slice(&files::read_small(file)?).map_err(|error| {
-        let message = format!("{FILE} is damaged ({error}): delete it, and run the command again");
+        let message = format!("{JOURNAL_PATH} is damaged ({error}): delete it, and run the command again");
         CliError::new(ErrorCode::FileContent, message)
     })
 }
 
-/// Returns a directory and those above it, as far as they don't exist.
+/// Returns the ancestors of `directory` that don't exist, starting with `directory` itself.
 fn missing_directories(directory: &Path) -> Vec<&Path> {
     directory.ancestors().take_while(|directory| directory.symlink_metadata().is_err()).collect()
 }

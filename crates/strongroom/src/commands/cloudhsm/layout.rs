@@ -1,5 +1,7 @@
-//! The paths of AWS's client that `on` takes. Programs and libraries are links into one directory of ours,
-//! so a later package of AWS replaces a link, and never writes into a file that others share.
+//! The paths of AWS CloudHSM's client at which `cloudhsm on` installs Strongroom.
+//!
+//! Programs and libraries are symbolic links into [`OWN_DIRECTORY`]. If a package of AWS is installed later,
+//! it replaces individual links, and never overwrites a file that other paths share.
 
 use std::env::consts::ARCH;
 use std::fs;
@@ -8,19 +10,23 @@ use std::path::{Path, PathBuf};
 use crate::cloudhsm_cli;
 use crate::commands::Tool;
 
+/// The directory of AWS's client.
 pub(super) const ROOT: &str = "/opt/cloudhsm";
+/// The directory with Strongroom's own files, to which the links lead.
 pub(super) const OWN_DIRECTORY: &str = "/opt/cloudhsm/strongroom";
-/// Where Strongroom's own packages have their files.
+/// The directories in which Strongroom's system packages install the command and the libraries.
 pub(super) const PACKAGE_DIRECTORIES: [&str; 2] = ["/usr/bin", "/usr/lib/strongroom"];
 
-/// The module reads AWS's file by this name, so its copy has it for programs that resolve links.
+/// The file name of AWS's PKCS#11 module. Strongroom's module reads AWS's configuration file when it's loaded
+/// under this name. Some programs resolve links first, so the copy in [`OWN_DIRECTORY`] has the name too.
 pub(super) const MODULE: &str = "libcloudhsm_pkcs11.so";
 pub(super) const COMMAND: &str = "strongroom";
 pub(super) const OPENSSL: &str = "libstrongroom_openssl.so";
 pub(super) const JAR: &str = "strongroom-jce.jar";
-/// The files in [`OWN_DIRECTORY`].
+/// The names of the files in [`OWN_DIRECTORY`].
 pub(super) const COPIES: [&str; 4] = [MODULE, COMMAND, OPENSSL, JAR];
 
+/// The programs in `bin/`, all of which are links to the `strongroom` command.
 pub(super) const PROGRAMS: [&str; 6] = [
     cloudhsm_cli::NAME,
     Tool::CLI.name,
@@ -29,46 +35,59 @@ pub(super) const PROGRAMS: [&str; 6] = [
     "configure-openssl-provider",
     Tool::PKCS11.name,
 ];
-/// The tools whose files exist from the start. The libraries for OpenSSL and Java would prefer theirs to a
-/// `client.toml`.
+/// The tools whose configuration files are created by the installation. The libraries for OpenSSL and Java
+/// get no such file, because they would read it instead of `client.toml`.
 pub(super) const TOOLS_WITH_FILE: [Tool; 2] = [Tool::CLI, Tool::PKCS11];
 
 const ENGINE: &str = "lib/libcloudhsm_openssl_engine.so";
 const PROVIDER: &str = "lib/libcloudhsm_openssl_provider.so";
+/// The paths of AWS's libraries for OpenSSL, relative to [`ROOT`].
 pub(super) const OPENSSL_LIBRARIES: [&str; 3] = [ENGINE, PROVIDER, "lib/libcloudhsm_openssl.so"];
 
-/// Returns a path below [`ROOT`].
-pub(super) fn at(path: &str) -> PathBuf {
+/// A symbolic link.
+pub(super) struct Link {
+    pub(super) path: PathBuf,
+    pub(super) target: PathBuf,
+}
+
+/// Returns the absolute form of a path that is relative to [`ROOT`].
+pub(super) fn aws_path(path: &str) -> PathBuf {
     Path::new(ROOT).join(path)
 }
 
 /// Returns the path of a file in [`OWN_DIRECTORY`].
-pub(super) fn own(name: &str) -> PathBuf {
+pub(super) fn own_path(name: &str) -> PathBuf {
     Path::new(OWN_DIRECTORY).join(name)
 }
 
-/// Returns the targets and the links by which OpenSSL finds `cloudhsm`. They lead to AWS's names, so a later
-/// package of AWS replaces the library together with its tool.
-pub(super) fn openssl_links() -> [(PathBuf, PathBuf); 4] {
-    // OpenSSL's directories are beside the C library.
-    let is_like_red_hat = Path::new("/usr/lib64/libc.so.6").exists();
-    let system = PathBuf::from(if is_like_red_hat {
-        "/usr/lib64".to_owned()
-    } else {
-        format!("/usr/lib/{ARCH}-linux-gnu")
-    });
+/// Returns the links through which OpenSSL finds the engine and the provider named `cloudhsm`.
+///
+/// The links lead to AWS's paths, not directly to Strongroom's files. So if a package of AWS is installed
+/// later, OpenSSL switches to AWS's library at the same time as the matching configure tool is replaced.
+pub(super) fn openssl_links() -> [Link; 4] {
+    let libraries = system_library_directory();
     [
-        (at(ENGINE), system.join("engines-3/cloudhsm.so")),
-        (at(ENGINE), system.join("engines-1.1/cloudhsm.so")),
-        (at(PROVIDER), system.join("ossl-modules/cloudhsm.so")),
+        Link { path: libraries.join("engines-3/cloudhsm.so"), target: aws_path(ENGINE) },
+        Link { path: libraries.join("engines-1.1/cloudhsm.so"), target: aws_path(ENGINE) },
+        Link { path: libraries.join("ossl-modules/cloudhsm.so"), target: aws_path(PROVIDER) },
         // AWS's guide checks the provider with `-provider-path /opt/cloudhsm/lib -provider cloudhsm`.
-        (at(PROVIDER), at("lib/cloudhsm.so")),
+        Link { path: aws_path("lib/cloudhsm.so"), target: aws_path(PROVIDER) },
     ]
 }
 
-/// Returns the existing jars with AWS's names.
-pub(super) fn jars() -> Vec<PathBuf> {
-    let mut jars = entries(&at("java"));
+/// Returns the directory of the C library, which also contains OpenSSL's directories for engines and
+/// providers. Distributions use either Red Hat's location or Debian's.
+fn system_library_directory() -> PathBuf {
+    if Path::new("/usr/lib64/libc.so.6").exists() {
+        PathBuf::from("/usr/lib64")
+    } else {
+        PathBuf::from(format!("/usr/lib/{ARCH}-linux-gnu"))
+    }
+}
+
+/// Returns the paths that match `/opt/cloudhsm/java/cloudhsm-*.jar`.
+pub(super) fn existing_jars() -> Vec<PathBuf> {
+    let mut jars = list_directory(&aws_path("java"));
     jars.retain(|path| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         name.starts_with("cloudhsm-") && name.ends_with(".jar")
@@ -76,10 +95,11 @@ pub(super) fn jars() -> Vec<PathBuf> {
     jars
 }
 
-/// Returns the sorted paths in a directory, which needn't exist.
-pub(super) fn entries(directory: &Path) -> Vec<PathBuf> {
-    let mut paths: Vec<_> =
-        fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
+/// Returns the paths in a directory, sorted. A missing or unreadable directory counts as empty.
+pub(super) fn list_directory(directory: &Path) -> Vec<PathBuf> {
+    let Ok(entries) = fs::read_dir(directory) else { return Vec::new() };
+
+    let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
     paths.sort();
     paths
 }

@@ -1,37 +1,39 @@
-//! Recognizes what Strongroom 0.5 and earlier have installed. Those versions kept no journal.
+//! Recognizes the files that Strongroom 0.5 and earlier have installed, and adds them to the [`Journal`].
+//! The old versions kept no journal, so ownership has to be inferred from link targets and file contents.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::journal::{Content, Journal};
 use super::layout::{
-    COMMAND, COPIES, MODULE, OPENSSL_LIBRARIES, OWN_DIRECTORY, PACKAGE_DIRECTORIES, PROGRAMS, ROOT,
-    TOOLS_WITH_FILE, at, entries, jars, openssl_links, own,
+    COMMAND, COPIES, Link, MODULE, OPENSSL_LIBRARIES, OWN_DIRECTORY, PACKAGE_DIRECTORIES, PROGRAMS, ROOT,
+    TOOLS_WITH_FILE, aws_path, existing_jars, list_directory, openssl_links, own_path,
 };
 use crate::system::files;
 
-/// Records an earlier installation in an empty journal.
+/// Records the files of a legacy installation in the journal. Does nothing if the journal already has
+/// entries, or if no link at one of AWS's paths leads to Strongroom.
 pub(super) fn adopt_installation(journal: &mut Journal) {
-    let links: Vec<(PathBuf, PathBuf)> =
-        link_paths().filter_map(|link| Some((fs::read_link(&link).ok()?, link))).collect();
-    let copies = COPIES.map(own);
-    if !journal.is_empty() || !links.iter().any(|(target, _)| copies.contains(target) || is_packaged(target))
-    {
+    let links = existing_links();
+    let copies = COPIES.map(own_path);
+    let is_installed = links.iter().any(|link| copies.contains(&link.target) || is_packaged(&link.target));
+    if !journal.is_empty() || !is_installed {
         return;
     }
 
-    for copy in copies.iter().filter(|copy| is_of_strongroom(copy)) {
+    // The copies are adopted first, because a link belongs to Strongroom only if its target does.
+    for copy in copies.iter().filter(|copy| is_strongroom_file(copy)) {
         journal.adopt(copy);
     }
-    for (target, link) in links {
+    for Link { path, target } in links {
         let is_dangling = copies.contains(&target) && !target.exists();
         if journal.owns(&target) || is_packaged(&target) || is_dangling {
-            journal.adopt(&link);
+            journal.adopt(&path);
         }
     }
-    for (target, link) in openssl_links() {
-        if journal.owns(&target) && fs::read_link(&link).is_ok_and(|found| found == target) {
-            journal.adopt(&link);
+    for Link { path, target } in openssl_links() {
+        if journal.owns(&target) && fs::read_link(&path).is_ok_and(|actual| actual == target) {
+            journal.adopt(&path);
         }
     }
 
@@ -39,63 +41,77 @@ pub(super) fn adopt_installation(journal: &mut Journal) {
     adopt_directories(journal);
 }
 
-/// Takes back the copies that an earlier version has overwritten after a downgrade.
+/// Adopts the copies that a legacy version has overwritten after a downgrade. These files no longer match the
+/// journal, but they still belong to Strongroom.
 pub(super) fn adopt_replaced_copies(journal: &mut Journal) {
-    for copy in COPIES.map(own) {
-        if journal.has_entry(&copy) && !journal.owns(&copy) && is_of_strongroom(&copy) {
+    for copy in COPIES.map(own_path) {
+        if journal.has_entry(&copy) && !journal.owns(&copy) && is_strongroom_file(&copy) {
             journal.adopt(&copy);
-            journal.find_owned();
+            journal.refresh_ownership();
         }
     }
 }
 
+/// Adopts the configuration files of Strongroom's tools, if the files still have their initial content.
 fn adopt_configuration(journal: &mut Journal) {
     for tool in TOOLS_WITH_FILE {
-        let file = Path::new(tool.usual_file);
-        let installed = Content::of_bytes(tool.installed_content().as_bytes());
-        if journal.owns(&at("bin").join(tool.name)) && Content::at(file) == Some(installed) {
+        let file = Path::new(tool.default_file);
+        let initial = Content::from_bytes(tool.initial_content().as_bytes());
+        if journal.owns(&aws_path("bin").join(tool.name)) && Content::read(file) == Some(initial) {
             journal.adopt(file);
         }
     }
 }
 
-/// Who has created a directory is unknown. So none is adopted beside another installation, or outside `/opt`.
+/// Adopts the directories of the installation.
+///
+/// Nothing shows who has created a directory. Therefore the standard directories in [`ROOT`] are adopted only
+/// if no other installation has files there, and directories outside `/opt` are never adopted.
 fn adopt_directories(journal: &mut Journal) {
     let mut directories = vec![PathBuf::from(OWN_DIRECTORY)];
     let installed: Vec<_> =
-        ["bin", "lib", "java"].iter().flat_map(|directory| entries(&at(directory))).collect();
+        ["bin", "lib", "java"].iter().flat_map(|directory| list_directory(&aws_path(directory))).collect();
     if installed.iter().all(|path| journal.owns(path)) {
-        directories.extend(["bin", "lib", "java", "run", "etc"].map(at));
+        directories.extend(["bin", "lib", "java", "run", "etc"].map(aws_path));
         directories.push(ROOT.into());
     }
 
     for directory in &directories {
-        if Content::at(directory) == Some(Content::Directory) {
+        if Content::read(directory) == Some(Content::Directory) {
             journal.adopt(directory);
         }
     }
 }
 
-fn link_paths() -> impl Iterator<Item = PathBuf> {
-    let programs = PROGRAMS.map(|name| at("bin").join(name));
-    [at("lib").join(MODULE)].into_iter().chain(programs).chain(OPENSSL_LIBRARIES.map(at)).chain(jars())
+/// Returns the symbolic links that exist at the paths of AWS's libraries, programs and jars.
+fn existing_links() -> Vec<Link> {
+    let mut paths = vec![aws_path("lib").join(MODULE)];
+    paths.extend(PROGRAMS.map(|name| aws_path("bin").join(name)));
+    paths.extend(OPENSSL_LIBRARIES.map(aws_path));
+    paths.extend(existing_jars());
+
+    paths.into_iter().filter_map(|path| Some(Link { target: fs::read_link(&path).ok()?, path })).collect()
 }
 
-/// The first packages linked straight to their own files.
+/// Returns whether a link's target is a file of Strongroom's system packages. The earliest packages linked
+/// AWS's paths directly to those files.
 fn is_packaged(target: &Path) -> bool {
     let [commands, libraries] = PACKAGE_DIRECTORIES.map(Path::new);
     target == commands.join(COMMAND) || target.parent() == Some(libraries)
 }
 
-/// Somebody may have copied another library over one of ours, and that one lacks our name.
-fn is_of_strongroom(copy: &Path) -> bool {
-    if let Ok(target) = fs::read_link(copy) {
+/// Returns whether a file in [`OWN_DIRECTORY`] is still one of Strongroom's.
+///
+/// An administrator may have overwritten the file with another vendor's library, which is recognized because
+/// it doesn't contain the string "strongroom".
+fn is_strongroom_file(path: &Path) -> bool {
+    if let Ok(target) = fs::read_link(path) {
         return is_packaged(&target);
     }
-
-    if !copy.is_file() {
+    if !path.is_file() {
         return false;
     }
-    let bytes = files::read_program(copy).unwrap_or_default();
-    bytes.windows(COMMAND.len()).any(|part| part == COMMAND.as_bytes())
+
+    let bytes = files::read_program(path).unwrap_or_default();
+    bytes.windows(COMMAND.len()).any(|window| window == COMMAND.as_bytes())
 }

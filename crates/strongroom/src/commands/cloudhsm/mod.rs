@@ -1,4 +1,5 @@
-//! `strongroom cloudhsm on` and `off`: Strongroom at the paths of AWS CloudHSM's packages.
+//! `strongroom cloudhsm on` and `off`, which install and remove Strongroom at the paths of AWS CloudHSM's
+//! client, so that programs and scripts for CloudHSM run unchanged.
 
 mod header;
 mod install;
@@ -20,58 +21,64 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Text, paragraph};
 use crate::system::libraries;
 
+/// Runs a subcommand of `cloudhsm`. Fails on systems other than Linux.
 pub(crate) fn run(command: &CloudHsmCommand) -> Result<Output, CliError> {
     if !strongroom_os::IS_LINUX {
-        return Err(CliError::new(
-            ErrorCode::Usage,
-            format!("{ROOT} is for Linux: use the module under its own name"),
-        ));
+        let message = format!("{ROOT} is for Linux: use the module under its own name");
+        return Err(CliError::new(ErrorCode::Usage, message));
     }
 
     match command {
         CloudHsmCommand::On { jar, versions } => {
-            on(jar.clone().or_else(libraries::find_jar).as_deref(), versions)
+            let jar = jar.clone().or_else(libraries::find_jar);
+            turn_on(jar.as_deref(), versions)
         }
-        CloudHsmCommand::Off { conflicting: false } => off(),
-        CloudHsmCommand::Off { conflicting: true } => {
-            let mut journal = Journal::open()?;
-            legacy::adopt_installation(&mut journal);
-            let warning = install::yield_to_other_jar(&mut journal)?;
-            Ok(warning.iter().fold(Text::new(), Text::warning).without_json())
-        }
+        CloudHsmCommand::Off { conflicting: false } => turn_off(),
+        CloudHsmCommand::Off { conflicting: true } => remove_conflicting_links(),
     }
 }
 
-fn on(jar: Option<&Path>, versions: &[String]) -> Result<Output, CliError> {
+fn turn_on(jar: Option<&Path>, versions: &[String]) -> Result<Output, CliError> {
     let installation = install::install(jar, versions)?;
-    let links = lossy(&installation.links);
+    let links = path_strings(&installation.links);
 
     let summary = format!("Strongroom answers at {} paths of AWS's client, in {ROOT}.", links.len());
     let text = installation.warnings.iter().fold(paragraph(summary), Text::warning);
     Ok(text.with_json(json!({ "links": links, "warnings": installation.warnings })))
 }
 
-fn off() -> Result<Output, CliError> {
+fn turn_off() -> Result<Output, CliError> {
     let removal = uninstall::uninstall()?;
-    let removed = lossy(&removal.removed);
-    let left = lossy(&removal.left);
+    let removed = path_strings(&removal.removed);
+    let remaining = path_strings(&removal.remaining);
 
     let mut text = paragraph(format!("Removed Strongroom from {} paths of AWS's client.", removed.len()));
-    if !left.is_empty() {
+    if !remaining.is_empty() {
         text = text.paragraph(format!(
             "These paths stay, because they aren't as `on` wrote them: {}.",
-            left.join(", ")
+            remaining.join(", ")
         ));
     }
 
-    let warnings = Vec::from_iter(remaining_configuration());
+    let warnings = Vec::from_iter(remaining_configuration_warning());
     let text = warnings.iter().fold(text, Text::warning);
-    Ok(text.with_json(json!({ "removed": removed, "left": left, "warnings": warnings })))
+    Ok(text.with_json(json!({ "removed": removed, "left": remaining, "warnings": warnings })))
 }
 
-/// Returns a warning if configuration files stay, because the libraries go on reading them.
-fn remaining_configuration() -> Option<String> {
-    let mut files = Vec::from(Tool::ALL.map(|tool| tool.usual_file));
+/// Removes only the links to Strongroom's jar, and only if another installation has a jar beside them.
+/// Strongroom's packages run this from a trigger.
+fn remove_conflicting_links() -> Result<Output, CliError> {
+    let mut journal = Journal::open()?;
+    legacy::adopt_installation(&mut journal);
+
+    let warning = install::yield_to_foreign_jar(&mut journal)?;
+    Ok(warning.iter().fold(Text::new(), Text::warning).without_json())
+}
+
+/// Returns a warning if any of AWS's configuration files exist, because Strongroom's libraries can still read
+/// those files after `cloudhsm off`.
+fn remaining_configuration_warning() -> Option<String> {
+    let mut files = Vec::from(Tool::ALL.map(|tool| tool.default_file));
     files.retain(|file| Path::new(file).exists());
     if files.is_empty() {
         return None;
@@ -83,22 +90,25 @@ fn remaining_configuration() -> Option<String> {
     ))
 }
 
-fn lossy<'a>(paths: impl IntoIterator<Item = &'a PathBuf>) -> Vec<String> {
+fn path_strings<'a>(paths: impl IntoIterator<Item = &'a PathBuf>) -> Vec<String> {
     paths.into_iter().map(|path| path.to_string_lossy().into_owned()).collect()
 }
 
-fn failure(path: &Path) -> impl Fn(io::Error) -> CliError {
+/// Returns a function for `map_err` that reports a failure to create, replace or delete `path`.
+fn map_change_error(path: &Path) -> impl Fn(io::Error) -> CliError {
     move |error| {
-        let remedy =
+        let hint =
             if error.kind() == io::ErrorKind::PermissionDenied { "; run this command as root" } else { "" };
-        CliError::new(ErrorCode::File, format!("{} can't be changed: {error}{remedy}", path.display()))
+        CliError::new(ErrorCode::File, format!("{} can't be changed: {error}{hint}", path.display()))
     }
 }
 
+/// Creates or replaces a file atomically.
 fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
-    strongroom_os::files::replace(path, &draft(path), bytes, mode)
+    strongroom_os::files::replace(path, &temporary_path(path), bytes, mode)
 }
 
-fn draft(path: &Path) -> PathBuf {
+/// Returns the path at which a new file or link is prepared before it's renamed to `path`.
+fn temporary_path(path: &Path) -> PathBuf {
     path.with_file_name(format!(".strongroom-{}", std::process::id()))
 }

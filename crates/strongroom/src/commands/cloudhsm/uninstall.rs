@@ -1,52 +1,58 @@
-//! `strongroom cloudhsm off`.
+//! `strongroom cloudhsm off`, which removes the files that `cloudhsm on` has installed.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use super::journal::Journal;
-use super::layout::{OWN_DIRECTORY, ROOT, TOOLS_WITH_FILE, at, entries};
+use super::layout::{OWN_DIRECTORY, ROOT, TOOLS_WITH_FILE, aws_path, list_directory};
 use super::{header, legacy};
 use crate::error::CliError;
 
-/// The commands that succeed if an installed package has a path.
+/// Commands that take a path as their last argument, and succeed if an installed package contains the path.
 const PACKAGE_QUERIES: [[&str; 2]; 2] = [["/usr/bin/dpkg-query", "--search"], ["/usr/bin/rpm", "-qf"]];
 
-/// What `off` has done.
+/// The result of `cloudhsm off`.
 pub(super) struct Removal {
-    /// The paths of AWS's client that led to Strongroom.
+    /// The removed paths of AWS's client, not counting configuration files.
     pub(super) removed: Vec<PathBuf>,
-    /// What stays in [`ROOT`], and what `on` has created elsewhere but is no longer Strongroom's.
-    pub(super) left: BTreeSet<PathBuf>,
+    /// Everything that remains in [`ROOT`], and the paths elsewhere that `cloudhsm on` has created but that
+    /// have changed since.
+    pub(super) remaining: BTreeSet<PathBuf>,
 }
 
-/// Removes what `on` has recorded.
+/// Removes the paths that the journal owns, and then the journal itself.
 pub(super) fn uninstall() -> Result<Removal, CliError> {
     let mut journal = Journal::open()?;
     legacy::adopt_installation(&mut journal);
     disown_shared_paths(&mut journal);
 
-    let mut removed = journal.remove(|_| true)?;
-    removed.retain(|path| !path.starts_with(OWN_DIRECTORY) && !path.starts_with(at("etc")));
+    let mut removed = journal.remove_files(|_| true)?;
+    removed.retain(|path| !path.starts_with(OWN_DIRECTORY) && !path.starts_with(aws_path("etc")));
 
-    let mut left: BTreeSet<_> = journal.delete()?.into_iter().collect();
-    // The directories above the root only stay because of what is listed.
-    left.retain(|path| !path.starts_with(ROOT) && !Path::new(ROOT).starts_with(path));
-    left.extend(remaining(Path::new(ROOT)));
-    Ok(Removal { removed, left })
+    // The content of `ROOT` is listed from the disk instead of the journal. The ancestors of `ROOT` aren't
+    // listed at all, because they remain only for the sake of that content.
+    let mut remaining = BTreeSet::from_iter(journal.delete()?);
+    remaining.retain(|path| !path.starts_with(ROOT) && !Path::new(ROOT).starts_with(path));
+    remaining.extend(list_remaining(Path::new(ROOT)));
+    Ok(Removal { removed, remaining })
 }
 
-/// A later package of AWS may have the same configuration files, and the same empty directory.
+/// Disowns the paths that a package of AWS needs, if one was installed after Strongroom.
+///
+/// Such a package can have identical configuration files and the same empty `run` directory, so these paths
+/// still match the journal.
 fn disown_shared_paths(journal: &mut Journal) {
     for tool in TOOLS_WITH_FILE {
-        let program = at("bin").join(tool.name);
+        let program = aws_path("bin").join(tool.name);
         if program.exists() && !journal.owns(&program) {
-            journal.disown(Path::new(tool.usual_file));
+            journal.disown(Path::new(tool.default_file));
         }
     }
 
-    if journal.owns(&at("run")) && is_in_a_package(&at("run")) {
-        journal.disown(&at("run"));
+    let run_directory = aws_path("run");
+    if journal.owns(&run_directory) && is_in_a_package(&run_directory) {
+        journal.disown(&run_directory);
     }
 }
 
@@ -58,13 +64,16 @@ fn is_in_a_package(path: &Path) -> bool {
     })
 }
 
-/// Lists what is at a path. It descends only into the directories that `on` uses.
-fn remaining(path: &Path) -> Vec<PathBuf> {
-    let is_used = path.parent() == Some(Path::new(ROOT)) || at(header::PATH).starts_with(path);
-    let inside = if is_used { entries(path) } else { Vec::new() };
-
-    if inside.is_empty() {
-        return path.symlink_metadata().map(|_| path.to_owned()).into_iter().collect();
+/// Lists the existing paths at or below `path`.
+///
+/// The function descends only into [`ROOT`], its direct subdirectories, and the directory of the C header.
+/// Any other directory, and any empty directory, is listed as a single path.
+fn list_remaining(path: &Path) -> Vec<PathBuf> {
+    let should_descend = path.parent() == Some(Path::new(ROOT)) || aws_path(header::PATH).starts_with(path);
+    let children = if should_descend { list_directory(path) } else { Vec::new() };
+    if !children.is_empty() {
+        return children.iter().flat_map(|child| list_remaining(child)).collect();
     }
-    inside.iter().flat_map(|entry| remaining(entry)).collect()
+
+    if path.symlink_metadata().is_ok() { vec![path.to_owned()] } else { Vec::new() }
 }

@@ -1,4 +1,4 @@
-//! Gets the addresses of a cluster's nodes from the AWS API.
+//! Discovers the addresses of a cluster's nodes with the `DescribeClusters` call of the AWS CloudHSM API.
 
 use std::env;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -7,106 +7,134 @@ use serde_json::{Value, json};
 use strongroom_model::DEFAULT_PORT;
 
 use super::http::Endpoint;
-use super::sigv4::{Credentials, headers};
+use super::sigv4::{Credentials, signature_headers};
 use crate::error::{CliError, ErrorCode};
 
-/// The default address of the AWS API.
-const ENDPOINT: &str = "http://127.0.0.1:5556";
-const REGION: &str = "us-east-1";
+/// The address at which a local daemon serves the AWS APIs by default.
+const DEFAULT_ENDPOINT: &str = "http://127.0.0.1:5556";
+const DEFAULT_REGION: &str = "us-east-1";
 
-/// Returns the addresses of a cluster's nodes.
-pub(super) fn addresses(
+/// Returns the host and the port of each active node of the cluster `id`.
+///
+/// `endpoint` and `region` are the values of the options, which take precedence over AWS's environment
+/// variables.
+pub(super) fn node_addresses(
     id: &str,
     endpoint: Option<&str>,
     region: Option<&str>,
 ) -> Result<Vec<(String, u16)>, CliError> {
-    // A variable that a script filled from a file can end in a carriage return.
-    let variable =
-        |name| env::var(name).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
-    let endpoint = endpoint
-        .map(str::to_owned)
-        .or_else(|| variable("AWS_ENDPOINT_URL_CLOUDHSM_V2"))
-        .or_else(|| variable("AWS_ENDPOINT_URL"))
-        .unwrap_or_else(|| ENDPOINT.to_owned());
-    let endpoint = Endpoint::parse(&endpoint)?;
-    let region = region
-        .map(str::to_owned)
-        .or_else(|| variable("AWS_DEFAULT_REGION"))
-        .or_else(|| variable("AWS_REGION"))
-        .unwrap_or_else(|| REGION.to_owned());
-    let credentials = match (variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY")) {
-        (Some(id), Some(secret)) => Some(Credentials { id, secret, token: variable("AWS_SESSION_TOKEN") }),
-        // Only a signature carries the region, and sudo drops the variables.
-        _ if region != REGION && endpoint.is_loopback() => {
-            Some(Credentials { id: "unused".to_owned(), secret: "unused".to_owned(), token: None })
+    let url = setting(endpoint, ["AWS_ENDPOINT_URL_CLOUDHSM_V2", "AWS_ENDPOINT_URL"], DEFAULT_ENDPOINT);
+    let endpoint = Endpoint::parse(&url)?;
+    let region = setting(region, ["AWS_DEFAULT_REGION", "AWS_REGION"], DEFAULT_REGION);
+
+    let response = describe_cluster(id, &endpoint, &region)?;
+    let mut addresses = active_nodes(id, &region, &response)?.ok_or_else(|| malformed_response(&endpoint))?;
+
+    // A node that listens on all interfaces is reachable on the host that serves the API.
+    for (host, _) in &mut addresses {
+        if host == "0.0.0.0" {
+            host.clone_from(&endpoint.host);
         }
-        _ => None,
-    };
-    if credentials.is_none() && !endpoint.is_loopback() {
-        return Err(CliError::new(
-            ErrorCode::Aws,
-            format!(
-                "the AWS API at {} is on another machine, so the call must be signed: set \
-                 AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
-                endpoint.authority
-            ),
-        ));
     }
+    Ok(addresses)
+}
+
+/// Returns the value of an option, or else of the first of `variables` that is set, or else `default`.
+fn setting(option: Option<&str>, variables: [&str; 2], default: &str) -> String {
+    if let Some(value) = option {
+        return value.to_owned();
+    }
+    variables.into_iter().find_map(env_value).unwrap_or_else(|| default.to_owned())
+}
+
+/// Returns the value of an environment variable, unless it's empty. Whitespace is trimmed, because a value
+/// that a script has read from a file can end in a carriage return.
+fn env_value(name: &str) -> Option<String> {
+    let value = env::var(name).ok()?;
+    let value = value.trim();
+    if value.is_empty() { None } else { Some(value.to_owned()) }
+}
+
+/// Calls `DescribeClusters` for one cluster, and returns the parsed response.
+fn describe_cluster(id: &str, endpoint: &Endpoint, region: &str) -> Result<Value, CliError> {
     let body = json!({ "Filters": { "clusterIds": [id] } }).to_string();
-    let mut sent = vec![
+    let mut headers = vec![
         ("content-type".to_owned(), "application/x-amz-json-1.1".to_owned()),
         ("x-amz-target".to_owned(), "BaldrApiService.DescribeClusters".to_owned()),
     ];
-    if let Some(by) = credentials {
+    if let Some(credentials) = credentials(endpoint, region)? {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
-        sent.extend(headers(&by, &region, now, &endpoint.authority, &sent, &body));
+        headers.extend(signature_headers(&credentials, region, now, &endpoint.authority, &headers, &body));
     }
-    let (status, answer) = endpoint.post(&sent, &body)?;
-    let strange = || {
-        CliError::new(
-            ErrorCode::Aws,
-            format!("the AWS API at {} sent a response that can't be read", endpoint.authority),
-        )
-    };
-    let answer: Value = serde_json::from_str(&answer).map_err(|_| strange())?;
+
+    let (status, response) = endpoint.post(&headers, &body)?;
+    let response: Value = serde_json::from_str(&response).map_err(|_| malformed_response(endpoint))?;
     if status != 200 {
-        let of = |key: &str| answer.get(key).and_then(Value::as_str);
-        let message =
-            of("message").or_else(|| of("Message")).or_else(|| of("__type")).unwrap_or("it doesn't say why");
-        return Err(CliError::new(
-            ErrorCode::Aws,
-            format!("the AWS API at {} refused the call (status {status}): {message}", endpoint.authority),
-        ));
+        return Err(rejection(endpoint, status, &response));
     }
-    let mut nodes = nodes(id, &region, &answer).ok_or_else(strange)??;
-    // Nodes that listen at all addresses are where the API is.
-    nodes
-        .iter_mut()
-        .filter(|(host, _)| host == "0.0.0.0")
-        .for_each(|(host, _)| host.clone_from(&endpoint.host));
-    Ok(nodes)
+    Ok(response)
 }
 
-/// Returns the nodes in an answer, or `None` if the answer has another format.
-fn nodes(id: &str, region: &str, answer: &Value) -> Option<Result<Vec<(String, u16)>, CliError>> {
-    let clusters = answer.get("Clusters")?.as_array()?;
+/// Returns the credentials that sign the call, or `None` if the call can go unsigned. Only an API on this
+/// machine can be called without credentials from the environment.
+fn credentials(endpoint: &Endpoint, region: &str) -> Result<Option<Credentials>, CliError> {
+    if let Some(id) = env_value("AWS_ACCESS_KEY_ID")
+        && let Some(secret) = env_value("AWS_SECRET_ACCESS_KEY")
+    {
+        return Ok(Some(Credentials { id, secret, token: env_value("AWS_SESSION_TOKEN") }));
+    }
+
+    if !endpoint.is_loopback() {
+        let message = format!(
+            "the AWS API at {} is on another machine, so the call must be signed: set \
+             AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+            endpoint.authority
+        );
+        return Err(CliError::new(ErrorCode::Aws, message));
+    }
+
+    // The API learns the region only from a signature, so placeholder credentials sign the call for any other
+    // region than the default. Real credentials are often missing because sudo drops the variables.
+    if region != DEFAULT_REGION {
+        return Ok(Some(Credentials { id: "unused".to_owned(), secret: "unused".to_owned(), token: None }));
+    }
+    Ok(None)
+}
+
+/// Extracts the addresses of the cluster's active nodes from a response. Returns `None` if the response
+/// doesn't have the structure of `DescribeClusters`.
+fn active_nodes(id: &str, region: &str, response: &Value) -> Result<Option<Vec<(String, u16)>>, CliError> {
+    let Some(clusters) = response["Clusters"].as_array() else { return Ok(None) };
     let Some(cluster) = clusters.iter().find(|cluster| cluster["ClusterId"] == id) else {
-        return Some(Err(CliError::new(
-            ErrorCode::NoCluster,
-            format!("there is no cluster {id} in region {region}: check --region and --endpoint"),
-        )));
+        let message = format!("there is no cluster {id} in region {region}: check --region and --endpoint");
+        return Err(CliError::new(ErrorCode::NoCluster, message));
     };
-    let nodes = cluster.get("Hsms")?.as_array()?;
+
+    let Some(nodes) = cluster["Hsms"].as_array() else { return Ok(None) };
     let active = nodes.iter().filter(|node| node["State"] == "ACTIVE");
     let addresses: Vec<_> =
         active.filter_map(|node| Some((node["EniIp"].as_str()?.to_owned(), DEFAULT_PORT))).collect();
-    Some(match addresses.is_empty() {
-        true => Err(CliError::new(
-            ErrorCode::Aws,
-            format!("cluster {id} has no active HSM: create one with `aws cloudhsmv2 create-hsm`"),
-        )),
-        false => Ok(addresses),
-    })
+
+    if addresses.is_empty() {
+        let message = format!("cluster {id} has no active HSM: create one with `aws cloudhsmv2 create-hsm`");
+        return Err(CliError::new(ErrorCode::Aws, message));
+    }
+    Ok(Some(addresses))
+}
+
+fn rejection(endpoint: &Endpoint, status: u16, response: &Value) -> CliError {
+    let reason = ["message", "Message", "__type"].into_iter().find_map(|member| response[member].as_str());
+    let message = format!(
+        "the AWS API at {} refused the call (status {status}): {}",
+        endpoint.authority,
+        reason.unwrap_or("it doesn't say why")
+    );
+    CliError::new(ErrorCode::Aws, message)
+}
+
+fn malformed_response(endpoint: &Endpoint) -> CliError {
+    let message = format!("the AWS API at {} sent a response that can't be read", endpoint.authority);
+    CliError::new(ErrorCode::Aws, message)
 }
 
 #[cfg(test)]
@@ -115,16 +143,18 @@ mod tests {
 
     #[test]
     fn active_nodes_are_taken_from_the_answer() {
-        let answer = json!({ "Clusters": [{ "ClusterId": "cluster-a", "Hsms": [
+        let response = json!({ "Clusters": [{ "ClusterId": "cluster-a", "Hsms": [
             { "State": "ACTIVE", "EniIp": "127.5.5.5" }, { "State": "CREATE_IN_PROGRESS" },
             { "State": "ACTIVE", "EniIp": "127.5.5.6" },
         ]}]});
-        let found = nodes("cluster-a", "r", &answer).unwrap().unwrap();
+        let found = active_nodes("cluster-a", "r", &response).unwrap().unwrap();
         assert_eq!(found, [("127.5.5.5".to_owned(), 2223), ("127.5.5.6".to_owned(), 2223)]);
-        let error = nodes("cluster-b", "r", &answer).unwrap().unwrap_err().to_string();
+
+        let error = active_nodes("cluster-b", "r", &response).unwrap_err().to_string();
         assert!(error.contains("no cluster cluster-b in region r"), "{error}");
+
         let empty = json!({ "Clusters": [{ "ClusterId": "cluster-a", "Hsms": [] }] });
-        assert!(nodes("cluster-a", "r", &empty).unwrap().unwrap_err().to_string().contains("create-hsm"));
-        assert!(nodes("cluster-a", "r", &json!({})).is_none());
+        assert!(active_nodes("cluster-a", "r", &empty).unwrap_err().to_string().contains("create-hsm"));
+        assert!(active_nodes("cluster-a", "r", &json!({})).unwrap().is_none());
     }
 }

@@ -1,16 +1,17 @@
-//! Configuration files that `configure` changes: `client.toml`, or JSON in the format of AWS CloudHSM.
+//! The content of a file that `configure` edits: `client.toml`, or JSON in the format of AWS CloudHSM.
 
+use std::fmt;
 use std::path::Path;
 
 use serde_json::{Value as Json, json};
 use strongroom_client::{ADDRESS_PLACEHOLDER, AddressRecord, Config, MAX_CONFIG_MIB};
 use strongroom_daemon_home::ClientFile;
 
-use super::{Change, Tool};
+use super::change::Change;
 use crate::error::{CliError, ErrorCode};
 use crate::system::files;
 
-/// A configuration, including members that this code doesn't know.
+/// A parsed configuration file. Settings that `configure` doesn't know are preserved.
 #[derive(Debug)]
 pub(super) enum Document {
     Toml(Box<ClientFile>),
@@ -18,31 +19,24 @@ pub(super) enum Document {
 }
 
 impl Document {
-    /// Reads a file, or returns an empty document if it doesn't exist. The extension of its name selects the format, unless
-    /// `is_cloudhsm` does.
+    /// Reads a file, or returns an empty document if the file doesn't exist. The file's extension selects the
+    /// format, unless `is_cloudhsm` forces CloudHSM's format.
     pub(super) fn read(path: &Path, is_cloudhsm: bool) -> Result<Self, CliError> {
-        let damaged = |problem: &dyn std::fmt::Display| {
-            CliError::new(
-                ErrorCode::Config,
-                format!(
-                    "{} can't be changed: {problem}. Correct it, or move it away to create a new one",
-                    path.display()
-                ),
-            )
-        };
         let content = files::read_with_limit(path, MAX_CONFIG_MIB)?;
         if !is_cloudhsm && !Config::is_cloudhsm_name(path) {
-            let file = ClientFile::parse(&content.unwrap_or_default()).map_err(|error| damaged(&error))?;
-            return Ok(Self::Toml(Box::new(file)));
+            let file = ClientFile::parse(&content.unwrap_or_default());
+            return Ok(Self::Toml(Box::new(file.map_err(|error| invalid_file(path, error))?)));
         }
 
         let Some(content) = content else { return Ok(Self::CloudHsm(json!({ "clusters": [] }))) };
-        let text = strongroom_text::decode(&content).map_err(|why| damaged(&format!("it {why}")))?;
-        let content: Json = strongroom_text::from_json(&text).map_err(|error| damaged(&error))?;
-        match content.get("clusters").is_some_and(Json::is_array) {
-            true => Ok(Self::CloudHsm(content)),
-            false => Err(damaged(&"it has no list \"clusters\"")),
+        let text =
+            strongroom_text::decode(&content).map_err(|error| invalid_file(path, format!("it {error}")))?;
+        let json: Json = strongroom_text::from_json(&text).map_err(|error| invalid_file(path, error))?;
+
+        if !json["clusters"].is_array() {
+            return Err(invalid_file(path, "it has no list \"clusters\""));
         }
+        Ok(Self::CloudHsm(json))
     }
 
     pub(super) fn text(&self) -> String {
@@ -59,50 +53,98 @@ impl Document {
         }
     }
 
-    /// Makes a file of AWS's client say when it got its addresses, unless that is now. `path` still has the
-    /// former content.
-    pub(super) fn record_address_time(&mut self, path: &Path, has_new_address: bool) {
-        let record = if has_new_address { None } else { AddressRecord::for_change(path, &self.text()) };
-        let Self::CloudHsm(Json::Object(members)) = self else { return };
-        match record {
-            Some(record) => members.insert("strongroom".to_owned(), json!(record)),
-            None => members.remove("strongroom"),
-        };
-    }
-
+    /// Returns whether the document has no clusters.
     pub(super) fn is_empty(&self) -> bool {
-        self.names().is_empty()
+        self.cluster_ids().is_empty()
     }
 
-    /// Returns the option that is still missing for the module. AWS's guide sets the addresses and the CA with one command each.
-    pub(super) fn missing(&self) -> Option<&'static str> {
-        let clusters: Vec<[bool; 2]> = match self {
-            Self::Toml(file) => {
-                // Sockets need no CA.
-                let of = |slot| {
-                    let settings = file.settings(slot);
-                    ["servers", "ca_file"]
-                        .map(|key| settings.contains_key(key) || settings.contains_key("nodes"))
-                };
-                (0..file.slots().len()).map(of).collect()
-            }
-            Self::CloudHsm(json) => {
-                let of = |entry: &Json| [has_servers(entry), !entry["cluster"]["hsm_ca_file"].is_null()];
-                json["clusters"].as_array().into_iter().flatten().map(of).collect()
-            }
-        };
-        let lacks = |at: usize| clusters.iter().any(|has| !has[at]);
-        match (lacks(0), lacks(1)) {
-            (true, _) => Some("-a ADDRESS"),
-            (_, true) => Some("--hsm-ca-cert FILE"),
-            _ => None,
+    /// Returns an option of `configure` that is still needed before the module can use the document.
+    ///
+    /// Incomplete documents are normal, because AWS's guide sets the addresses and the CA in separate
+    /// commands.
+    pub(super) fn missing_option(&self) -> Option<&'static str> {
+        let count = self.cluster_ids().len();
+        if !(0..count).all(|index| self.has_addresses_at(index)) {
+            return Some("-a ADDRESS");
         }
+        if (0..count).any(|index| self.is_missing_ca_at(index)) {
+            return Some("--hsm-ca-cert FILE");
+        }
+        None
     }
 
-    /// Sets what the files of AWS's packages have from the start, unless it's set: the CA, and the file for a log.
+    /// Returns whether the document is in CloudHSM's format, and any of its clusters has the CA file `ca`.
+    pub(super) fn has_ca(&self, ca: &Path) -> bool {
+        let Self::CloudHsm(json) = self else { return false };
+        cluster_entries(json).iter().any(|entry| entry["cluster"]["hsm_ca_file"].as_str() == ca.to_str())
+    }
+
+    /// Returns whether the document has the cluster `id`, with the addresses of its nodes.
+    pub(super) fn has_addresses(&self, id: &str) -> bool {
+        self.position(id).is_some_and(|index| self.has_addresses_at(index))
+    }
+
+    /// Adds a cluster with the settings in `change`. Fails if the cluster's ID is already in use.
+    pub(super) fn add_cluster(&mut self, change: &Change) -> Result<(), CliError> {
+        let id = change.cluster_id.as_deref().unwrap_or_default();
+        if self.position(id).is_some() {
+            let message = format!(
+                "cluster {id} already exists: change it with `strongroom configure --cluster-id {id}`"
+            );
+            return Err(CliError::new(ErrorCode::ClusterExists, message));
+        }
+
+        // A freshly installed file has a placeholder entry without an ID, which the first cluster replaces.
+        let has_only_placeholder = self.cluster_ids() == [""] && !self.has_addresses("");
+        if !has_only_placeholder {
+            self.append(id);
+        }
+        self.apply(self.cluster_ids().len() - 1, change)
+    }
+
+    /// Applies `change` to the cluster that it names, or to the document's only cluster. An empty document
+    /// gets a new cluster.
+    pub(super) fn update_cluster(&mut self, change: &Change) -> Result<(), CliError> {
+        let ids = self.cluster_ids();
+        if ids.is_empty() {
+            self.append(change.cluster_id.as_deref().unwrap_or("cluster"));
+        }
+
+        // As in AWS's tools, a sole cluster is selected even by a different ID, and then takes that ID.
+        if ids.len() <= 1 {
+            return self.apply(0, change);
+        }
+
+        let Some(id) = &change.cluster_id else {
+            let message = format!(
+                "the file has several clusters: name one of them with --cluster-id: {}",
+                ids.join(", ")
+            );
+            return Err(CliError::new(ErrorCode::Usage, message));
+        };
+        let index = self.position(id).ok_or_else(|| unknown_cluster(id, &ids))?;
+        self.apply(index, change)
+    }
+
+    /// Removes the cluster `id`. Fails if the document doesn't have that cluster.
+    pub(super) fn remove_cluster(&mut self, id: &str) -> Result<(), CliError> {
+        let index = self.position(id).ok_or_else(|| unknown_cluster(id, &self.cluster_ids()))?;
+
+        match self {
+            Self::Toml(file) => file.remove(index),
+            Self::CloudHsm(json) => {
+                cluster_entries_mut(json).remove(index);
+            }
+        }
+        Ok(())
+    }
+
+    /// Fills in the CA file and the log file of a document in CloudHSM's format, where they aren't set. The
+    /// files that AWS's packages install have both settings from the start.
     pub(super) fn set_defaults(&mut self, ca: &Path, log: &Path) {
         let Self::CloudHsm(json) = self else { return };
-        for entry in json["clusters"].as_array_mut().into_iter().flatten() {
+
+        for entry in cluster_entries_mut(json) {
             if let Some(cluster) = entry.get_mut("cluster").and_then(Json::as_object_mut) {
                 cluster.entry("hsm_ca_file").or_insert_with(|| ca.to_string_lossy().into());
             }
@@ -112,246 +154,109 @@ impl Document {
         }
     }
 
-    /// Returns whether a cluster in CloudHSM's format has this CA.
-    pub(super) fn has_ca(&self, ca: &Path) -> bool {
-        let Self::CloudHsm(json) = self else { return false };
-        let mut entries = json["clusters"].as_array().into_iter().flatten();
-        entries.any(|entry| entry["cluster"]["hsm_ca_file"].as_str() == ca.to_str())
+    /// Records in a document in CloudHSM's format when its addresses were set. See [`AddressRecord`].
+    ///
+    /// If this command has set an address, the file's own timestamp is accurate, and the record is removed.
+    /// The file at `path` must still have its previous content.
+    pub(super) fn record_address_time(&mut self, path: &Path, has_new_address: bool) {
+        let record = if has_new_address { None } else { AddressRecord::for_change(path, &self.text()) };
+
+        let Self::CloudHsm(Json::Object(members)) = self else { return };
+        match record {
+            Some(record) => members.insert("strongroom".to_owned(), json!(record)),
+            None => members.remove("strongroom"),
+        };
     }
 
-    /// Returns whether the file has addresses for a cluster.
-    pub(super) fn has_addresses(&self, id: &str) -> bool {
-        let Some(at) = self.names().iter().position(|name| name == id) else { return false };
-        match self {
-            Self::Toml(file) => ["servers", "nodes"].iter().any(|key| file.settings(at).contains_key(*key)),
-            Self::CloudHsm(json) => has_servers(&json["clusters"][at]),
-        }
-    }
-
-    /// Returns the names of the clusters, in order.
-    fn names(&self) -> Vec<String> {
+    /// Returns the IDs of the clusters, in order. A cluster without an ID is represented by its name in
+    /// `client.toml`, and by the empty string in CloudHSM's format.
+    fn cluster_ids(&self) -> Vec<String> {
         match self {
             Self::Toml(file) => {
-                let id = |slot| Some(file.settings(slot).get("cluster_id")?.as_str()?.to_owned());
-                file.slots().into_iter().enumerate().map(|(slot, name)| id(slot).unwrap_or(name)).collect()
+                let names = file.slots().into_iter().enumerate();
+                names.map(|(slot, name)| toml_cluster_id(file, slot).unwrap_or(name)).collect()
             }
-            Self::CloudHsm(json) => {
-                let clusters = json["clusters"].as_array().map(Vec::as_slice).unwrap_or_default();
-                clusters
-                    .iter()
-                    .map(|entry| entry["cluster"]["cluster_id"].as_str().unwrap_or_default().to_owned())
-                    .collect()
-            }
+            Self::CloudHsm(json) => cluster_entries(json)
+                .iter()
+                .map(|entry| entry["cluster"]["cluster_id"].as_str().unwrap_or_default().to_owned())
+                .collect(),
         }
     }
 
-    /// Adds a cluster.
-    pub(super) fn add(&mut self, change: &Change) -> Result<(), CliError> {
-        let id = change.cluster_id.as_deref().unwrap_or_default();
-        if self.names().iter().any(|name| name == id) {
-            return Err(CliError::new(
-                ErrorCode::ClusterExists,
-                format!(
-                    "cluster {id} already exists: change it with `strongroom configure --cluster-id \
-                     {id}`"
-                ),
-            ));
-        }
-
-        // The first cluster takes the place of the installed file's entry.
-        let is_as_installed = self.names() == [""] && !self.has_addresses("");
-        if !is_as_installed {
-            self.append(id);
-        }
-        self.apply(self.names().len() - 1, change)
+    fn position(&self, id: &str) -> Option<usize> {
+        self.cluster_ids().iter().position(|candidate| candidate == id)
     }
 
-    /// Changes the cluster that `change` names, or the only one. Adds a cluster if there is none.
-    pub(super) fn change(&mut self, change: &Change) -> Result<(), CliError> {
-        let names = self.names();
-        let at = match (&change.cluster_id, names.len()) {
-            (_, 0) => {
-                self.append(change.cluster_id.as_deref().unwrap_or("cluster"));
-                0
-            }
-            (Some(id), len) => match names.iter().position(|name| name == id) {
-                Some(at) => at,
-                // Like AWS's command, gives the only cluster this id.
-                None if len == 1 => 0,
-                None => return Err(unknown(id, &names)),
-            },
-            (None, 1) => 0,
-            (None, _) => {
-                return Err(CliError::new(
-                    ErrorCode::Usage,
-                    format!(
-                        "the file has several clusters: name one of them with --cluster-id: {}",
-                        names.join(", ")
-                    ),
-                ));
-            }
-        };
-        self.apply(at, change)
-    }
-
-    /// Removes a cluster.
-    pub(super) fn remove(&mut self, id: &str) -> Result<(), CliError> {
-        let names = self.names();
-        let at = names.iter().position(|name| name == id).ok_or_else(|| unknown(id, &names))?;
+    fn has_addresses_at(&self, index: usize) -> bool {
         match self {
-            Self::Toml(file) => file.remove(at),
+            Self::Toml(file) => {
+                let settings = file.settings(index);
+                settings.contains_key("servers") || settings.contains_key("nodes")
+            }
             Self::CloudHsm(json) => {
-                json["clusters"].as_array_mut().map(|clusters| clusters.remove(at));
+                let servers = &json["clusters"][index]["cluster"]["servers"];
+                !servers.is_null() && servers[0]["hostname"] != ADDRESS_PLACEHOLDER
             }
         }
-        Ok(())
     }
 
+    fn is_missing_ca_at(&self, index: usize) -> bool {
+        match self {
+            Self::Toml(file) => {
+                // `nodes` lists local sockets, which don't use TLS and so need no CA.
+                let settings = file.settings(index);
+                !settings.contains_key("ca_file") && !settings.contains_key("nodes")
+            }
+            Self::CloudHsm(json) => json["clusters"][index]["cluster"]["hsm_ca_file"].is_null(),
+        }
+    }
+
+    /// Appends a cluster without settings. Only `client.toml` stores the `name`.
     fn append(&mut self, name: &str) {
         match self {
             Self::Toml(file) => {
                 file.push(name);
             }
-            Self::CloudHsm(json) => {
-                let clusters = json["clusters"].as_array_mut().expect("`read` has checked that it's a list");
-                clusters.push(json!({ "type": "hsm1", "cluster": {} }));
-            }
+            Self::CloudHsm(json) => cluster_entries_mut(json).push(json!({ "type": "hsm1", "cluster": {} })),
         }
     }
 
-    fn apply(&mut self, at: usize, change: &Change) -> Result<(), CliError> {
+    fn apply(&mut self, index: usize, change: &Change) -> Result<(), CliError> {
         match self {
-            Self::Toml(file) => in_toml(file, at, change),
+            Self::Toml(file) => change.apply_to_toml(file, index),
             Self::CloudHsm(json) => {
-                in_cloudhsm(json, at, change);
+                change.apply_to_cloudhsm(json, index);
                 Ok(())
             }
         }
     }
 }
 
-fn has_servers(entry: &Json) -> bool {
-    let servers = &entry["cluster"]["servers"];
-    !servers.is_null() && servers[0]["hostname"] != ADDRESS_PLACEHOLDER
+fn cluster_entries(json: &Json) -> &[Json] {
+    json["clusters"].as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
-fn in_toml(file: &mut ClientFile, slot: usize, change: &Change) -> Result<(), CliError> {
-    let of_log = [&change.log_level, &change.log_type, &change.log_rotation];
-    if change.log_file.is_some() || of_log.into_iter().any(Option::is_some) {
-        return Err(CliError::new(
-            ErrorCode::Usage,
-            "client.toml has no settings for the module's log: set STRONGROOM_LOG and \
-             STRONGROOM_LOG_FILE, or write CloudHSM's own file with --config FILE.cfg",
-        ));
-    }
-
-    let own = change.inner.as_ref().or(change.outer.as_ref());
-    let paths = [
-        ("ca_file", change.ca.as_ref()),
-        ("client_cert", own.map(|(certificate, _)| certificate)),
-        ("client_key", own.map(|(_, key)| key)),
-    ];
-    for (key, path) in paths {
-        if let Some(path) = path {
-            file.set(slot, key, text(path)?);
-        }
-    }
-
-    for (key, value) in [("cluster_id", &change.cluster_id), ("retry", &change.retry)] {
-        if let Some(value) = value {
-            file.set(slot, key, value);
-        }
-    }
-
-    let switches = [
-        ("key_availability_check", change.check_availability),
-        ("clear_key_extraction", change.clear_key_extraction),
-        ("ecdh_without_kdf", change.ecdh_without_kdf),
-        ("certificate_storage", change.certificate_storage),
-    ];
-    for (key, is_on) in switches {
-        if let Some(is_on) = is_on {
-            file.set(slot, key, is_on);
-        }
-    }
-
-    if let Some(servers) = &change.servers {
-        file.set_servers(slot, servers);
-        // The module would otherwise connect to the sockets as well.
-        file.unset(slot, "nodes");
-    }
-    Ok(())
+fn cluster_entries_mut(json: &mut Json) -> &mut Vec<Json> {
+    json["clusters"].as_array_mut().expect("`read` has checked that it's a list")
 }
 
-fn in_cloudhsm(json: &mut Json, at: usize, change: &Change) {
-    let cluster = &mut json["clusters"][at]["cluster"];
-    if let Some(id) = &change.cluster_id {
-        cluster["cluster_id"] = json!(id);
-    } else if change.servers.is_some()
-        && Tool::invoked().is_some()
-        && let Some(members) = cluster.as_object_mut()
-    {
-        // For AWS's tools, `-a` and `--cluster-id` are two ways to name the cluster.
-        members.remove("cluster_id");
-    }
-    if let Some(servers) = &change.servers {
-        let server = |(host, port): &(String, u16)| json!({ "hostname": host, "port": port, "enable": true });
-        cluster["servers"] = servers.iter().map(server).collect();
-    }
-    if let Some(ca) = &change.ca {
-        cluster["hsm_ca_file"] = json!(ca);
-    }
-    if let Some((certificate, key)) = &change.outer {
-        cluster["client_cert_path"] = json!(certificate);
-        cluster["client_key_path"] = json!(key);
-    }
-    if let Some((certificate, key)) = &change.inner {
-        cluster["client_cert_hsm_tls_file"] = json!(certificate);
-        cluster["client_key_hsm_tls_file"] = json!(key);
-    }
-    if let Some(check) = change.check_availability {
-        cluster["options"]["disable_key_availability_check"] = json!(!check);
-    }
-    if let Some(is_allowed) = change.clear_key_extraction {
-        cluster["options"]["enable_clear_key_extraction_in_software"] = json!(is_allowed);
-    }
-    if let Some(is_allowed) = change.ecdh_without_kdf {
-        cluster["options"]["enable_ecdh_without_kdf"] = json!(is_allowed);
-    }
-    if let Some(is_allowed) = change.certificate_storage {
-        cluster["options"]["enable_certificate_storage"] = json!(is_allowed);
-    }
-    if let Some(retry) = &change.retry {
-        cluster["options"]["retry_mode"] = json!(retry);
-    }
-    if let Some(level) = &change.log_level {
-        json["logging"]["log_level"] = json!(level);
-    }
-    if let Some(file) = &change.log_file {
-        json["logging"]["log_file"] = json!(file);
-        json["logging"]["log_type"] = json!("file");
-    }
-    if let Some(kind) = &change.log_type {
-        json["logging"]["log_type"] = json!(kind);
-    }
-    if let Some(rotation) = &change.log_rotation {
-        json["logging"]["log_interval"] = json!(rotation);
-    }
+fn toml_cluster_id(file: &ClientFile, slot: usize) -> Option<String> {
+    Some(file.settings(slot).get("cluster_id")?.as_str()?.to_owned())
 }
 
-fn text(path: &Path) -> Result<&str, CliError> {
-    path.to_str().ok_or_else(|| {
-        CliError::new(ErrorCode::Usage, format!("the path {path:?} isn't UTF-8: choose another"))
-    })
+fn invalid_file(path: &Path, problem: impl fmt::Display) -> CliError {
+    let message = format!(
+        "{} can't be changed: {problem}. Correct it, or move it away to create a new one",
+        path.display()
+    );
+    CliError::new(ErrorCode::Config, message)
 }
 
-fn unknown(id: &str, names: &[String]) -> CliError {
-    let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-    CliError::new(
-        ErrorCode::NoCluster,
-        format!(
-            "the configuration has no cluster {id}; it has {names}. Add the cluster with `strongroom \
-             configure add-cluster`"
-        ),
-    )
+fn unknown_cluster(id: &str, known_ids: &[String]) -> CliError {
+    let known = if known_ids.is_empty() { "none".to_owned() } else { known_ids.join(", ") };
+    let message = format!(
+        "the configuration has no cluster {id}; it has {known}. Add the cluster with \
+         `strongroom configure add-cluster`"
+    );
+    CliError::new(ErrorCode::NoCluster, message)
 }

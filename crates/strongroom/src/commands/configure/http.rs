@@ -1,4 +1,4 @@
-//! One call of the AWS API, with limits on time and size.
+//! A minimal HTTP client for the AWS API, with limits on the duration of a call and the size of its response.
 
 use std::env;
 use std::net::ToSocketAddrs;
@@ -11,89 +11,97 @@ use ureq::http::Uri;
 
 use crate::error::{CliError, ErrorCode};
 
-/// How long the whole call may take.
-const LIMIT: Duration = Duration::from_secs(10);
-/// The longest answer in bytes.
-const MAX_ANSWER: u64 = 4 * 1024 * 1024;
-/// The variable that names the authorities to trust instead of the system's.
-const CA_BUNDLE: &str = "AWS_CA_BUNDLE";
+/// The time limit for a whole call, from connecting to reading the response.
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum length of a response's body, in bytes.
+const MAX_RESPONSE_LEN: u64 = 4 * 1024 * 1024;
+/// The environment variable that names a file with the CAs to trust instead of the system's.
+const CA_BUNDLE_VARIABLE: &str = "AWS_CA_BUNDLE";
 
-/// Where the AWS API is served.
+/// The address of the AWS API.
 #[derive(Debug)]
 pub(super) struct Endpoint {
-    /// `HOST` or `HOST:PORT`, as in the header `host`.
+    /// The value of the `host` header: `HOST` or `HOST:PORT`.
     pub(super) authority: String,
     scheme: &'static str,
+    /// The host name or IP address, without the brackets of IPv6.
     pub(super) host: String,
     port: u16,
 }
 
 impl Endpoint {
-    /// Reads `http://HOST[:PORT][/]`, or the same with `https`.
+    /// Parses a URL of the form `http://HOST[:PORT][/]` or `https://HOST[:PORT][/]`.
     pub(super) fn parse(url: &str) -> Result<Self, CliError> {
-        let wrong = |why: &str| {
-            let message = format!("--endpoint {url:?} can't be used, {why}: write http://HOST:PORT");
-            CliError::new(ErrorCode::Usage, message)
-        };
-        let uri: Uri = url.parse().map_err(|_| wrong("because it isn't a URL"))?;
+        let uri: Uri = url.parse().map_err(|_| invalid_url(url, "because it isn't a URL"))?;
         let (scheme, default_port) = match uri.scheme_str() {
             Some("http") => ("http", 80),
             Some("https") => ("https", 443),
-            _ => return Err(wrong("because the AWS API is served over HTTP or HTTPS")),
+            _ => return Err(invalid_url(url, "because the AWS API is served over HTTP or HTTPS")),
         };
-        let (Some(authority), Some(host)) = (uri.authority(), uri.host().filter(|host| !host.is_empty()))
-        else {
-            return Err(wrong("because it names no host"));
+        let Some(host) = uri.host().filter(|host| !host.is_empty()) else {
+            return Err(invalid_url(url, "because it names no host"));
         };
-        let expected = uri.port_u16().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"));
-        if authority.as_str() != expected || uri.path_and_query().is_some_and(|path| path != "/") {
-            return Err(wrong("because it has more than a host and a port up to 65535"));
+
+        // The URL's authority differs from the rebuilt one if it has a user name or an invalid port.
+        let authority = uri.port_u16().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"));
+        let has_plain_authority = uri.authority().is_some_and(|original| original.as_str() == authority);
+        if !has_plain_authority || uri.path_and_query().is_some_and(|path| path != "/") {
+            return Err(invalid_url(url, "because it has more than a host and a port up to 65535"));
         }
+
         let port = uri.port_u16().unwrap_or(default_port);
         let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-        Ok(Self { authority: expected, scheme, host, port })
+        Ok(Self { authority, scheme, host, port })
     }
 
-    /// Returns whether all addresses of the host are this machine's own.
+    /// Returns whether the host resolves only to loopback addresses.
     pub(super) fn is_loopback(&self) -> bool {
         (self.host.as_str(), self.port)
             .to_socket_addrs()
             .is_ok_and(|mut addresses| addresses.all(|address| address.ip().is_loopback()))
     }
 
-    /// Posts a body, and returns the status and the body of the answer.
+    /// Sends a POST request to `/`, and returns the status code and the body of the response.
     pub(super) fn post(&self, headers: &[(String, String)], body: &str) -> Result<(u16, String), CliError> {
-        let failed = |error| self.failure(&error);
-        let mut config = Agent::config_builder()
-            .http_status_as_error(false)
-            // The signature is for this address only, and a proxy would see the request.
-            .max_redirects(0)
-            .max_redirects_will_error(false)
-            .proxy(None)
-            .timeout_global(Some(LIMIT));
-        if self.scheme == "https" {
-            let bundle = env::var(CA_BUNDLE).unwrap_or_default();
-            let file = Some(bundle.trim()).filter(|file| !file.is_empty()).map(Path::new);
-            let tls = https::tls(file, CA_BUNDLE);
-            config =
-                config.tls_config(tls.map_err(|error| CliError::new(ErrorCode::File, error.to_string()))?);
-        }
-        let mut request = Agent::from(config.build())
-            .post(format!("{}://{}/", self.scheme, self.authority))
-            .header("host", &self.authority);
+        let url = format!("{}://{}/", self.scheme, self.authority);
+        let mut request = self.agent()?.post(url).header("host", &self.authority);
         for (name, value) in headers {
             request = request.header(name, value);
         }
-        let mut answer = request.send(body).map_err(failed)?;
-        let text = answer.body_mut().with_config().limit(MAX_ANSWER).read_to_string().map_err(failed)?;
-        Ok((answer.status().as_u16(), text))
+
+        let mut response = request.send(body).map_err(|error| self.call_error(&error))?;
+        let limited_body = response.body_mut().with_config().limit(MAX_RESPONSE_LEN);
+        let text = limited_body.read_to_string().map_err(|error| self.call_error(&error))?;
+        Ok((response.status().as_u16(), text))
     }
 
-    fn failure(&self, error: &ureq::Error) -> CliError {
-        let (what, remedy) = match https::handshake_failure(error) {
+    fn agent(&self) -> Result<Agent, CliError> {
+        // Redirects are off because the signature is valid only for this address. Proxies are off because
+        // they would see the signed request.
+        let mut config = Agent::config_builder()
+            .http_status_as_error(false)
+            .max_redirects(0)
+            .max_redirects_will_error(false)
+            .proxy(None)
+            .timeout_global(Some(CALL_TIMEOUT));
+
+        if self.scheme == "https" {
+            let bundle = env::var(CA_BUNDLE_VARIABLE).unwrap_or_default();
+            let bundle_file = Some(bundle.trim()).filter(|file| !file.is_empty()).map(Path::new);
+            let tls = https::tls(bundle_file, CA_BUNDLE_VARIABLE)
+                .map_err(|error| CliError::new(ErrorCode::File, error.to_string()))?;
+            config = config.tls_config(tls);
+        }
+        Ok(Agent::from(config.build()))
+    }
+
+    /// Converts the error of a call into a message with advice for its likely cause.
+    fn call_error(&self, error: &ureq::Error) -> CliError {
+        let (problem, hint) = match https::handshake_failure(error) {
             Some(HandshakeFailure::Name) => (
                 "has a certificate for other names",
-                "add this one to host_names in the section [aws] of its configuration, and restart the daemon",
+                "add this one to host_names in the section [aws] of its configuration, and restart the \
+                 daemon",
             ),
             Some(HandshakeFailure::Trust) => (
                 "isn't trusted",
@@ -101,7 +109,8 @@ impl Endpoint {
             ),
             Some(HandshakeFailure::NoTls) => (
                 "doesn't speak TLS",
-                "use http://, or set https = true in the section [aws] of its configuration, and restart the daemon",
+                "use http://, or set https = true in the section [aws] of its configuration, and restart \
+                 the daemon",
             ),
             None => (
                 "doesn't answer",
@@ -109,8 +118,15 @@ impl Endpoint {
                  sudo find only `strongroom run --aws 127.0.0.1:5556`",
             ),
         };
-        CliError::new(ErrorCode::Aws, format!("the AWS API at {} {what} ({error}): {remedy}", self.authority))
+
+        let message = format!("the AWS API at {} {problem} ({error}): {hint}", self.authority);
+        CliError::new(ErrorCode::Aws, message)
     }
+}
+
+fn invalid_url(url: &str, reason: &str) -> CliError {
+    let message = format!("--endpoint {url:?} can't be used, {reason}: write http://HOST:PORT");
+    CliError::new(ErrorCode::Usage, message)
 }
 
 #[cfg(test)]

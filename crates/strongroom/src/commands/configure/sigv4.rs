@@ -1,20 +1,26 @@
-//! AWS Signature Version 4 for a POST to `/`.
+//! Signs requests to the AWS CloudHSM API with AWS Signature Version 4. Every request is a POST to `/`.
 
 use strongroom_aws::signature::{ALGORITHM, Signed, TERMINATOR};
 use strongroom_model::DateTime;
 
+/// The name of the service in a signature's credential scope.
 const SERVICE: &str = "cloudhsm";
 
-/// Credentials of an AWS account. They can't be printed.
+/// The credentials of an AWS account. The type doesn't implement `Debug`, so the secret can't be printed.
 pub(super) struct Credentials {
+    /// The access key ID.
     pub(super) id: String,
+    /// The secret access key.
     pub(super) secret: String,
+    /// The session token of temporary credentials.
     pub(super) token: Option<String>,
 }
 
-/// Returns the headers that a signed request needs in addition to `headers`, whose names must be in lower case.
-pub(super) fn headers(
-    by: &Credentials,
+/// Signs a request, and returns the headers that must be sent in addition to `headers`.
+///
+/// `now` is in seconds since the Unix epoch. The names in `headers` must be in lowercase.
+pub(super) fn signature_headers(
+    credentials: &Credentials,
     region: &str,
     now: u64,
     host: &str,
@@ -22,26 +28,31 @@ pub(super) fn headers(
     body: &str,
 ) -> Vec<(String, String)> {
     let time = timestamp(now);
-    let day = &time[..8];
+    let date = &time[..8];
     let mut added = vec![("x-amz-date".to_owned(), time.clone())];
-    added.extend(by.token.iter().map(|token| ("x-amz-security-token".to_owned(), token.clone())));
+    if let Some(token) = &credentials.token {
+        added.push(("x-amz-security-token".to_owned(), token.clone()));
+    }
+
+    // The canonical request has the headers sorted by name, with trimmed values.
     let mut signed = vec![("host", host.to_owned())];
     signed.extend(headers.iter().chain(&added).map(|(name, value)| (name.as_str(), value.trim().to_owned())));
     signed.sort_unstable();
     let request = Signed { method: "POST", path: "/", query: "", headers: &signed, body: body.as_bytes() };
+
     let authorization = format!(
-        "{ALGORITHM} Credential={}/{day}/{region}/{SERVICE}/{TERMINATOR}, SignedHeaders={}, Signature={}",
-        by.id,
+        "{ALGORITHM} Credential={}/{date}/{region}/{SERVICE}/{TERMINATOR}, SignedHeaders={}, Signature={}",
+        credentials.id,
         request.names(),
-        request.signature(&by.secret, [day, region, SERVICE], &time)
+        request.signature(&credentials.secret, [date, region, SERVICE], &time)
     );
     added.push(("authorization".to_owned(), authorization));
     added
 }
 
-/// Formats seconds since 1970 as `YYYYMMDDThhmmssZ`.
-fn timestamp(now: u64) -> String {
-    let DateTime { year, month, day, hour, minute, second } = DateTime::from_unix(now);
+/// Formats seconds since the Unix epoch as `YYYYMMDDThhmmssZ`.
+fn timestamp(seconds: u64) -> String {
+    let DateTime { year, month, day, hour, minute, second } = DateTime::from_unix(seconds);
     format!("{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}Z")
 }
 
@@ -59,7 +70,7 @@ mod tests {
     /// Signed by botocore 1.43.11.
     #[test]
     fn as_boto3_signs() {
-        let by = Credentials {
+        let credentials = Credentials {
             id: "AKIDEXAMPLE".to_owned(),
             secret: "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY".to_owned(),
             token: None,
@@ -68,7 +79,14 @@ mod tests {
             ("x-amz-target".to_owned(), "BaldrApiService.DescribeClusters".to_owned()),
             ("content-type".to_owned(), "application/x-amz-json-1.1".to_owned()),
         ];
-        let added = headers(&by, "eu-west-1", 1_795_318_859, "127.0.0.1:5556", &extra, "{\"MaxResults\": 5}");
+        let added = signature_headers(
+            &credentials,
+            "eu-west-1",
+            1_795_318_859,
+            "127.0.0.1:5556",
+            &extra,
+            "{\"MaxResults\": 5}",
+        );
         let (name, value) = added.last().unwrap();
         assert_eq!(name, "authorization");
         assert_eq!(
@@ -81,10 +99,11 @@ mod tests {
 
     #[test]
     fn a_signature_depends_on_all_of_it() {
-        let by = |secret: &str| Credentials { id: "id".to_owned(), secret: secret.to_owned(), token: None };
+        let credentials =
+            |secret: &str| Credentials { id: "id".to_owned(), secret: secret.to_owned(), token: None };
         let signature = |secret: &str, region: &str, now, host: &str, value: &str, body: &str| {
             let extra = [("x-amz-target".to_owned(), value.to_owned())];
-            headers(&by(secret), region, now, host, &extra, body).pop().unwrap().1
+            signature_headers(&credentials(secret), region, now, host, &extra, body).pop().unwrap().1
         };
         let one = signature("secret", "us-east-1", 5, "h", "t", "{}");
         assert!(one.contains("SignedHeaders=host;x-amz-date;x-amz-target, Signature="), "{one}");

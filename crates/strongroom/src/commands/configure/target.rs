@@ -1,7 +1,7 @@
-//! The file that `configure` changes.
+//! Chooses the file that `configure` edits, and validates the new content before writing it.
 
 use std::path::{Path, PathBuf};
-use std::{env, fs};
+use std::{env, fmt, fs, io};
 
 use strongroom_client::{Caller, Config, ConfigError, Resolver};
 use strongroom_daemon_home::files::PUBLIC;
@@ -10,26 +10,28 @@ use super::{Document, Tool, absolute};
 use crate::error::{CliError, ErrorCode};
 use crate::system::files;
 
-/// Applications of other users must be able to read the file.
-const MODE: u32 = PUBLIC;
-
-/// The file to change.
+/// The configuration file to edit.
 #[derive(Debug)]
 pub(super) struct Target {
     pub(super) path: PathBuf,
-    /// The tool of AWS whose file it is. That file has CloudHSM's format, whatever its name is.
+    /// The AWS tool that the file belongs to, if any. A tool's file is in CloudHSM's format, whatever its
+    /// extension is.
     tool: Option<Tool>,
 }
 
 impl Target {
-    /// Returns the file that is named, else that of AWS's tool if the program has its name, else the user's own.
-    pub(super) fn new(named: Option<&Path>) -> Result<Self, CliError> {
-        let tool = Tool::invoked().filter(|_| named.is_none());
-        let path = named.map(Path::to_owned).or_else(|| tool.map(Tool::file)).or_else(user_file);
-        let path = path.ok_or_else(|| {
+    /// Selects the file of the `--config` option. Without the option, selects the file of the AWS tool under
+    /// whose name the program runs, or else the user's own configuration file.
+    pub(super) fn new(config_option: Option<&Path>) -> Result<Self, CliError> {
+        if let Some(path) = config_option {
+            return Ok(Self { path: absolute(path)?, tool: None });
+        }
+
+        let tool = Tool::invoked();
+        let Some(path) = tool.map(Tool::file).or_else(user_file) else {
             let message = "the environment has no HOME: name the file to write with --config";
-            CliError::new(ErrorCode::Usage, message)
-        })?;
+            return Err(CliError::new(ErrorCode::Usage, message));
+        };
         Ok(Self { path: absolute(&path)?, tool })
     }
 
@@ -37,60 +39,74 @@ impl Target {
         Document::read(&self.path, self.tool.is_some())
     }
 
-    /// Returns what the user must still do before applications can use a configuration.
-    pub(super) fn missing(&self, document: &Document) -> Option<String> {
+    /// Describes what the user must still do before applications can use `document`. Returns `None` if the
+    /// document is complete.
+    pub(super) fn describe_missing(&self, document: &Document) -> Option<String> {
         let Some(Tool { name, .. }) = self.tool else {
-            let option = document.missing()?;
+            let option = document.missing_option()?;
             return Some(format!("the module needs more to use it:  strongroom configure {option}"));
         };
-        if let Some(option) = document.missing() {
+        if let Some(option) = document.missing_option() {
             return Some(format!("the library needs more to use it:  {name} {option}"));
         }
-        // Images are often configured before they get this certificate.
+
+        // A missing default CA file isn't an error, because container images are often configured before the
+        // certificate is copied into them.
         let ca = Tool::default_ca(&self.path);
-        (document.has_ca(&ca) && !ca.exists()).then(|| {
-            format!(
+        if document.has_ca(&ca) && !ca.exists() {
+            return Some(format!(
                 "the library needs the CA's certificate in {}, or:  {name} --hsm-ca-cert FILE",
                 ca.display()
-            )
-        })
+            ));
+        }
+        None
     }
 
-    /// Checks a configuration as the module does, and writes it. A configuration that other commands will complete isn't checked.
+    /// Validates `document` as the module would, writes it, and returns the parsed configuration.
+    ///
+    /// A document without clusters, or one that later commands must still complete, is written without
+    /// validation. The returned configuration is empty in that case.
     pub(super) fn write(&self, document: &mut Document) -> Result<Config, CliError> {
-        let path = &self.path;
-        let folder = path.parent().unwrap_or(Path::new("/"));
-        let unchanged =
-            |code, why: &str| CliError::new(code, format!("{} wasn't changed: {why}", path.display()));
-        let made = match self.tool {
-            Some(tool) => {
-                document.set_defaults(&Tool::default_ca(path), &tool.default_log());
-                files::create_public_directories(folder)
-            }
-            None => fs::create_dir_all(folder),
-        };
-        made.map_err(|error| unchanged(ErrorCode::File, &error.to_string()))?;
+        if let Some(tool) = self.tool {
+            document.set_defaults(&Tool::default_ca(&self.path), &tool.default_log());
+        }
+        self.create_directory().map_err(|error| self.write_error(ErrorCode::File, &error))?;
 
-        let text = document.text();
-        // The last cluster can be removed.
-        let config = match document.is_empty() || self.missing(document).is_some() {
-            true => Config { clusters: Vec::new(), logging: None },
-            false => self.check(&text).map_err(|error| unchanged(ErrorCode::Config, &error.to_string()))?,
+        let config = if document.is_empty() || self.describe_missing(document).is_some() {
+            Config { clusters: Vec::new(), logging: None }
+        } else {
+            self.validate(&document.text()).map_err(|error| self.write_error(ErrorCode::Config, &error))?
         };
-        files::replace(path, MODE, &document.to_bytes())?;
+
+        // The file is public, because the applications that read it can run as other users.
+        files::replace(&self.path, PUBLIC, &document.to_bytes())?;
         Ok(config)
     }
 
-    fn check(&self, text: &str) -> Result<Config, ConfigError> {
+    fn create_directory(&self) -> io::Result<()> {
+        let directory = self.path.parent().unwrap_or(Path::new("/"));
         match self.tool {
-            // `strongroom configure` would change another file.
+            Some(_) => files::create_public_directories(directory),
+            None => fs::create_dir_all(directory),
+        }
+    }
+
+    fn validate(&self, text: &str) -> Result<Config, ConfigError> {
+        match self.tool {
+            // Error messages must suggest the tool, because `strongroom configure` would edit another file.
             Some(tool) => Config::check_cloudhsm(&self.path, text, tool.name),
             None => Config::check(&self.path, text),
         }
     }
+
+    fn write_error(&self, code: ErrorCode, cause: &impl fmt::Display) -> CliError {
+        CliError::new(code, format!("{} wasn't changed: {cause}", self.path.display()))
+    }
 }
 
-/// Returns the file that the module reads before any other, whether it exists or not.
+/// Returns the user's own configuration file, which comes first in the module's search order. The file
+/// doesn't have to exist.
 fn user_file() -> Option<PathBuf> {
-    Some(Resolver::new(Caller::Configure, &|name| env::var_os(name)).resolve().ok()?.path)
+    let choice = Resolver::new(Caller::Configure, &|name| env::var_os(name)).resolve().ok()?;
+    Some(choice.path)
 }

@@ -1,4 +1,7 @@
-//! The names of AWS CloudHSM's configure tools, under which this program is `strongroom configure` for one library's file.
+//! AWS CloudHSM's configure tools, such as `configure-pkcs11`.
+//!
+//! When this program is started through a link with a tool's name, it acts as `strongroom configure`, and
+//! edits the configuration file of that tool's library.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -11,69 +14,76 @@ use strongroom_client::{
 use strongroom_model::DEFAULT_PORT;
 use strongroom_os::places;
 
-/// The certificate that AWS's packages name in their files, and that its guide has people put beside them.
-const CA: &str = "customerCA.crt";
+/// The file name of the CA certificate in the configuration files of AWS's packages. AWS's guide tells users
+/// to put the certificate into the same directory as those files.
+const DEFAULT_CA_FILE_NAME: &str = "customerCA.crt";
 
-/// One of AWS's tools.
+/// A configure tool of AWS CloudHSM, and the configuration file that it edits.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Tool {
+    /// The name of the tool's program.
     pub(crate) name: &'static str,
-    pub(crate) usual_file: &'static str,
+    /// The configuration file that the tool edits, unless the environment names another file.
+    pub(crate) default_file: &'static str,
 }
 
 impl Tool {
     pub(crate) const ALL: [Self; 6] = [
         Self::CLI,
-        Self { name: "configure-dyn", usual_file: CLOUDHSM_ENGINE_FILE },
-        Self { name: "configure-jce", usual_file: CLOUDHSM_JCE_FILE },
-        Self { name: "configure-ksp", usual_file: CLOUDHSM_KSP_FILE },
-        Self { name: "configure-openssl-provider", usual_file: CLOUDHSM_PROVIDER_FILE },
+        Self { name: "configure-dyn", default_file: CLOUDHSM_ENGINE_FILE },
+        Self { name: "configure-jce", default_file: CLOUDHSM_JCE_FILE },
+        Self { name: "configure-ksp", default_file: CLOUDHSM_KSP_FILE },
+        Self { name: "configure-openssl-provider", default_file: CLOUDHSM_PROVIDER_FILE },
         Self::PKCS11,
     ];
-    pub(crate) const CLI: Self = Self { name: crate::cloudhsm_cli::CONFIGURE, usual_file: CLOUDHSM_CLI_FILE };
-    pub(crate) const PKCS11: Self = Self { name: "configure-pkcs11", usual_file: CLOUDHSM_FILE };
+    pub(crate) const CLI: Self =
+        Self { name: crate::cloudhsm_cli::CONFIGURE, default_file: CLOUDHSM_CLI_FILE };
+    pub(crate) const PKCS11: Self = Self { name: "configure-pkcs11", default_file: CLOUDHSM_FILE };
 
-    /// Returns the tool under whose name this program was started.
+    /// Returns the tool under whose name this program was started, if any.
     pub(crate) fn invoked() -> Option<Self> {
         let program = PathBuf::from(env::args_os().next()?);
         let name = places::program_name(&program)?;
         Self::ALL.into_iter().find(|tool| name == tool.name)
     }
 
-    /// Returns whether the tool's library is the Java provider.
+    /// Returns whether the tool configures the Java provider.
     pub(super) fn is_for_java(self) -> bool {
-        self.usual_file == CLOUDHSM_JCE_FILE
+        self.default_file == CLOUDHSM_JCE_FILE
     }
 
-    /// Returns the file that the tool changes.
+    /// Returns the file that the tool edits: the file that [`CLOUDHSM_VARIABLE`] names, or else the default.
     pub(crate) fn file(self) -> PathBuf {
-        let named = env::var_os(CLOUDHSM_VARIABLE).filter(|named| !named.is_empty());
-        named.map_or_else(|| self.usual_file.into(), PathBuf::from)
+        match env::var_os(CLOUDHSM_VARIABLE) {
+            Some(path) if !path.is_empty() => path.into(),
+            _ => self.default_file.into(),
+        }
     }
 
-    /// Returns the content that its file has after an installation.
-    pub(crate) fn installed_content(self) -> String {
+    /// Returns the content of the tool's file right after installation, with a placeholder for the address.
+    pub(crate) fn initial_content(self) -> String {
         let server = json!({ "hostname": ADDRESS_PLACEHOLDER, "port": DEFAULT_PORT, "enable": true });
         let cluster =
-            json!({ "hsm_ca_file": Self::default_ca(Path::new(self.usual_file)), "servers": [server] });
+            json!({ "hsm_ca_file": Self::default_ca(Path::new(self.default_file)), "servers": [server] });
         let logging = json!({
             "log_type": "file",
             "log_file": self.default_log(),
             "log_level": "info",
             "log_interval": "daily",
         });
-        format!("{:#}\n", json!({ "clusters": [{ "type": "hsm1", "cluster": cluster }], "logging": logging }))
+
+        let document = json!({ "clusters": [{ "type": "hsm1", "cluster": cluster }], "logging": logging });
+        format!("{document:#}\n")
     }
 
-    /// Returns the CA for a configuration file that names none.
-    pub(super) fn default_ca(file: &Path) -> PathBuf {
-        file.with_file_name(CA)
+    /// Returns the path of the CA certificate to use if `config_file` doesn't specify one.
+    pub(super) fn default_ca(config_file: &Path) -> PathBuf {
+        config_file.with_file_name(DEFAULT_CA_FILE_NAME)
     }
 
-    /// Returns the log file for a configuration that asks for one and names none.
+    /// Returns the log file to use if the configuration enables logging to a file without specifying a path.
     pub(super) fn default_log(self) -> PathBuf {
-        places::cloudhsm_logs()
-            .join(Path::new(self.usual_file).file_name().unwrap_or_default())
-            .with_extension("log")
+        let file_name = Path::new(self.default_file).file_name().unwrap_or_default();
+        places::cloudhsm_logs().join(file_name).with_extension("log")
     }
 }

@@ -1,4 +1,4 @@
-//! Keys for people, from the JSON of [`crate::session::node_views::key`].
+//! Describes keys as text. Most functions take the JSON from [`crate::session::node_views::describe_key`].
 
 use serde_json::Value;
 use strongroom_model::{AttributeType, Handle};
@@ -7,14 +7,27 @@ use crate::output::{Text, abbreviated, plain_text, quoted_label};
 use crate::session::Session;
 use crate::session::node_views::INCONSISTENT;
 
-/// The flags that say what a key can do.
-pub(super) const USES: [&str; 7] = ["encrypt", "decrypt", "sign", "verify", "wrap", "unwrap", "derive"];
-/// The attributes that the first line of a key has.
-const NAMED: [&str; 3] = ["label", "class", "key-type"];
+/// The names of the attributes that allow a key to be used for an operation.
+pub(super) const USAGE_ATTRIBUTES: [&str; 7] =
+    ["encrypt", "decrypt", "sign", "verify", "wrap", "unwrap", "derive"];
+/// The names of the attributes that appear in a key's [`title`].
+const TITLE_ATTRIBUTES: [&str; 3] = ["label", "class", "key-type"];
+/// How an empty byte string appears in the JSON of a key.
+pub(super) const EMPTY_BYTES: &str = "0x";
 
-/// Returns words such as `"web" (0x000000000000002a)`. A key whose label is empty or can't be read has only
-/// its reference, because no command should fail for the sake of a message.
-pub(crate) fn named(session: &Session, handle: Handle) -> String {
+/// How a command has created a key, from the user's point of view.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Creation {
+    Generated,
+    Imported,
+    Unwrapped,
+}
+
+/// Returns a key's label and reference for use in a message, such as `"web" (0x000000000000002a)`.
+///
+/// If the label is empty or can't be read, the result is only the reference, because a command shouldn't fail
+/// just for the sake of its message.
+pub(crate) fn display_name(session: &Session, handle: Handle) -> String {
     let attributes = session.attributes(handle, &[AttributeType::LABEL]).unwrap_or_default();
 
     match attributes.bytes(AttributeType::LABEL) {
@@ -25,67 +38,85 @@ pub(crate) fn named(session: &Session, handle: Handle) -> String {
     }
 }
 
-/// Adds a sentence about a new key, its reference, ID and uses. `verb` says how it came to be.
-pub(super) fn new_key(text: Text, verb: &str, key: &Value) -> Text {
+/// Appends a sentence about a new key, followed by the key's reference, ID and usages.
+pub(super) fn append_new_key(text: Text, creation: Creation, key: &Value) -> Text {
+    let verb = match creation {
+        Creation::Generated => "Generated",
+        Creation::Imported => "Imported",
+        Creation::Unwrapped => "Unwrapped",
+    };
     let id = plain_text(&key["attributes"]["id"]);
-    let id = if id == "0x" { String::new() } else { id };
-    let fields = [("key-reference", plain_text(&key["key-reference"])), ("id", id), ("uses", uses(key))];
-    warned(text.paragraph(format!("{verb} the {}.", title(key))).fields(fields), key)
+    let id = if id == EMPTY_BYTES { String::new() } else { id };
+    let fields = [("key-reference", plain_text(&key["key-reference"])), ("id", id), ("uses", usages(key))];
+
+    let text = text.paragraph(format!("{verb} the {}.", title(key))).fields(fields);
+    warn_if_inconsistent(text, key)
 }
 
-/// Adds all that is known about a key.
-pub(super) fn whole_key(text: Text, key: &Value) -> Text {
+/// Appends all attributes of a key, together with its owner, its shares and its quorum values.
+pub(super) fn append_details(text: Text, key: &Value) -> Text {
     let info = &key["key-info"];
-    let users = |member: &str| {
-        let users = info[member].as_array().into_iter().flatten();
-        users.map(|user| plain_text(&user["username"])).collect::<Vec<_>>().join(", ")
-    };
-    let quorum = |member: &str| {
-        Some(&info["key-quorum-values"][member])
-            .filter(|value| **value != 0)
-            .map(plain_text)
-            .unwrap_or_default()
-    };
-    let attributes = || key["attributes"].as_object().into_iter().flatten();
-    let flags = |is_set: bool| {
-        let flags = attributes().filter(|(name, value)| **value == is_set && !USES.contains(&name.as_str()));
-        flags.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ")
-    };
     let fields = [
         ("key-reference", plain_text(&key["key-reference"])),
         ("label", abbreviated(&plain_text(&key["attributes"]["label"]))),
-        ("owner", users("key-owners")),
-        ("shared with", users("shared-users")),
-        ("manage quorum", quorum("manage-key-quorum-value")),
-        ("use quorum", quorum("use-key-quorum-value")),
+        ("owner", user_names(&info["key-owners"])),
+        ("shared with", user_names(&info["shared-users"])),
+        ("manage quorum", quorum_value(&info["key-quorum-values"]["manage-key-quorum-value"])),
+        ("use quorum", quorum_value(&info["key-quorum-values"]["use-key-quorum-value"])),
         ("coverage", plain_text(&info["cluster-coverage"])),
-        ("uses", uses(key)),
-        ("true", flags(true)),
-        ("false", flags(false)),
+        ("uses", usages(key)),
+        ("true", flags_with_value(key, true)),
+        ("false", flags_with_value(key, false)),
     ];
-    let others = attributes()
-        .filter(|(name, value)| !value.is_boolean() && *value != "0x" && !NAMED.contains(&name.as_str()))
-        .map(|(name, value)| (name.as_str(), plain_text(value)));
-    warned(
-        text.paragraph(format!("The {}", title(key))).wrapped_fields(fields.into_iter().chain(others)),
-        key,
-    )
+    let remaining_attributes = attributes(key)
+        .filter(|(name, value)| {
+            !value.is_boolean() && *value != EMPTY_BYTES && !TITLE_ATTRIBUTES.contains(name)
+        })
+        .map(|(name, value)| (name, plain_text(value)));
+
+    let text = text.paragraph(format!("The {}", title(key)));
+    let text = text.wrapped_fields(fields.into_iter().chain(remaining_attributes));
+    warn_if_inconsistent(text, key)
 }
 
-/// Returns words such as `private key "web" (rsa)`.
+/// Returns a key's class, label and type, such as `private key "web" (rsa)`.
 fn title(key: &Value) -> String {
-    let [label, class, key_type] = NAMED.map(|name| plain_text(&key["attributes"][name]));
+    let [label, class, key_type] = TITLE_ATTRIBUTES.map(|name| plain_text(&key["attributes"][name]));
     format!("{} {} ({key_type})", class.replace('-', " "), quoted_label(&label))
 }
 
-fn uses(key: &Value) -> String {
-    let uses: Vec<&str> = USES.into_iter().filter(|name| key["attributes"][name] == true).collect();
-    if uses.is_empty() { "none".to_owned() } else { uses.join(", ") }
+fn attributes(key: &Value) -> impl Iterator<Item = (&str, &Value)> {
+    key["attributes"].as_object().into_iter().flatten().map(|(name, value)| (name.as_str(), value))
 }
 
-fn warned(text: Text, key: &Value) -> Text {
-    match key["key-info"]["cluster-coverage"] == INCONSISTENT {
-        true => text.warning("A node lacks this key or doesn't answer: run `strongroom status`."),
-        false => text,
+/// Lists the operations that a key allows, or returns "none".
+fn usages(key: &Value) -> String {
+    let usages: Vec<&str> =
+        USAGE_ATTRIBUTES.into_iter().filter(|name| key["attributes"][name] == true).collect();
+    if usages.is_empty() { "none".to_owned() } else { usages.join(", ") }
+}
+
+/// Lists the names of the Boolean attributes that equal `expected`, except for the usage attributes.
+fn flags_with_value(key: &Value, expected: bool) -> String {
+    let flags =
+        attributes(key).filter(|(name, value)| **value == expected && !USAGE_ATTRIBUTES.contains(name));
+    flags.map(|(name, _)| name).collect::<Vec<_>>().join(", ")
+}
+
+fn user_names(users: &Value) -> String {
+    let users = users.as_array().into_iter().flatten();
+    users.map(|user| plain_text(&user["username"])).collect::<Vec<_>>().join(", ")
+}
+
+/// Formats a quorum value. Zero, which means no quorum, becomes the empty string so that the field is
+/// omitted.
+fn quorum_value(value: &Value) -> String {
+    if *value == 0 { String::new() } else { plain_text(value) }
+}
+
+fn warn_if_inconsistent(text: Text, key: &Value) -> Text {
+    if key["key-info"]["cluster-coverage"] == INCONSISTENT {
+        return text.warning("A node lacks this key or doesn't answer: run `strongroom status`.");
     }
+    text
 }

@@ -1,49 +1,54 @@
-//! Warnings about other users' keys with the same label or ID.
+//! Warns about keys of other users that have the same label or ID as a key of the logged-in user.
+//!
+//! PKCS#11 clients select keys by label or ID, so such duplicates can make a client use the wrong key.
 
 use strongroom_model::{AttributeType as A, Attributes, ObjectClass, ObjectInfo, Profile, UserName};
 
-use super::generate_file::bytes;
-use super::search::{are_one_pair, find_hidden, find_visible};
+use super::read_byte_attributes;
+use super::search::{find_hidden, find_visible, is_same_pair};
 use crate::attributes::{Filter, class_name};
 use crate::error::CliError;
 use crate::output::warn;
 use crate::session::Session;
 
-/// The most keys that a message names.
-const MAX_NAMED: usize = 5;
+/// The maximum number of keys that a message lists.
+const MAX_LISTED_KEYS: usize = 5;
 
-/// Names the keys that match a filter, but that the cluster hides from the user.
+/// Prints a warning that lists the keys which match a filter, but which the cluster hides from the user's
+/// searches. Prints nothing if `hidden` is empty.
 pub(super) fn warn_of_hidden(session: &Session, hidden: &[ObjectInfo]) {
-    if !hidden.is_empty() {
-        warn(format!(
-            "keys of other users were left out, because you have keys with the same label or ID: {}. To select one, use \
-             the filter key-reference=...",
-            describe_keys(session, hidden)
-        ));
+    if hidden.is_empty() {
+        return;
     }
+
+    warn(format!(
+        "keys of other users were left out, because you have keys with the same label or ID: {}. To select \
+         one, use the filter key-reference=...",
+        describe_keys(session, hidden)
+    ));
 }
 
-/// Warns if other users have different public keys with the label or the ID of a key. With a `recipient`,
-/// only that user's keys count.
+/// Prints a warning if another user has a public key with the label or the ID of `key`, but from a different
+/// pair. If `key` has just been shared with a `recipient`, only that user's keys are considered.
 pub(super) fn warn_of_collisions(session: &Session, key: &ObjectInfo, recipient: Option<&UserName>) {
     match colliding_keys(session, key, recipient) {
-        Ok(others) if others.is_empty() => {}
-        Ok(others) => warn(format!(
-            "a different key has the same label or ID: {}. A client may get the wrong key, or none. Change one of them \
-             with `strongroom key set-attribute`",
-            describe_keys(session, &others)
+        Ok(colliding) if colliding.is_empty() => {}
+        Ok(colliding) => warn(format!(
+            "a different key has the same label or ID: {}. A client may get the wrong key, or none. Change \
+             one of them with `strongroom key set-attribute`",
+            describe_keys(session, &colliding)
         )),
-        // The command's change has succeeded, so the command must not fail.
+        // The command has already changed the key, so a failed comparison must not make the command fail.
         Err(error) => warn(format!("the key wasn't compared with those of other users: {error}")),
     }
 }
 
-/// Lists the references of some keys, with the class and the owner of those that are another user's.
+/// Lists the references of the first few keys. Keys of other users also get their class and their owner.
 pub(super) fn describe_keys(session: &Session, keys: &[ObjectInfo]) -> String {
-    let mut described = Vec::new();
-    for key in keys.iter().take(MAX_NAMED) {
+    let mut descriptions = Vec::new();
+    for key in keys.iter().take(MAX_LISTED_KEYS) {
         let reference = key.handle.reference();
-        described.push(match other_owner(session, key) {
+        descriptions.push(match foreign_owner(session, key) {
             Ok(Some(owner)) => {
                 format!("{reference} ({} of {owner})", class_name(key.class).replace('-', " "))
             }
@@ -51,50 +56,61 @@ pub(super) fn describe_keys(session: &Session, keys: &[ObjectInfo]) -> String {
         });
     }
 
-    if keys.len() > MAX_NAMED {
-        described.push("...".to_owned());
+    if keys.len() > MAX_LISTED_KEYS {
+        descriptions.push("...".to_owned());
     }
-    described.join(", ")
+    descriptions.join(", ")
 }
 
+/// Returns the keys that [`warn_of_collisions`] reports. Only token keys that belong to a pair are checked,
+/// and none with the `cloudhsm` profile.
 fn colliding_keys(
     session: &Session,
     key: &ObjectInfo,
     recipient: Option<&UserName>,
 ) -> Result<Vec<ObjectInfo>, CliError> {
-    let is_half = matches!(key.class, ObjectClass::PublicKey | ObjectClass::PrivateKey);
-    if !is_half || !key.token || session.profile_settings()?.profile == Profile::CloudHsm {
+    let is_asymmetric = matches!(key.class, ObjectClass::PublicKey | ObjectClass::PrivateKey);
+    if !is_asymmetric || !key.token || session.profile_settings()?.profile == Profile::CloudHsm {
         return Ok(Vec::new());
     }
 
-    let mut namesakes = Vec::new();
-    let names = [A::LABEL, A::ID];
-    for (attribute, name) in names.into_iter().zip(bytes(session, key, names)?) {
-        if name.is_empty() {
-            continue;
-        }
-
-        let template =
-            Attributes::new().with(A::CLASS, ObjectClass::PublicKey.to_ck()).with(attribute, &name[..]);
-        let filter = Filter { reference: None, template };
-        namesakes.extend(find_visible(session, &filter)?);
-        namesakes.extend(find_hidden(session, &filter)?);
-    }
-    namesakes.sort_by_key(|other| other.handle);
-    namesakes.dedup_by_key(|other| other.handle);
-
     let mut colliding = Vec::new();
-    for other in namesakes {
-        let Some(owner) = other_owner(session, &other)? else { continue };
-        if recipient.is_none_or(|recipient| *recipient == owner) && !are_one_pair(session, key, &other)? {
-            colliding.push(other);
+    for candidate in public_keys_with_same_label_or_id(session, key)? {
+        let Some(owner) = foreign_owner(session, &candidate)? else { continue };
+        if recipient.is_none_or(|recipient| *recipient == owner) && !is_same_pair(session, key, &candidate)? {
+            colliding.push(candidate);
         }
     }
     Ok(colliding)
 }
 
-/// Returns the owner of a key, unless that is the logged-in user or nobody.
-fn other_owner(session: &Session, key: &ObjectInfo) -> Result<Option<UserName>, CliError> {
+/// Finds the public keys that have the label or the ID of `key`, including keys that are hidden from the
+/// user's searches. An empty label or ID matches nothing.
+fn public_keys_with_same_label_or_id(
+    session: &Session,
+    key: &ObjectInfo,
+) -> Result<Vec<ObjectInfo>, CliError> {
+    let mut keys = Vec::new();
+    let types = [A::LABEL, A::ID];
+    for (attribute, value) in types.into_iter().zip(read_byte_attributes(session, key, types)?) {
+        if value.is_empty() {
+            continue;
+        }
+
+        let template =
+            Attributes::new().with(A::CLASS, ObjectClass::PublicKey.to_ck()).with(attribute, &value[..]);
+        let filter = Filter { reference: None, template };
+        keys.extend(find_visible(session, &filter)?);
+        keys.extend(find_hidden(session, &filter)?);
+    }
+
+    keys.sort_by_key(|key| key.handle);
+    keys.dedup_by_key(|key| key.handle);
+    Ok(keys)
+}
+
+/// Returns the owner of a key, or `None` if the key has no owner or belongs to the logged-in user.
+fn foreign_owner(session: &Session, key: &ObjectInfo) -> Result<Option<UserName>, CliError> {
     let user = session.require_login()?.user;
     Ok(session.ownership(key.handle)?.owner.filter(|owner| *owner != user))
 }

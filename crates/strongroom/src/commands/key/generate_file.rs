@@ -1,4 +1,4 @@
-//! `strongroom key generate-file`.
+//! `strongroom key generate-file`, which writes a public key or a reference to a private key as a PEM file.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -7,11 +7,11 @@ use pem_rfc7468::LineEnding;
 use serde_json::json;
 use strongroom_crypto::Key;
 use strongroom_daemon_home::files::PUBLIC;
-use strongroom_model::{AttributeType as A, Attributes, Blob, ObjectClass, ObjectInfo, Role, Value};
+use strongroom_model::{AttributeType as A, Attributes, ObjectClass, ObjectInfo, Role, Value};
 use strongroom_reference_pem::der::element;
 use strongroom_reference_pem::{Encoded, encode, with_public_key};
 
-use super::{find, find_half};
+use super::{find, find_half, read_byte_attributes};
 use crate::args::{Encoding, OneKey};
 use crate::attributes::{Filter, class_name, percent_encoded};
 use crate::error::{CliError, ErrorCode};
@@ -19,17 +19,25 @@ use crate::output::{Output, paragraph};
 use crate::session::{Session, SessionManager};
 use crate::tokens::write_new;
 
-/// The label and version in files of OpenSSL's PKCS#11 provider.
-const PROVIDER_LABEL: &str = "PKCS#11 PROVIDER URI";
-const PROVIDER_VERSION: &str = "PKCS#11 Provider URI v1.0";
+/// The PEM label of a SubjectPublicKeyInfo.
+const PUBLIC_KEY_LABEL: &str = "PUBLIC KEY";
+/// The PEM label and the version string of the key files of pkcs11-provider, an OpenSSL provider for PKCS#11.
+const URI_LABEL: &str = "PKCS#11 PROVIDER URI";
+const URI_VERSION: &str = "PKCS#11 Provider URI v1.0";
 
-const EXPORTED: &str = "Successfully exported key in PEM format";
-const GENERATED: &str = "Successfully generated PEM reference";
-const GENERATED_URI_INSTEAD: &str = "Successfully generated PEM reference, as pkcs11-uri-pem, because CloudHSM has no form for this type of key";
-const NOT_FOR_PROVIDER: &str = "no file was written, because the provider cloudhsm has only RSA, EC, Ed25519 \
-                                and ML-DSA keys: use --encoding pkcs11-uri-pem with pkcs11-provider";
+const DER_UTF8_STRING: u8 = 0x0c;
+const DER_VISIBLE_STRING: u8 = 0x1a;
+const DER_SEQUENCE: u8 = 0x30;
 
-/// Writes a public key, or a reference to a private key.
+const EXPORTED_MESSAGE: &str = "Successfully exported key in PEM format";
+const GENERATED_MESSAGE: &str = "Successfully generated PEM reference";
+const URI_FALLBACK_MESSAGE: &str = "Successfully generated PEM reference, as pkcs11-uri-pem, because \
+                                    CloudHSM has no form for this type of key";
+const UNSUPPORTED_TYPE_MESSAGE: &str = "no file was written, because the provider cloudhsm has only RSA, EC, \
+                                        Ed25519 and ML-DSA keys: use --encoding pkcs11-uri-pem with \
+                                        pkcs11-provider";
+
+/// Writes the key that matches the filter to a new file at `path`.
 pub(super) fn run(
     sessions: &SessionManager,
     OneKey { access, filter }: &OneKey,
@@ -40,108 +48,129 @@ pub(super) fn run(
     let session = sessions.login(access, Role::CryptoUser)?;
     let class = if encoding == Encoding::Pem { ObjectClass::PublicKey } else { ObjectClass::PrivateKey };
     let key = find_half(&session, &filter, class, "so no file was written")?;
-    let (Encoded { label, der }, message) = match encoding {
-        Encoding::Pem => (Encoded { label: "PUBLIC KEY", der: public_key(&session, &key)? }, EXPORTED),
-        Encoding::ReferencePem => {
-            check_private(&key, "reference-pem")?;
-            let [public_half] = bytes(&session, &key, [A::PUBLIC_HALF])?;
-            match encode(&public_half, key.handle.0) {
-                Some(reference) => (reference, GENERATED),
-                None => (provider_key(&uri(&session, &key)?), GENERATED_URI_INSTEAD),
-            }
-        }
-        Encoding::ProviderReferencePem => {
-            check_private(&key, "provider-reference-pem")?;
-            let [public_half] = bytes(&session, &key, [A::PUBLIC_HALF])?;
-            let reference = with_public_key::encode(&public_half, key.handle.0);
-            (reference.ok_or_else(|| CliError::new(ErrorCode::Key, NOT_FOR_PROVIDER))?, GENERATED)
-        }
-        Encoding::Pkcs11UriPem => {
-            check_private(&key, "pkcs11-uri-pem")?;
-            (provider_key(&uri(&session, &key)?), GENERATED)
-        }
-    };
+
+    let (Encoded { label, der }, message) = encode_key(&session, &key, encoding)?;
     let pem = pem_rfc7468::encode_string(label, LineEnding::LF, &der).map_err(|error| {
         CliError::new(ErrorCode::Internal, format!("the key can't be written as PEM: {error}"))
     })?;
     write_new(path, PUBLIC, pem.as_bytes())?;
+
     let content = match label {
-        "PUBLIC KEY" => "the public key",
-        PROVIDER_LABEL => "the PKCS#11 URI of the private key",
+        PUBLIC_KEY_LABEL => "the public key",
+        URI_LABEL => "the PKCS#11 URI of the private key",
         _ => "a reference to the private key",
     };
-    Ok(paragraph(format!("Wrote {content} to {}.", path.display()))
-        .with_json(json!({"message": format!("{message}: {}", path.display())})))
+    let text = paragraph(format!("Wrote {content} to {}.", path.display()));
+    Ok(text.with_json(json!({"message": format!("{message}: {}", path.display())})))
 }
 
-fn public_key(session: &Session, key: &ObjectInfo) -> Result<Vec<u8>, CliError> {
+/// Returns the content of the file, and the success message for the JSON output.
+fn encode_key(
+    session: &Session,
+    key: &ObjectInfo,
+    encoding: Encoding,
+) -> Result<(Encoded, &'static str), CliError> {
+    match encoding {
+        Encoding::Pem => {
+            let der = public_key_info(session, key)?;
+            Ok((Encoded { label: PUBLIC_KEY_LABEL, der }, EXPORTED_MESSAGE))
+        }
+        Encoding::ReferencePem => {
+            check_private(key, "reference-pem")?;
+            let [public_half] = read_byte_attributes(session, key, [A::PUBLIC_HALF])?;
+            match encode(&public_half, key.handle.0) {
+                Some(reference) => Ok((reference, GENERATED_MESSAGE)),
+                None => Ok((encode_uri(&pkcs11_uri(session, key)?), URI_FALLBACK_MESSAGE)),
+            }
+        }
+        Encoding::ProviderReferencePem => {
+            check_private(key, "provider-reference-pem")?;
+            let [public_half] = read_byte_attributes(session, key, [A::PUBLIC_HALF])?;
+            match with_public_key::encode(&public_half, key.handle.0) {
+                Some(reference) => Ok((reference, GENERATED_MESSAGE)),
+                None => Err(CliError::new(ErrorCode::Key, UNSUPPORTED_TYPE_MESSAGE)),
+            }
+        }
+        Encoding::Pkcs11UriPem => {
+            check_private(key, "pkcs11-uri-pem")?;
+            Ok((encode_uri(&pkcs11_uri(session, key)?), GENERATED_MESSAGE))
+        }
+    }
+}
+
+/// Returns a public key as a SubjectPublicKeyInfo in DER. Fails if `key` is of another class.
+fn public_key_info(session: &Session, key: &ObjectInfo) -> Result<Vec<u8>, CliError> {
     if key.class != ObjectClass::PublicKey {
-        return Err(CliError::new(
-            ErrorCode::Key,
-            format!(
-                "the key is a {}, but --encoding pem needs a public key: add attr.class=public-key to \
-                 the filter",
-                class_name(key.class)
-            ),
-        ));
+        let message = format!(
+            "the key is a {}, but --encoding pem needs a public key: add attr.class=public-key to the filter",
+            class_name(key.class)
+        );
+        return Err(CliError::new(ErrorCode::Key, message));
     }
-    let [info] = bytes(session, key, [A::PUBLIC_KEY_INFO])?;
-    if !info.is_empty() {
-        return Ok(info.to_vec());
+
+    // With the `cloudhsm` profile, keys have no `CKA_PUBLIC_KEY_INFO`.
+    let [info] = read_byte_attributes(session, key, [A::PUBLIC_KEY_INFO])?;
+    if info.is_empty() {
+        return build_public_key_info(session, key);
     }
-    // Under the profile `cloudhsm` keys don't have CKA_PUBLIC_KEY_INFO, only its parts.
-    let parts = [A::MODULUS, A::PUBLIC_EXPONENT, A::EC_PARAMS, A::EC_POINT];
-    let values = parts.into_iter().zip(bytes(session, key, parts)?).filter(|(_, value)| !value.is_empty());
-    let attributes =
-        values.fold(Attributes::new(), |all, (attribute, value)| all.with(attribute, Value::Bytes(value)));
+    Ok(info.to_vec())
+}
+
+/// Builds a SubjectPublicKeyInfo from the individual attributes of an RSA or elliptic-curve public key.
+fn build_public_key_info(session: &Session, key: &ObjectInfo) -> Result<Vec<u8>, CliError> {
+    let types = [A::MODULUS, A::PUBLIC_EXPONENT, A::EC_PARAMS, A::EC_POINT];
+    let mut attributes = Attributes::new();
+    for (attribute, value) in types.into_iter().zip(read_byte_attributes(session, key, types)?) {
+        if !value.is_empty() {
+            attributes.set(attribute, Value::Bytes(value));
+        }
+    }
+
     let key_type = key.key_type.ok_or_else(|| CliError::new(ErrorCode::Key, "the key has no type"))?;
-    Key::from_attributes(ObjectClass::PublicKey, key_type, &attributes)
-        .and_then(|key| key.public_key_info())
-        .map_err(|error| {
-            CliError::new(
-                ErrorCode::Key,
-                format!("the public key can't be read from the key's attributes: {error}"),
-            )
-        })
+    let public_key = Key::from_attributes(ObjectClass::PublicKey, key_type, &attributes);
+    public_key.and_then(|key| key.public_key_info()).map_err(|error| {
+        let message = format!("the public key can't be read from the key's attributes: {error}");
+        CliError::new(ErrorCode::Key, message)
+    })
 }
 
+/// Fails unless `key` is a private key. `encoding` is the value of `--encoding`, for the error message.
 fn check_private(key: &ObjectInfo, encoding: &str) -> Result<(), CliError> {
-    if key.class != ObjectClass::PrivateKey {
-        return Err(CliError::new(
-            ErrorCode::Key,
-            format!(
-                "the key is a {}, but --encoding {encoding} needs a private key: add \
-                 attr.class=private-key to the filter",
-                class_name(key.class)
-            ),
-        ));
+    if key.class == ObjectClass::PrivateKey {
+        return Ok(());
     }
-    Ok(())
+
+    let message = format!(
+        "the key is a {}, but --encoding {encoding} needs a private key: add attr.class=private-key to the \
+         filter",
+        class_name(key.class)
+    );
+    Err(CliError::new(ErrorCode::Key, message))
 }
 
-/// Returns the PKCS#11 URI (RFC 7512) that matches only this private key.
-fn uri(session: &Session, key: &ObjectInfo) -> Result<String, CliError> {
-    let [id, label] = bytes(session, key, [A::ID, A::LABEL])?;
+/// Returns the PKCS#11 URI (RFC 7512) of a private key. Fails unless the key's ID and label identify it
+/// uniquely.
+fn pkcs11_uri(session: &Session, key: &ObjectInfo) -> Result<String, CliError> {
+    let [id, label] = read_byte_attributes(session, key, [A::ID, A::LABEL])?;
     let template = Attributes::new()
         .with(A::CLASS, ObjectClass::PrivateKey.to_ck())
         .with(A::ID, Value::Bytes(id.clone()))
         .with(A::LABEL, Value::Bytes(label.clone()));
-    let alike = find(session, &Filter { reference: None, template })?.len();
-    if alike > 1 || (id.is_empty() && label.is_empty()) {
-        return Err(CliError::new(
-            ErrorCode::Key,
-            format!(
-                "the key has no label and id of its own ({alike} private keys have the same): set one \
-                 with `strongroom key set-attribute`"
-            ),
-        ));
+
+    let match_count = find(session, &Filter { reference: None, template })?.len();
+    if match_count > 1 || (id.is_empty() && label.is_empty()) {
+        let message = format!(
+            "the key has no label and id of its own ({match_count} private keys have the same): set one \
+             with `strongroom key set-attribute`"
+        );
+        return Err(CliError::new(ErrorCode::Key, message));
     }
 
-    let (token, serial) = session.label_and_serial()?;
+    let (token_label, serial) = session.label_and_serial()?;
     let (serial, _) = strongroom_model::split_serial(&serial);
     let mut uri = format!(
         "pkcs11:token={};serial={}",
-        percent_encoded(token.as_bytes()),
+        percent_encoded(token_label.as_bytes()),
         percent_encoded(serial.as_bytes())
     );
     for (name, value) in [("id", &id), ("object", &label)] {
@@ -152,20 +181,11 @@ fn uri(session: &Session, key: &ObjectInfo) -> Result<String, CliError> {
     Ok(uri + ";type=private")
 }
 
-/// Encodes a DER sequence of a VisibleString, the version, and a UTF8String, the URI.
-fn provider_key(uri: &str) -> Encoded {
-    let content = [element(0x1a, PROVIDER_VERSION.as_bytes()), element(0x0c, uri.as_bytes())].concat();
-    Encoded { label: PROVIDER_LABEL, der: element(0x30, &content) }
-}
-
-/// Reads attributes whose values are bytes. Missing ones are empty.
-pub(super) fn bytes<const N: usize>(
-    session: &Session,
-    key: &ObjectInfo,
-    types: [A; N],
-) -> Result<[Blob; N], CliError> {
-    let attributes = session.attributes(key.handle, &types)?;
-    Ok(types.map(|attribute| attributes.bytes(attribute).unwrap_or_default().into()))
+/// Encodes a URI in the format of pkcs11-provider: `SEQUENCE { version VisibleString, uri UTF8String }`.
+fn encode_uri(uri: &str) -> Encoded {
+    let version = element(DER_VISIBLE_STRING, URI_VERSION.as_bytes());
+    let uri = element(DER_UTF8_STRING, uri.as_bytes());
+    Encoded { label: URI_LABEL, der: element(DER_SEQUENCE, &[version, uri].concat()) }
 }
 
 #[cfg(test)]

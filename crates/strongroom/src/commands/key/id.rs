@@ -1,49 +1,59 @@
-//! Gives new keys a `CKA_ID`. Clients select keys by it, and find a private key's public key and certificate.
-//! With the empty default of PKCS#11, they would take those of another pair.
+//! Gives a `CKA_ID` to new keys for which the user hasn't specified an ID.
+//!
+//! PKCS#11 clients select keys by ID, and use the ID to find the public key and the certificate that belong
+//! to a private key. With PKCS#11's default, an empty ID, they could pick the objects of a different pair.
 
 use strongroom_crypto::Key;
 use strongroom_model::{AttributeType as A, Attributes, ObjectInfo, Profile, ReturnCode, Value};
 use strongroom_wire::Request;
 
-use super::generate_file;
+use super::read_byte_attributes;
 use crate::attributes::key_id;
 use crate::error::CliError;
 use crate::session::Session;
 
-/// Gives the templates of a generated key or pair one ID: the one that the user has given, or a random one.
-pub(super) fn for_generated(session: &Session, templates: &mut [&mut Attributes]) -> Result<(), CliError> {
-    if !is_wanted(session)? {
+/// Gives the same ID to all templates that have none. The ID is the one that the user has specified for
+/// either half of a pair, or else a random ID.
+pub(super) fn add_to_generated(session: &Session, templates: &mut [&mut Attributes]) -> Result<(), CliError> {
+    if !assigns_ids(session)? {
         return Ok(());
     }
 
-    let given = templates.iter().find_map(|template| template.get(A::ID)).cloned();
-    let id = given.unwrap_or_else(|| Value::Bytes(key_id::random()));
+    let specified = templates.iter().find_map(|template| template.get(A::ID)).cloned();
+    let id = specified.unwrap_or_else(|| Value::Bytes(key_id::random()));
     for template in templates.iter_mut().filter(|template| !template.contains(A::ID)) {
         template.set(A::ID, id.clone());
     }
     Ok(())
 }
 
-/// Gives the template of an imported key an ID, which is the same for both halves of a pair.
-pub(super) fn for_imported(session: &Session, template: &mut Attributes, key: &Key) -> Result<(), CliError> {
-    if is_wanted(session)? && !template.contains(A::ID) {
+/// Adds an ID to the template of an imported key. The ID is derived from the public key, so both halves of a
+/// pair get the same ID even if they are imported separately.
+pub(super) fn add_to_imported(
+    session: &Session,
+    template: &mut Attributes,
+    key: &Key,
+) -> Result<(), CliError> {
+    if assigns_ids(session)? && !template.contains(A::ID) {
         template.set(A::ID, Value::Bytes(key_id::from_public_key(&key.public_key_info()?)));
     }
     Ok(())
 }
 
-/// Gives a key an ID after it was unwrapped. Only then is its public key known, and whether the unwrapping
-/// key's `CKA_UNWRAP_TEMPLATE` has an ID.
-pub(super) fn for_unwrapped(
+/// Sets the ID of a key that has just been unwrapped with `template`.
+///
+/// The ID can't be part of the template. Before the unwrapping, the command knows neither the public key, nor
+/// whether the unwrapping key's `CKA_UNWRAP_TEMPLATE` supplies an ID.
+pub(super) fn set_on_unwrapped(
     session: &Session,
     template: &Attributes,
     key: &ObjectInfo,
 ) -> Result<(), CliError> {
-    if !is_wanted(session)? || template.contains(A::ID) {
+    if !assigns_ids(session)? || template.contains(A::ID) {
         return Ok(());
     }
-    let [id, public_key] = generate_file::bytes(session, key, [A::ID, A::PUBLIC_KEY_INFO])?;
-    if !id.is_empty() {
+    let [existing_id, public_key] = read_byte_attributes(session, key, [A::ID, A::PUBLIC_KEY_INFO])?;
+    if !existing_id.is_empty() {
         return Ok(());
     }
 
@@ -52,18 +62,20 @@ pub(super) fn for_unwrapped(
         handle: key.handle,
         template: Attributes::new().with(A::ID, Value::Bytes(id)),
     };
+
     match session.try_call_for_object(key.handle, &request) {
         Ok(_) => Ok(()),
-        // The user has asked for a key that can't be modified.
+        // The user has requested an unmodifiable key, so the key stays without an ID.
         Err(error) if error.code == ReturnCode::ACTION_PROHIBITED => Ok(()),
         Err(error) => {
-            Err(CliError::from(error)
-                .after_success(&format!("the key {} was unwrapped", key.handle.reference())))
+            let completed_step = format!("the key {} was unwrapped", key.handle.reference());
+            Err(CliError::from(error).after_success(&completed_step))
         }
     }
 }
 
-/// On CloudHSM, the ID stays empty.
-fn is_wanted(session: &Session) -> Result<bool, CliError> {
+/// Returns whether new keys get an ID automatically. With the `cloudhsm` profile, the ID stays empty, as it
+/// does on AWS CloudHSM.
+fn assigns_ids(session: &Session) -> Result<bool, CliError> {
     Ok(session.profile_settings()?.profile != Profile::CloudHsm)
 }

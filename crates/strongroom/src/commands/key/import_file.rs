@@ -1,10 +1,12 @@
-//! `strongroom key import file`: one entry of a seed file, from options.
+//! `strongroom key import file`, which imports a key together with its public key and its certificates.
+//!
+//! The options describe the equivalent of one entry of a seed file, and the seed [`Loader`] does the import.
 
 use serde_json::{Value, json};
-use strongroom_model::{AttributeType as A, ObjectClass, Role, hex};
+use strongroom_model::{AttributeType as A, ObjectClass, ObjectInfo, Role, hex};
 use strongroom_seed::{Declaration, Entry, FLAGS, flag_names};
 
-use super::{duplicates, generate_file};
+use super::{duplicates, read_byte_attributes};
 use crate::args::ImportFile;
 use crate::attributes;
 use crate::error::{CliError, ErrorCode};
@@ -13,19 +15,20 @@ use crate::output::Column::{Fixed, Label};
 use crate::output::{Output, Row, paragraph, plain_text, quoted_label};
 use crate::seed::loader::Loader;
 use crate::seed::read_entry_file;
-use crate::session::SessionManager;
+use crate::session::{Session, SessionManager};
 
+/// The advice for an import that conflicts with an existing object.
 const CONFLICT_HINT: &str = "An import replaces nothing: choose another --label";
 
-/// Imports a key with its public key and its certificates, as far as the token lacks them.
+/// Creates the objects that the token doesn't have yet. If a step fails, the import is rolled back.
 pub(super) fn run(sessions: &SessionManager, arguments: &ImportFile) -> Result<Output, CliError> {
-    let entry = Entry::read(&declaration(arguments)?, &mut read_entry_file)
+    let entry = Entry::read(&seed_declaration(arguments)?, &mut read_entry_file)
         .map_err(|error| CliError::new(ErrorCode::FileContent, error.to_string()))?;
     let label = quoted_label(&entry.label);
     let entries = [(format!("the import of {label}"), entry)];
 
-    let mut loader =
-        Loader::new(sessions.login(&arguments.access, Role::CryptoUser)?, &entries, CONFLICT_HINT)?;
+    let session = sessions.login(&arguments.access, Role::CryptoUser)?;
+    let mut loader = Loader::new(session, &entries, CONFLICT_HINT)?;
     if let Err(error) = loader.load() {
         return Err(loader.undo(error));
     }
@@ -36,13 +39,7 @@ pub(super) fn run(sessions: &SessionManager, arguments: &ImportFile) -> Result<O
         if object.class == ObjectClass::PublicKey {
             duplicates::warn_of_collisions(session, object, None);
         }
-        let [label, id] = generate_file::bytes(session, object, [A::LABEL, A::ID])?;
-        created.push(json!({
-            "key-reference": object.handle.reference(),
-            "label": String::from_utf8_lossy(&label),
-            "class": attributes::class_name(object.class),
-            "id": attributes::hex(&id),
-        }));
+        created.push(object_json(session, object)?);
     }
 
     let mut text = if created.is_empty() {
@@ -50,8 +47,9 @@ pub(super) fn run(sessions: &SessionManager, arguments: &ImportFile) -> Result<O
     } else {
         let columns = [Fixed("key-reference"), Label("label"), Fixed("class"), Fixed("id")];
         paragraph(format!("Imported {label} {}.", session.describe_login()))
-            .table(&columns, created.iter().map(row))
+            .table(&columns, created.iter().map(object_row))
     };
+
     let warnings: Vec<String> = loader.warnings().into_iter().map(|(_, warning)| warning).collect();
     for warning in &warnings {
         text = text.warning(format!("{warning}."));
@@ -59,25 +57,18 @@ pub(super) fn run(sessions: &SessionManager, arguments: &ImportFile) -> Result<O
     Ok(text.with_json(json!({"created": created, "warnings": warnings})))
 }
 
-fn row(object: &Value) -> Row {
-    let [reference, label, class, id] =
-        ["key-reference", "label", "class", "id"].map(|name| plain_text(&object[name]));
-    Row::new(&[&reference, &label, &class, &id])
-}
-
-fn declaration(arguments: &ImportFile) -> Result<Declaration, CliError> {
+/// Converts the command's options to the declaration of a seed entry.
+fn seed_declaration(arguments: &ImportFile) -> Result<Declaration, CliError> {
+    // Apart from the ID, `--attributes` can set only the flags that a seed file supports.
     let mut flags = attributes::template(&arguments.attributes)?;
     let id = flags.extract(|attribute| attribute == A::ID).bytes(A::ID).map(hex);
     if id.is_some() && arguments.id.is_some() {
-        return Err(CliError::new(
-            ErrorCode::Usage,
-            "the ID is given twice: remove id=... from --attributes",
-        ));
+        let message = "the ID is given twice: remove id=... from --attributes";
+        return Err(CliError::new(ErrorCode::Usage, message));
     }
-    if let Some((other, _)) = flags.iter().find(|(given, _)| FLAGS.iter().all(|(_, flag, _)| flag != given)) {
-        let known = flag_names();
-        let message =
-            format!("{} can't be set in an import: --attributes takes {known}", attributes::name(other));
+    if let Some((unsupported, _)) = flags.iter().find(|(attribute, _)| !is_seed_flag(*attribute)) {
+        let name = attributes::name(unsupported);
+        let message = format!("{name} can't be set in an import: --attributes takes {}", flag_names());
         return Err(CliError::new(ErrorCode::Usage, message));
     }
 
@@ -91,4 +82,25 @@ fn declaration(arguments: &ImportFile) -> Result<Declaration, CliError> {
         omits_public_key: arguments.no_public_key,
         flags,
     })
+}
+
+fn is_seed_flag(attribute: A) -> bool {
+    FLAGS.iter().any(|(_, flag, _)| *flag == attribute)
+}
+
+fn object_json(session: &Session, object: &ObjectInfo) -> Result<Value, CliError> {
+    let [label, id] = read_byte_attributes(session, object, [A::LABEL, A::ID])?;
+    Ok(json!({
+        "key-reference": object.handle.reference(),
+        "label": String::from_utf8_lossy(&label),
+        "class": attributes::class_name(object.class),
+        "id": attributes::hex(&id),
+    }))
+}
+
+/// Converts the result of [`object_json`] to a table row.
+fn object_row(object: &Value) -> Row {
+    let [reference, label, class, id] =
+        ["key-reference", "label", "class", "id"].map(|name| plain_text(&object[name]));
+    Row::new(&[&reference, &label, &class, &id])
 }

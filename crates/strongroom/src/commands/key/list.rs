@@ -1,4 +1,4 @@
-//! `strongroom key list`.
+//! `strongroom key list`, which lists the keys that match a filter, optionally one page at a time.
 
 use serde_json::{Map, Value as Json, json};
 use strongroom_model::{AttributeType, Handle, ObjectInfo, Quirk, Role};
@@ -12,64 +12,112 @@ use crate::output::Column::{Fixed, Label, Optional};
 use crate::output::{Output, Row, Text, plain_text};
 use crate::session::{Session, SessionManager, node_views};
 
-/// The number of keys on a page, as in cloudhsm-cli.
-const PAGE: usize = 10;
+/// The default number of keys on a page, as in cloudhsm-cli.
+const DEFAULT_PAGE_SIZE: usize = 10;
 
-/// A part of a long list.
-pub(super) struct Page<'a> {
+/// The options that select one page of the list.
+pub(super) struct PagingOptions<'a> {
     pub(super) max_items: Option<usize>,
     pub(super) starting_token: Option<&'a str>,
 }
 
-/// The two meanings of a starting token.
-struct Start {
-    /// The last key of the previous page, so that a deletion in between makes no key be skipped.
-    reference: u64,
-    /// The number of keys on the previous pages, as cloudhsm-cli has it.
-    count: Option<usize>,
+/// The value of `--starting-token`, in both of its interpretations. Which one applies is known only after
+/// connecting, because it depends on whether the cluster imitates cloudhsm-cli.
+struct StartingToken {
+    /// The reference of the last key on the previous page. Unlike an offset, a reference skips no key if
+    /// other keys are deleted between two pages.
+    last_reference: u64,
+    /// The number of keys on the previous pages, as in cloudhsm-cli. `None` if the token isn't decimal.
+    offset: Option<usize>,
 }
 
+/// The matching keys that one command prints.
+struct Page<'a> {
+    keys: &'a [ObjectInfo],
+    /// The number of matching keys on all pages.
+    total: usize,
+    /// The starting token of the next page, or `None` on the last page.
+    next_token: Option<String>,
+}
+
+/// Lists keys. The text and the JSON need different attributes from the cluster, so the function builds only
+/// the format that `is_text` selects.
 pub(super) fn run(
     sessions: &SessionManager,
     access: &Access,
     filter: &[String],
     verbose: bool,
-    page: &Page<'_>,
+    paging: &PagingOptions<'_>,
     is_text: bool,
 ) -> Result<Output, CliError> {
-    let if_empty = match filter.is_empty() && page.starting_token.is_none() {
-        true => "This user sees no keys. `strongroom key --help` shows how to create one.",
-        false => "No key matches.",
+    let empty_message = if filter.is_empty() && paging.starting_token.is_none() {
+        "This user sees no keys. `strongroom key --help` shows how to create one."
+    } else {
+        "No key matches."
     };
     let filter = Filter::parse(filter)?;
-    let start = page.starting_token.map(Start::parse).transpose()?;
+    let start = paging.starting_token.map(StartingToken::parse).transpose()?;
+
     let session = sessions.login(access, Role::CryptoUser)?;
     let is_admin = session.require_login()?.role == Role::Admin;
     let verbose = verbose && !(is_admin && session.has_cli_quirk(Quirk::BriefAdminList)?);
 
-    let found = find(&session, &filter)?;
-    let counts = session.imitates_cloudhsm_cli()?;
-    let skipped = match start {
-        None => 0,
-        Some(Start { count: Some(count), .. }) if counts => count.min(found.len()),
-        Some(Start { reference, .. }) => found.iter().take_while(|key| key.handle.0 <= reference).count(),
-    };
-    let rest = &found[skipped..];
-    let mut text = Text::new();
-    let has_pages = page.starting_token.is_some() || cloudhsm_cli::is_invoked();
-    let most = page.max_items.unwrap_or(if has_pages { PAGE } else { usize::MAX });
-    let shown = &rest[..rest.len().min(most)];
-    let next = shown
-        .last()
-        .filter(|_| shown.len() < rest.len())
-        .map(|last| if counts { (skipped + shown.len()).to_string() } else { last.handle.reference() });
+    let keys = find(&session, &filter)?;
+    let page = Page::select(&keys, start, paging.page_size(), session.imitates_cloudhsm_cli()?);
     if is_text {
-        if verbose && !shown.is_empty() {
-            for key in shown {
-                text = describe::whole_key(text.blank_line(), &node_views::describe_key(&session, key)?);
+        return Ok(page.to_text(&session, verbose, empty_message)?.without_json());
+    }
+    Ok(Text::new().with_json(page.to_json(&session, verbose)?))
+}
+
+impl PagingOptions<'_> {
+    /// Returns the maximum number of keys to print. Without any paging option, the list is complete, unless
+    /// the program runs under the name `cloudhsm-cli`.
+    fn page_size(&self) -> usize {
+        let is_paged = self.starting_token.is_some() || cloudhsm_cli::is_invoked();
+        self.max_items.unwrap_or(if is_paged { DEFAULT_PAGE_SIZE } else { usize::MAX })
+    }
+}
+
+impl StartingToken {
+    fn parse(text: &str) -> Result<Self, CliError> {
+        let last_reference = u64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| {
+            let message = format!("{text:?} isn't a starting token: give next_token of the previous page");
+            CliError::new(ErrorCode::Usage, message)
+        })?;
+        Ok(Self { last_reference, offset: text.parse().ok() })
+    }
+}
+
+impl<'a> Page<'a> {
+    /// Selects a page from all matching keys, which must be sorted by reference. `uses_offsets` says whether
+    /// starting tokens are offsets instead of key references.
+    fn select(all: &'a [ObjectInfo], start: Option<StartingToken>, size: usize, uses_offsets: bool) -> Self {
+        let skipped = match start {
+            None => 0,
+            Some(StartingToken { offset: Some(offset), .. }) if uses_offsets => offset.min(all.len()),
+            Some(start) => all.iter().take_while(|key| key.handle.0 <= start.last_reference).count(),
+        };
+        let end = skipped.saturating_add(size).min(all.len());
+        let keys = &all[skipped..end];
+
+        let next_token = match keys.last() {
+            Some(last) if end < all.len() => {
+                Some(if uses_offsets { end.to_string() } else { last.handle.reference() })
+            }
+            _ => None,
+        };
+        Self { keys, total: all.len(), next_token }
+    }
+
+    fn to_text(&self, session: &Session, verbose: bool, empty_message: &str) -> Result<Text, CliError> {
+        let mut text = Text::new();
+        if verbose && !self.keys.is_empty() {
+            for key in self.keys {
+                text = describe::append_details(text.blank_line(), &node_views::describe_key(session, key)?);
             }
         } else {
-            let rows = shown.iter().map(|key| row(&session, key)).collect::<Result<Vec<_>, _>>()?;
+            let rows: Vec<Row> = self.keys.iter().map(|key| row(session, key)).collect::<Result<_, _>>()?;
             let columns = [
                 Fixed("key-reference"),
                 Label("label"),
@@ -78,65 +126,64 @@ pub(super) fn run(
                 Optional("bits"),
                 Optional("id"),
             ];
-            text = text.table_or(&columns, rows, if_empty);
+            text = text.table_or(&columns, rows, empty_message);
         }
-        if let Some(next) = next {
-            text = text.paragraph(format!(
-                "{} of {} keys; the next: --starting-token {next}",
-                shown.len(),
-                found.len()
-            ));
+
+        if let Some(token) = &self.next_token {
+            let count = self.keys.len();
+            text =
+                text.paragraph(format!("{count} of {} keys; the next: --starting-token {token}", self.total));
         }
-        return Ok(text.without_json());
+        Ok(text)
     }
-    let described = shown
-        .iter()
-        .map(|key| if verbose { node_views::describe_key(&session, key) } else { briefly(&session, key) })
-        .collect::<Result<Vec<_>, _>>()?;
-    let mut data = json!({
-        "matched_keys": described,
-        "total_key_count": found.len(),
-        "returned_key_count": shown.len(),
-    });
-    if let Some(next) = next {
-        data["next_token"] = next.into();
+
+    fn to_json(&self, session: &Session, verbose: bool) -> Result<Json, CliError> {
+        let describe = if verbose { node_views::describe_key } else { brief_json };
+        let keys: Vec<Json> = self.keys.iter().map(|key| describe(session, key)).collect::<Result<_, _>>()?;
+
+        let mut data = json!({
+            "matched_keys": keys,
+            "total_key_count": self.total,
+            "returned_key_count": self.keys.len(),
+        });
+        if let Some(token) = &self.next_token {
+            data["next_token"] = token.as_str().into();
+        }
+        Ok(data)
     }
-    Ok(text.with_json(data))
 }
 
-fn briefly(session: &Session, key: &ObjectInfo) -> Result<Json, CliError> {
-    let shown = values(session, key.handle, &[AttributeType::LABEL])?;
-    Ok(json!({"key-reference": key.handle.reference(), "attributes": shown}))
+/// Returns the JSON of a key without `--verbose`, which has only the key's reference and label.
+fn brief_json(session: &Session, key: &ObjectInfo) -> Result<Json, CliError> {
+    let values = attribute_members(session, key.handle, &[AttributeType::LABEL])?;
+    Ok(json!({"key-reference": key.handle.reference(), "attributes": values}))
 }
 
 fn row(session: &Session, key: &ObjectInfo) -> Result<Row, CliError> {
-    let shown = values(session, key.handle, &[AttributeType::LABEL, AttributeType::ID])?;
-    let [label, id] = ["label", "id"].map(|name| shown.get(name).map(plain_text).unwrap_or_default());
+    let values = attribute_members(session, key.handle, &[AttributeType::LABEL, AttributeType::ID])?;
+    let [label, id] = ["label", "id"].map(|name| values.get(name).map(plain_text).unwrap_or_default());
+
+    let id = if id == describe::EMPTY_BYTES { "" } else { &id };
+    let key_type = key.key_type.map_or("other", attributes::key_type_name);
+    let bits = attributes::bits(key).map(|bits| bits.to_string()).unwrap_or_default();
     Ok(Row::new(&[
         &key.handle.reference(),
         &label,
         &attributes::class_name(key.class),
-        &key.key_type.map_or("other", attributes::key_type_name),
-        &attributes::bits(key).map(|bits| bits.to_string()).unwrap_or_default(),
-        &if id == "0x" { "" } else { &id },
+        &key_type,
+        &bits,
+        &id,
     ]))
 }
 
-fn values(session: &Session, handle: Handle, types: &[AttributeType]) -> Result<Map<String, Json>, CliError> {
+/// Reads attributes of a key, and returns them as JSON members with cloudhsm-cli's names.
+fn attribute_members(
+    session: &Session,
+    handle: Handle,
+    types: &[AttributeType],
+) -> Result<Map<String, Json>, CliError> {
     let values = session.attributes(handle, types)?;
-    let shown =
+    let members =
         types.iter().filter_map(|attribute| attributes::to_json_member(*attribute, values.get(*attribute)?));
-    Ok(shown.map(|(name, value)| (name.to_string(), value)).collect())
-}
-
-impl Start {
-    fn parse(text: &str) -> Result<Self, CliError> {
-        let reference = u64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| {
-            CliError::new(
-                ErrorCode::Usage,
-                format!("{text:?} isn't a starting token: give next_token of the previous page"),
-            )
-        })?;
-        Ok(Self { reference, count: text.parse().ok() })
-    }
+    Ok(members.map(|(name, value)| (name.to_string(), value)).collect())
 }

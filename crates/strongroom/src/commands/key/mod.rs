@@ -1,4 +1,7 @@
-//! `strongroom key ...`.
+//! `strongroom key`, which creates, lists, changes, shares, wraps and deletes keys.
+//!
+//! The subcommands print the same JSON as cloudhsm-cli. Most of them have a file of their own. They select
+//! existing keys through `search.rs`, and build new keys from `template.rs`.
 
 mod describe;
 mod duplicates;
@@ -15,12 +18,14 @@ mod template;
 mod unwrap;
 mod usages;
 mod wrap;
+mod wrap_mechanisms;
 
 use serde_json::json;
-use strongroom_model::{ObjectClass, ObjectInfo, Role};
+use strongroom_model::{AttributeType, Blob, ObjectClass, ObjectInfo, Role};
 use strongroom_wire::Request;
 
-pub(crate) use self::describe::named;
+use self::describe::Creation;
+pub(crate) use self::describe::display_name;
 pub(crate) use self::search::{find, find_half, find_one};
 use crate::args::{Import, KeyCommand, OneKey, Share};
 use crate::attributes::Filter;
@@ -28,7 +33,7 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer, Text, paragraph};
 use crate::session::{Session, SessionManager, node_views};
 
-/// Manages keys. The output is that of cloudhsm-cli.
+/// Runs a subcommand of `key`.
 pub(crate) fn run(
     sessions: &SessionManager,
     command: &KeyCommand,
@@ -36,15 +41,15 @@ pub(crate) fn run(
 ) -> Result<Output, CliError> {
     match command {
         KeyCommand::List { access, filter, verbose, max_items, starting_token } => {
-            let page = list::Page {
+            let paging = list::PagingOptions {
                 max_items: max_items.map(|items| items as usize),
                 starting_token: starting_token.as_deref(),
             };
-            list::run(sessions, access, filter, *verbose, &page, printer.is_text())
+            list::run(sessions, access, filter, *verbose, &paging, printer.is_text())
         }
         KeyCommand::Delete(key) => delete(sessions, key),
-        KeyCommand::GenerateAsymmetricPair(command) => generate::pair(sessions, command),
-        KeyCommand::GenerateSymmetric(command) => generate::symmetric(sessions, command),
+        KeyCommand::GenerateAsymmetricPair(command) => generate::run_pair(sessions, command),
+        KeyCommand::GenerateSymmetric(command) => generate::run_symmetric(sessions, command),
         KeyCommand::GenerateFile { key, encoding, path } => {
             generate_file::run(sessions, key, *encoding, path)
         }
@@ -53,61 +58,83 @@ pub(crate) fn run(
             import_pem::run(sessions, new_key, path, *key_type_class, wrapping_filter)
         }
         KeyCommand::SetAttribute { key, name, value, approval } => {
-            set_attribute::set(sessions, key, name, value, approval)
+            set_attribute::run(sessions, key, name, value, approval)
         }
-        KeyCommand::Share(arguments) => share(sessions, arguments, true),
-        KeyCommand::Unshare(arguments) => share(sessions, arguments, false),
+        KeyCommand::Share(arguments) => set_shared(sessions, arguments, true),
+        KeyCommand::Unshare(arguments) => set_shared(sessions, arguments, false),
         KeyCommand::Wrap(command) => wrap::run(sessions, command),
         KeyCommand::Unwrap(command) => unwrap::run(sessions, command),
         KeyCommand::Replicate { key, clusters } => replicate::run(sessions, key, clusters),
     }
 }
 
-/// Describes a new key with all attributes. `verb` says how it came to be, and `given` has its
-/// `--attributes`.
-fn made(verb: &str, session: &Session, key: &ObjectInfo, given: &[String]) -> Result<Output, CliError> {
-    duplicates::warn_of_collisions(session, key, None);
-    let view = node_views::describe_key(session, key)?;
-    let mut data = json!({"key": view});
-    if verb == import_pem::VERB {
-        data["message"] = "Successfully imported key".into();
-    }
-
-    let warning = usages::missing(key, "--attributes", given);
-    usages::add_warnings(session, describe::new_key(Text::new(), verb, &view), data, [warning])
-}
-
 fn delete(sessions: &SessionManager, OneKey { access, filter }: &OneKey) -> Result<Output, CliError> {
     let filter = Filter::parse(filter)?;
     let session = sessions.login(access, Role::CryptoUser)?;
-    let key = find_one(&session, &filter, "so none was deleted")?;
-    let name = named(&session, key.handle);
-    session.call_for_object(key.handle, &Request::Destroy { handle: key.handle })?.into_done()?;
-    Ok(paragraph(format!("Deleted the key {name} {}.", session.describe_login()))
-        .with_json(json!({"message": "Key deleted successfully"})))
+    let handle = find_one(&session, &filter, "so none was deleted")?.handle;
+
+    // The label can be read only while the key still exists.
+    let name = display_name(&session, handle);
+    session.call_for_object(handle, &Request::Destroy { handle })?.into_done()?;
+
+    let text = paragraph(format!("Deleted the key {name} {}.", session.describe_login()));
+    Ok(text.with_json(json!({"message": "Key deleted successfully"})))
 }
 
-fn share(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<Output, CliError> {
+/// Shares a key with another crypto user, or stops sharing it if `shared` is false.
+fn set_shared(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<Output, CliError> {
     let Share { key: OneKey { access, filter }, username, role, approval } = arguments;
     if *role != Role::CryptoUser {
-        return Err(CliError::new(
-            ErrorCode::Usage,
-            format!("keys can be shared only with crypto users, not with the role {role}"),
-        ));
+        let message = format!("keys can be shared only with crypto users, not with the role {role}");
+        return Err(CliError::new(ErrorCode::Usage, message));
     }
+
     let filter = Filter::parse(filter)?;
     let (session, extras) = sessions.login_with_approval(access, Role::CryptoUser, approval)?;
     let consequence = if shared { "so none was shared" } else { "so none was unshared" };
     let key = find_half(&session, &filter, ObjectClass::PrivateKey, consequence)?;
-    let handle = key.handle;
-    let request = Request::Share { handle, user: username.clone(), shared };
-    session.call_with_extras(Some(handle), &extras, &request)?.into_done()?;
+
+    let request = Request::Share { handle: key.handle, user: username.clone(), shared };
+    session.call_with_extras(Some(key.handle), &extras, &request)?.into_done()?;
     if shared {
         duplicates::warn_of_collisions(&session, &key, Some(username));
     }
 
-    let message = if shared { "Key shared successfully" } else { "Key unshared successfully" };
+    let name = display_name(&session, key.handle);
     let state = if shared { "now" } else { "no longer" };
-    let text = paragraph(format!("The key {} is {state} shared with {username}.", named(&session, handle)));
-    Ok(text.with_json(json!({"message": message})))
+    let message = if shared { "Key shared successfully" } else { "Key unshared successfully" };
+    Ok(paragraph(format!("The key {name} is {state} shared with {username}."))
+        .with_json(json!({"message": message})))
+}
+
+/// Returns the output of a command that has created one key, and warns about likely mistakes in the key's
+/// attributes. `attribute_options` has the values of the command's `--attributes`.
+fn report_new_key(
+    creation: Creation,
+    session: &Session,
+    key: &ObjectInfo,
+    attribute_options: &[String],
+) -> Result<Output, CliError> {
+    duplicates::warn_of_collisions(session, key, None);
+
+    let view = node_views::describe_key(session, key)?;
+    let text = describe::append_new_key(Text::new(), creation, &view);
+    let mut data = json!({"key": view});
+    if creation == Creation::Imported {
+        data["message"] = "Successfully imported key".into();
+    }
+
+    let warning = usages::missing_usage_warning(key, "--attributes", attribute_options);
+    usages::finish_with_warnings(session, text, data, [warning])
+}
+
+/// Reads attributes whose values are byte strings. An attribute that the key doesn't reveal is returned
+/// empty.
+fn read_byte_attributes<const N: usize>(
+    session: &Session,
+    key: &ObjectInfo,
+    types: [AttributeType; N],
+) -> Result<[Blob; N], CliError> {
+    let attributes = session.attributes(key.handle, &types)?;
+    Ok(types.map(|attribute| attributes.bytes(attribute).unwrap_or_default().into()))
 }

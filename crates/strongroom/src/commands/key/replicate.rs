@@ -1,85 +1,102 @@
-//! `strongroom key replicate`.
+//! `strongroom key replicate`, which copies a token key to a clone of its cluster.
+//!
+//! The source cluster exports the key encrypted under the masking key, which clones share.
 
 use serde_json::json;
-use strongroom_model::{Handle, Role, UserName};
+use strongroom_model::{Handle, ObjectInfo, Role, UserName};
 use strongroom_wire::{Ownership, Request};
 
-use super::find_one;
+use super::{display_name, find_one};
 use crate::args::{OneKey, ReplicationClusters};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{self, Output, paragraph};
 use crate::session::{Session, SessionManager, node_views};
 
-/// Copies a key to a clone, and names the users who get it there. The source can be a restored backup, whose
-/// shares may have been revoked since.
+/// Copies a key to the destination cluster.
+///
+/// The output names the users who have access to the copy, because the source can be a restored backup whose
+/// shares have been revoked since.
 pub(super) fn run(
     sessions: &SessionManager,
     OneKey { access, filter }: &OneKey,
     clusters: &ReplicationClusters,
 ) -> Result<Output, CliError> {
     let filter = Filter::parse(filter)?;
-    let (session, destination) = match sessions.replication_pair(access, clusters)? {
-        Some(both) => sessions.login_to_both(&both, Role::CryptoUser).map(|[from, to]| (from, Some(to)))?,
+    let (source, destination) = match sessions.replication_pair(access, clusters)? {
+        Some(pair) => {
+            let [source, destination] = sessions.login_to_both(&pair, Role::CryptoUser)?;
+            (source, Some(destination))
+        }
         None => (sessions.login(access, Role::CryptoUser)?, None),
     };
-    let key = find_one(&session, &filter, "so there is nothing to replicate")?;
-    if !key.token {
-        return Err(CliError::new(
-            ErrorCode::Key,
-            "a session key exists on one node only: make it a token key with `strongroom key set-attribute --name \
-             token --value true`",
-        ));
-    }
-    if !node_views::is_on_all_nodes(&session, key.handle)? {
-        return Err(CliError::verbatim("The selected key is not synchronized throughout the cluster"));
-    }
+    let key = find_one(&source, &filter, "so there is nothing to replicate")?;
+    check_replicable(&source, &key)?;
 
-    let text = paragraph(format!("Replicated the key {}.", super::named(&session, key.handle)));
+    let text = paragraph(format!("Replicated the key {}.", display_name(&source, key.handle)));
     let mut data = json!({"message": "Successfully replicated key"});
-    let Some(to) = destination else { return Ok(text.with_json(data)) };
 
-    let original = ownership(&session, key.handle)?;
-    let (_, serial) = to.label_and_serial()?;
-    let request = Request::ExtractMasked { handle: key.handle, to: serial };
-    let masked = session.call_for_object(key.handle, &request)?.into_bytes()?;
-    let inserted = to.call(&Request::InsertMasked { masked })?.into_object()?;
-    let Ownership { owner, terms } = ownership(&to, inserted.handle)?;
+    // If the source is also the destination, the key is already there.
+    let Some(destination) = destination else { return Ok(text.with_json(data)) };
 
-    let mut left_out = original.terms.share_with;
-    left_out.retain(|user| !terms.share_with.contains(user));
-    warn_about_users(to.cluster(), &terms.share_with, &left_out);
-    if !session.imitates_cloudhsm_cli()? {
+    let original_shares = source.ownership(key.handle)?.terms.share_with;
+    let copy = copy_key(&source, &destination, key.handle)?;
+    let Ownership { owner, terms } = destination.ownership(copy.handle)?;
+
+    let shares = terms.share_with;
+    let dropped_shares: Vec<_> = original_shares.into_iter().filter(|user| !shares.contains(user)).collect();
+    warn_about_shares(destination.cluster(), &shares, &dropped_shares);
+    if !source.imitates_cloudhsm_cli()? {
         data["owner"] = json!(owner);
-        data["shared-users"] = json!(terms.share_with);
-        data["left-out-users"] = json!(left_out);
+        data["shared-users"] = json!(shares);
+        data["left-out-users"] = json!(dropped_shares);
     }
 
-    let fields = [("owner", names(owner.as_slice())), ("shared with", names(&terms.share_with))];
+    let fields = [("owner", join_names(owner.as_slice())), ("shared with", join_names(&shares))];
     Ok(text.fields(fields).with_json(data))
 }
 
-fn ownership(session: &Session, handle: Handle) -> Result<Ownership, CliError> {
-    Ok(session.call_for_object(handle, &Request::Ownership { handle })?.into_ownership()?)
+/// Fails unless `key` is a token key that all nodes of the source cluster have.
+fn check_replicable(source: &Session, key: &ObjectInfo) -> Result<(), CliError> {
+    if !key.token {
+        let message = "a session key exists on one node only: make it a token key with \
+                       `strongroom key set-attribute --name token --value true`";
+        return Err(CliError::new(ErrorCode::Key, message));
+    }
+
+    if !node_views::is_on_all_nodes(source, key.handle)? {
+        return Err(CliError::verbatim("The selected key is not synchronized throughout the cluster"));
+    }
+    Ok(())
 }
 
-fn warn_about_users(cluster: &str, shared: &[UserName], left_out: &[UserName]) {
-    if !shared.is_empty() {
+/// Extracts a key from `source` in masked form, inserts it into `destination`, and returns the copy.
+fn copy_key(source: &Session, destination: &Session, handle: Handle) -> Result<ObjectInfo, CliError> {
+    let (_, serial) = destination.label_and_serial()?;
+    let masked =
+        source.call_for_object(handle, &Request::ExtractMasked { handle, to: serial })?.into_bytes()?;
+    Ok(destination.call(&Request::InsertMasked { masked })?.into_object()?)
+}
+
+/// Prints warnings about the shares that the copy has kept, and the shares that it has lost.
+fn warn_about_shares(cluster: &str, kept: &[UserName], dropped: &[UserName]) {
+    if !kept.is_empty() {
         output::warn(format!(
-            "in cluster {cluster}, the key is shared with {}. `strongroom key unshare --cluster {cluster}` ends a share",
-            names(shared)
+            "in cluster {cluster}, the key is shared with {}. `strongroom key unshare --cluster {cluster}` \
+             ends a share",
+            join_names(kept)
         ));
     }
 
-    if !left_out.is_empty() {
+    if !dropped.is_empty() {
         output::warn(format!(
-            "the key isn't shared with {}, because cluster {cluster} has no such user, or another user of that name. \
-             `strongroom key share --cluster {cluster}` adds a share",
-            names(left_out)
+            "the key isn't shared with {}, because cluster {cluster} has no such user, or another user of \
+             that name. `strongroom key share --cluster {cluster}` adds a share",
+            join_names(dropped)
         ));
     }
 }
 
-fn names(users: &[UserName]) -> String {
+fn join_names(users: &[UserName]) -> String {
     users.iter().map(UserName::as_str).collect::<Vec<_>>().join(", ")
 }

@@ -1,18 +1,20 @@
-//! Finds the keys that match a filter.
+//! Finds the keys that match the `--filter` of a command.
 
 use strongroom_model::{AttributeType, Attributes, Handle, ObjectClass, ObjectInfo, ReturnCode};
 use strongroom_wire::{Found, Request};
 
 use super::duplicates::{describe_keys, warn_of_hidden};
-use super::generate_file::bytes;
+use super::read_byte_attributes;
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
 use crate::session::{Session, read_all_pages};
 
-/// Returns all keys that match, ordered by reference. Other processes don't see session keys.
+/// Returns the keys that match a filter, sorted by reference. Session keys of other processes aren't
+/// included.
 ///
-/// Like a PKCS#11 client, the command doesn't find other users' namesakes of its user's keys, unless the
-/// filter has a reference. It names them on standard error.
+/// If the user has a key with the same label or ID as another user's key, the cluster hides the other user's
+/// key, as it does from PKCS#11 clients. Such hidden keys are listed in a warning, and are returned only if
+/// the filter selects them by reference.
 pub(crate) fn find(session: &Session, filter: &Filter) -> Result<Vec<ObjectInfo>, CliError> {
     let mut keys = find_visible(session, filter)?;
     if filter.reference.is_none() {
@@ -23,17 +25,21 @@ pub(crate) fn find(session: &Session, filter: &Filter) -> Result<Vec<ObjectInfo>
     Ok(keys)
 }
 
-/// Returns the only key that matches. `consequence` says in the message what the command didn't do.
+/// Returns the only key that matches a filter, and fails if there is no match or more than one.
+///
+/// `consequence` is a clause for the error message, such as "so nothing was signed".
 pub(crate) fn find_one(
     session: &Session,
     filter: &Filter,
     consequence: &str,
 ) -> Result<ObjectInfo, CliError> {
-    only_one(session, find(session, filter)?, consequence)
+    require_one(session, find(session, filter)?, consequence)
 }
 
-/// Does the same as [`find_one`] for a command that can use only one half of a pair. Both often have the same
-/// label and ID.
+/// Finds a key like [`find_one`], for a command that needs the half of a key pair that has `class`.
+///
+/// Both halves often have the same label and ID. So if the filter also matches the other half, that half is
+/// ignored, unless the cluster imitates cloudhsm-cli.
 pub(crate) fn find_half(
     session: &Session,
     filter: &Filter,
@@ -41,47 +47,49 @@ pub(crate) fn find_half(
     consequence: &str,
 ) -> Result<ObjectInfo, CliError> {
     let keys = find(session, filter)?;
-    let Some(wanted) = keys.iter().find(|key| key.class == class).cloned() else {
-        return only_one(session, keys, consequence);
+    let Some(preferred) = keys.iter().find(|key| key.class == class).cloned() else {
+        return require_one(session, keys, consequence);
     };
     if session.imitates_cloudhsm_cli()? {
-        return only_one(session, keys, consequence);
+        return require_one(session, keys, consequence);
     }
 
     let mut candidates = Vec::new();
     for key in keys {
         let is_other_half = match (class, key.class) {
             (ObjectClass::PrivateKey, ObjectClass::PublicKey) => true,
-            // The public key may be another user's, and have only its label in common with the private key.
-            (ObjectClass::PublicKey, ObjectClass::PrivateKey) => are_one_pair(session, &wanted, &key)?,
+            // The public key may belong to another user and share only its label with the private key, so
+            // the key material has to be compared.
+            (ObjectClass::PublicKey, ObjectClass::PrivateKey) => is_same_pair(session, &preferred, &key)?,
             _ => false,
         };
         if !is_other_half {
             candidates.push(key);
         }
     }
-    only_one(session, candidates, consequence)
+    require_one(session, candidates, consequence)
 }
 
-/// Returns whether two keys have the same public half.
-pub(super) fn are_one_pair(
+/// Returns whether two keys belong to the same key pair, by comparing their public halves.
+pub(super) fn is_same_pair(
     session: &Session,
-    one: &ObjectInfo,
-    other: &ObjectInfo,
+    first: &ObjectInfo,
+    second: &ObjectInfo,
 ) -> Result<bool, CliError> {
-    let [public_half] = bytes(session, one, [AttributeType::PUBLIC_HALF])?;
-    let [other_half] = bytes(session, other, [AttributeType::PUBLIC_HALF])?;
-    Ok(!public_half.is_empty() && public_half == other_half)
+    let [first_public] = read_byte_attributes(session, first, [AttributeType::PUBLIC_HALF])?;
+    let [second_public] = read_byte_attributes(session, second, [AttributeType::PUBLIC_HALF])?;
+    Ok(!first_public.is_empty() && first_public == second_public)
 }
 
-/// Returns the matching keys that a PKCS#11 client would find.
+/// Returns the matching keys that a PKCS#11 client would find, sorted by reference.
 pub(super) fn find_visible(session: &Session, filter: &Filter) -> Result<Vec<ObjectInfo>, CliError> {
-    // One node returns the token keys and its own session keys. The others can have more session keys.
-    let mut keys = read_pages(filter, |template, after, limit| {
+    let mut keys = collect_keys(filter, |template, after, limit| {
         Ok(session.call(&Request::Find { template, after, limit })?.into_found()?)
     })?;
+
+    // Any node returns all token keys, but a session key is returned only by the node that holds it.
     for node in session.session_object_nodes() {
-        keys.extend(read_pages(filter, |template, after, limit| {
+        keys.extend(collect_keys(filter, |template, after, limit| {
             Ok(session.call_node(node, &Request::Find { template, after, limit })?.into_found()?)
         })?);
     }
@@ -91,28 +99,30 @@ pub(super) fn find_visible(session: &Session, filter: &Filter) -> Result<Vec<Obj
     Ok(keys)
 }
 
-/// Returns the matching keys that the cluster hides from this user's searches.
+/// Returns the matching keys of other users that the cluster hides from the logged-in user's searches.
 pub(super) fn find_hidden(session: &Session, filter: &Filter) -> Result<Vec<ObjectInfo>, CliError> {
-    let hidden = read_pages(filter, |template, after, limit| {
+    let result = collect_keys(filter, |template, after, limit| {
         Ok(session.call(&Request::FindNamesakes { template, after, limit })?.into_found()?)
     });
 
-    match hidden {
-        // An older daemon on another machine doesn't know the request.
+    match result {
+        // A daemon on another machine can be too old to know this request.
         Err(error) if error.has_return_code(ReturnCode::FUNCTION_NOT_SUPPORTED) => Ok(Vec::new()),
-        hidden => hidden,
+        result => result,
     }
 }
 
-/// Collects the keys on all pages. `read_page` gets the template, the last handle so far, and the size of a
-/// page.
-fn read_pages(
+/// Runs a paged search, and returns the results that are keys. `read_page` receives the template, the last
+/// handle of the previous page, and the page size.
+fn collect_keys(
     filter: &Filter,
     read_page: impl Fn(Attributes, Option<Handle>, u32) -> Result<Found, CliError>,
 ) -> Result<Vec<ObjectInfo>, CliError> {
+    // A template can't select a handle. Results are sorted by handle, though, so a page of one object that
+    // starts right before the reference contains the key if it matches.
     if let Some(reference) = filter.reference {
-        let mut keys =
-            read_page(filter.template.clone(), Some(Handle(reference.saturating_sub(1))), 1)?.objects;
+        let previous_handle = Handle(reference.saturating_sub(1));
+        let mut keys = read_page(filter.template.clone(), Some(previous_handle), 1)?.objects;
         keys.retain(|object| object.class.is_key() && object.handle.0 == reference);
         return Ok(keys);
     }
@@ -122,22 +132,28 @@ fn read_pages(
     Ok(keys)
 }
 
-fn only_one(session: &Session, mut keys: Vec<ObjectInfo>, consequence: &str) -> Result<ObjectInfo, CliError> {
-    match keys.len() {
-        0 => Err(CliError::new(
-            ErrorCode::KeyFilter,
-            format!("no key matches the filter, {consequence}: run `strongroom key list`"),
-        )),
-        1 => Ok(keys.remove(0)),
-        several if session.imitates_cloudhsm_cli()? => Err(CliError::verbatim(format!(
-            "Key selection criteria matched {several} keys. Refine selection criteria to select a single key."
-        ))),
-        several => Err(CliError::new(
-            ErrorCode::KeyFilter,
-            format!(
-                "{several} keys match the filter, {consequence}: add attr.class=... or key-reference=... to it: {}",
-                describe_keys(session, &keys)
-            ),
-        )),
+fn require_one(
+    session: &Session,
+    mut keys: Vec<ObjectInfo>,
+    consequence: &str,
+) -> Result<ObjectInfo, CliError> {
+    let count = keys.len();
+    if count == 1 {
+        return Ok(keys.remove(0));
     }
+    if count == 0 {
+        let message = format!("no key matches the filter, {consequence}: run `strongroom key list`");
+        return Err(CliError::new(ErrorCode::KeyFilter, message));
+    }
+
+    if session.imitates_cloudhsm_cli()? {
+        return Err(CliError::verbatim(format!(
+            "Key selection criteria matched {count} keys. Refine selection criteria to select a single key."
+        )));
+    }
+    let message = format!(
+        "{count} keys match the filter, {consequence}: add attr.class=... or key-reference=... to it: {}",
+        describe_keys(session, &keys)
+    );
+    Err(CliError::new(ErrorCode::KeyFilter, message))
 }

@@ -1,18 +1,18 @@
-//! `strongroom key set-attribute`.
+//! `strongroom key set-attribute`, which changes one attribute of a key.
 
 use serde_json::json;
 use strongroom_model::{AttributeType, Attributes, Role, Value};
 use strongroom_wire::Request;
 
-use super::{duplicates, find_one, named};
+use super::{display_name, duplicates, find_one};
 use crate::args::{ApprovalOption, OneKey};
 use crate::attributes::{self, Filter};
 use crate::error::CliError;
 use crate::output::{Output, paragraph};
 use crate::session::SessionManager;
 
-/// Changes an attribute of a key. Officers set `trusted`, the key's owner all others.
-pub(super) fn set(
+/// Sets the attribute `name` of the key that matches the filter.
+pub(super) fn run(
     sessions: &SessionManager,
     OneKey { access, filter }: &OneKey,
     name: &str,
@@ -21,22 +21,26 @@ pub(super) fn set(
 ) -> Result<Output, CliError> {
     let (attribute, value) = attributes::parse(name, value)?;
     let filter = Filter::parse(filter)?;
-    let usual = if attribute == AttributeType::TRUSTED { Role::Admin } else { Role::CryptoUser };
-    let (session, extras) = sessions.login_with_approval(access, usual, approval)?;
+
+    // Only officers can set `trusted`. All other attributes are set by the key's owner.
+    let default_role = if attribute == AttributeType::TRUSTED { Role::Admin } else { Role::CryptoUser };
+    let (session, extras) = sessions.login_with_approval(access, default_role, approval)?;
     let key = find_one(&session, &filter, "so none was changed")?;
+
+    // Turning a session key into a token key has a request of its own.
     let handle = key.handle;
     let request = if attribute == AttributeType::TOKEN && value == Value::Bool(true) && !key.token {
         Request::Persist { handle }
     } else {
-        let mut template = Attributes::new();
-        template.set(attribute, value);
-        Request::SetAttributes { handle, template }
+        Request::SetAttributes { handle, template: Attributes::new().with(attribute, value) }
     };
     let changed = session.call_with_extras(Some(handle), &extras, &request)?.into_object()?;
+
     if [AttributeType::LABEL, AttributeType::ID].contains(&attribute) {
         duplicates::warn_of_collisions(&session, &changed, None);
     }
 
-    let text = paragraph(format!("Set the attribute {name} of the key {}.", named(&session, changed.handle)));
+    let key_name = display_name(&session, changed.handle);
+    let text = paragraph(format!("Set the attribute {name} of the key {key_name}."));
     Ok(text.with_json(json!({"message": "Attribute set successfully"})))
 }

@@ -1,5 +1,7 @@
-//! Templates of new keys, with the defaults of cloudhsm-cli (AWS CloudHSM User Guide, "Key attributes for CloudHSM CLI":
-//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-key-attributes.html>).
+//! Builds the template and the ACL of a new key from command-line options.
+//!
+//! The default attributes are cloudhsm-cli's. See the AWS CloudHSM User Guide, "Key attributes for CloudHSM
+//! CLI": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-key-attributes.html>
 
 use strongroom_model::{AttributeType as A, Attributes, KeyTerms, KeyType, ObjectClass, Quirk, UserName};
 use strongroom_wire::Extras;
@@ -9,7 +11,15 @@ use crate::attributes;
 use crate::error::{CliError, ErrorCode};
 use crate::session::{Session, SessionManager};
 
-/// How a key is created. AWS CloudHSM accepts other attributes for each.
+/// The attributes that `--attributes` must not set, each with the explanation for the error message.
+const RESERVED_ATTRIBUTES: [(A, &str); 4] = [
+    (A::TOKEN, "use --session"),
+    (A::LABEL, "use the option for the label"),
+    (A::CLASS, "the command sets it"),
+    (A::KEY_TYPE, "the command sets it"),
+];
+
+/// The kind of request that creates a key. AWS CloudHSM accepts different attributes for each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum KeyOrigin {
     Generate,
@@ -17,165 +27,163 @@ pub(super) enum KeyOrigin {
     Create,
 }
 
-/// The attributes of a new key, checked as far as that is possible before the login.
+/// The attributes of a new key, after the checks that are possible before logging in. The remaining check is
+/// in [`Template::for_session`].
 #[derive(Debug)]
 pub(super) struct Template {
     attributes: Attributes,
-    /// Whether the user gave `token` as an attribute.
+    /// Whether `--attributes` includes `token`.
     has_explicit_token: bool,
 }
 
 impl Template {
-    /// Returns the attributes, unless a quirk of the session's cluster refuses them.
+    /// Builds a template from the options `--label`, `--session` and `--attributes`.
+    pub(super) fn from_args(
+        sessions: &SessionManager,
+        args: &NewKeyArgs,
+        class: ObjectClass,
+        key_type: KeyType,
+        origin: KeyOrigin,
+    ) -> Result<Self, CliError> {
+        Self::new(sessions, &args.label, args.session, &args.attributes, class, key_type, origin)
+    }
+
+    /// Builds a template from the defaults and from `attribute_options`, whose items are `NAME=VALUE`.
+    pub(super) fn new(
+        sessions: &SessionManager,
+        label: &str,
+        is_session_key: bool,
+        attribute_options: &[String],
+        class: ObjectClass,
+        key_type: KeyType,
+        origin: KeyOrigin,
+    ) -> Result<Self, CliError> {
+        if is_session_key && !sessions.is_interactive() {
+            let message =
+                "a session key is deleted when this command ends: create it in `strongroom interactive`";
+            return Err(CliError::new(ErrorCode::Interactive, message));
+        }
+
+        let explicit = attributes::template(attribute_options)?;
+        check_not_reserved(&explicit, is_session_key)?;
+        let has_explicit_token = explicit.contains(A::TOKEN);
+
+        let mut attributes = default_attributes(class, key_type, origin);
+        attributes.set(A::TOKEN, !is_session_key);
+        attributes.set(A::LABEL, label.as_bytes());
+        for (attribute, value) in explicit {
+            attributes.set(attribute, value);
+        }
+        Ok(Self { attributes, has_explicit_token })
+    }
+
+    /// Returns the attributes. Fails if they set `token` explicitly, and a quirk of the cluster forbids that.
     pub(super) fn for_session(self, session: &Session) -> Result<Attributes, CliError> {
         if self.has_explicit_token && session.has_cli_quirk(Quirk::NoTokenAttribute)? {
-            let remedy = Quirk::NoTokenAttribute.remedy();
+            let hint = Quirk::NoTokenAttribute.remedy();
             return Err(CliError::verbatim(format!(
-                "Token key attribute cannot be supplied via optional attributes; {remedy}"
+                "Token key attribute cannot be supplied via optional attributes; {hint}"
             )));
         }
         Ok(self.attributes)
     }
 }
 
-/// Returns the template of a key for the options `--label`, `--session` and `--attributes`.
-pub(super) fn of(
-    sessions: &SessionManager,
-    new_key: &NewKeyArgs,
-    class: ObjectClass,
-    key_type: KeyType,
-    origin: KeyOrigin,
-) -> Result<Template, CliError> {
-    of_parts(sessions, &new_key.label, new_key.session, &new_key.attributes, class, key_type, origin)
+/// Returns the ACL of a new key like [`acl`], from the options that most commands have.
+pub(super) fn acl_from_args(session: &Session, args: &KeyAclArgs) -> Result<Extras, CliError> {
+    acl(session, &args.share_crypto_users, args.manage_key_quorum_value.0, args.use_key_quorum_value.0)
 }
 
-/// Does the same as [`of`] for separate options.
-pub(super) fn of_parts(
-    sessions: &SessionManager,
-    label: &str,
-    session: bool,
-    given: &[String],
-    class: ObjectClass,
-    key_type: KeyType,
-    origin: KeyOrigin,
-) -> Result<Template, CliError> {
-    if session && !sessions.is_interactive() {
-        return Err(CliError::new(
-            ErrorCode::Interactive,
-            "a session key is deleted when this command ends: create it in `strongroom interactive`",
-        ));
-    }
-    let given = attributes::template(given)?;
-    for (decided, by) in DECIDED {
-        let agrees = decided == A::TOKEN && given.bool(A::TOKEN) == Some(!session);
-        if given.contains(decided) && !agrees {
-            return Err(CliError::new(
-                ErrorCode::Usage,
-                format!("{} can't be set as an attribute: {by}", attributes::name(decided)),
-            ));
-        }
-    }
-
-    let has_explicit_token = given.contains(A::TOKEN);
-    let mut template = defaults(class, key_type, origin);
-    template.set(A::TOKEN, !session);
-    template.set(A::LABEL, label.as_bytes());
-    for (attribute, value) in given {
-        template.set(attribute, value);
-    }
-    Ok(Template { attributes: template, has_explicit_token })
-}
-
-/// Attributes that options set.
-const DECIDED: [(A, &str); 4] = [
-    (A::TOKEN, "use --session"),
-    (A::LABEL, "use the option for the label"),
-    (A::CLASS, "the command sets it"),
-    (A::KEY_TYPE, "the command sets it"),
-];
-
-/// Returns the users and quorum values of a new key.
-pub(super) fn terms(session: &Session, terms: &KeyAclArgs) -> Result<Extras, CliError> {
-    terms_of_parts(
-        session,
-        &terms.share_crypto_users,
-        [terms.manage_key_quorum_value.0, terms.use_key_quorum_value.0],
-    )
-}
-
-/// Does the same as [`terms`] for separate options. `quorums` are the values for managing and for using the
-/// key.
-pub(super) fn terms_of_parts(
+/// Returns the request extras with the ACL of a new key: the users to share it with, and the quorum values
+/// for managing and for using it.
+pub(super) fn acl(
     session: &Session,
-    users: &[UserName],
-    quorums: [Option<u8>; 2],
+    share_with: &[UserName],
+    manage_quorum: Option<u8>,
+    use_quorum: Option<u8>,
 ) -> Result<Extras, CliError> {
-    let [manage_quorum, use_quorum] = quorums.map(Option::unwrap_or_default);
-    // A node can't tell a given zero from a missing option.
-    if quorums != [None, None] && manage_quorum.max(use_quorum) <= 1 && session.imitates_cloudhsm_cli()? {
+    let has_quorum_option = manage_quorum.is_some() || use_quorum.is_some();
+    let manage_quorum = manage_quorum.unwrap_or(0);
+    let use_quorum = use_quorum.unwrap_or(0);
+
+    // cloudhsm-cli's check is made here, because a node can't distinguish an explicit zero from no option.
+    if has_quorum_option && manage_quorum.max(use_quorum) <= 1 && session.imitates_cloudhsm_cli()? {
         return Err(CliError::verbatim(KeyTerms::QUORUM_TOO_LOW));
     }
-    Ok(Extras {
-        terms: KeyTerms { share_with: users.to_vec(), manage_quorum, use_quorum },
-        ..Extras::default()
-    })
+
+    let terms = KeyTerms { share_with: share_with.to_vec(), manage_quorum, use_quorum };
+    Ok(Extras { terms, ..Extras::default() })
 }
 
-fn defaults(class: ObjectClass, key_type: KeyType, origin: KeyOrigin) -> Attributes {
-    let is_aes = key_type == KeyType::Aes;
-    let is_rsa = key_type == KeyType::Rsa;
-    let generated = origin == KeyOrigin::Generate;
-    // The node decides about attributes that AWS CloudHSM's table doesn't have for this way.
-    let (off, on): (Vec<A>, Vec<A>) = match class {
-        ObjectClass::SecretKey => {
-            let off = if is_aes {
-                vec![A::ENCRYPT, A::DECRYPT, A::WRAP, A::UNWRAP, A::DERIVE]
-            } else {
-                vec![A::DERIVE]
-            };
-            (off, vec![A::SIGN, A::VERIFY, A::SENSITIVE, A::EXTRACTABLE])
-        }
-        ObjectClass::PrivateKey if key_type == KeyType::MlDsa => (vec![A::SIGN], vec![A::EXTRACTABLE]),
-        ObjectClass::PublicKey if key_type == KeyType::MlDsa => (vec![A::VERIFY], Vec::new()),
-        ObjectClass::PrivateKey => {
-            let mut off = vec![A::SIGN, A::DERIVE];
-            if is_rsa || generated {
-                off.extend([A::DECRYPT, A::UNWRAP]);
-            }
-            (off, vec![A::EXTRACTABLE])
-        }
-        _ => {
-            let mut off = vec![A::VERIFY, A::DERIVE];
-            if is_rsa || generated {
-                off.extend([A::ENCRYPT, A::WRAP]);
-            }
-            (off, Vec::new())
-        }
-    };
-    let mut template = Attributes::new();
-    for (attributes, value) in [(off, false), (on, true)] {
-        for attribute in attributes {
-            template.set(attribute, value);
+/// Fails if `explicit` has any of [`RESERVED_ATTRIBUTES`]. `token` is allowed if it agrees with `--session`.
+fn check_not_reserved(explicit: &Attributes, is_session_key: bool) -> Result<(), CliError> {
+    for (attribute, explanation) in RESERVED_ATTRIBUTES {
+        let is_redundant = attribute == A::TOKEN && explicit.bool(A::TOKEN) == Some(!is_session_key);
+        if explicit.contains(attribute) && !is_redundant {
+            let message =
+                format!("{} can't be set as an attribute: {explanation}", attributes::name(attribute));
+            return Err(CliError::new(ErrorCode::Usage, message));
         }
     }
-    template
+    Ok(())
+}
+
+/// Returns cloudhsm-cli's default attributes. An attribute that AWS's table doesn't list for this kind of key
+/// and origin is left out, so the node chooses its value.
+fn default_attributes(class: ObjectClass, key_type: KeyType, origin: KeyOrigin) -> Attributes {
+    let has_encryption_usages = key_type == KeyType::Rsa || origin == KeyOrigin::Generate;
+    let disabled: &[A] = match class {
+        ObjectClass::SecretKey if key_type == KeyType::Aes => {
+            &[A::ENCRYPT, A::DECRYPT, A::WRAP, A::UNWRAP, A::DERIVE]
+        }
+        ObjectClass::SecretKey => &[A::DERIVE],
+        ObjectClass::PrivateKey if key_type == KeyType::MlDsa => &[A::SIGN],
+        ObjectClass::PrivateKey if has_encryption_usages => &[A::SIGN, A::DERIVE, A::DECRYPT, A::UNWRAP],
+        ObjectClass::PrivateKey => &[A::SIGN, A::DERIVE],
+        ObjectClass::PublicKey if key_type == KeyType::MlDsa => &[A::VERIFY],
+        _ if has_encryption_usages => &[A::VERIFY, A::DERIVE, A::ENCRYPT, A::WRAP],
+        _ => &[A::VERIFY, A::DERIVE],
+    };
+    let enabled: &[A] = match class {
+        ObjectClass::SecretKey => &[A::SIGN, A::VERIFY, A::SENSITIVE, A::EXTRACTABLE],
+        ObjectClass::PrivateKey => &[A::EXTRACTABLE],
+        _ => &[],
+    };
+
+    let mut defaults = Attributes::new();
+    for attribute in disabled {
+        defaults.set(*attribute, false);
+    }
+    for attribute in enabled {
+        defaults.set(*attribute, true);
+    }
+    defaults
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn made(given: &[&str]) -> Result<Attributes, String> {
+    fn aes_attributes(given: &[&str]) -> Result<Attributes, String> {
         let given: Vec<String> = given.iter().map(ToString::to_string).collect();
         let sessions = SessionManager::single_command();
-        of_parts(&sessions, "l", false, &given, ObjectClass::SecretKey, KeyType::Aes, KeyOrigin::Generate)
-            .map(|template| template.attributes)
-            .map_err(|error| error.to_string())
+        Template::new(
+            &sessions,
+            "l",
+            false,
+            &given,
+            ObjectClass::SecretKey,
+            KeyType::Aes,
+            KeyOrigin::Generate,
+        )
+        .map(|template| template.attributes)
+        .map_err(|error| error.to_string())
     }
 
     #[test]
     fn explicit_attributes_override_defaults() {
-        let template = made(&["encrypt=true", "extractable=false", "id=0x01", "token=true"]).unwrap();
+        let template =
+            aes_attributes(&["encrypt=true", "extractable=false", "id=0x01", "token=true"]).unwrap();
         let flag = |attribute| template.bool(attribute);
         assert_eq!((flag(A::ENCRYPT), flag(A::EXTRACTABLE)), (Some(true), Some(false)));
         assert_eq!((flag(A::DECRYPT), flag(A::SIGN), flag(A::TOKEN)), (Some(false), Some(true), Some(true)));
@@ -184,7 +192,7 @@ mod tests {
 
     #[test]
     fn contradictory_attributes_are_refused() {
-        for (given, said) in [
+        for (given, expected) in [
             (&["token=false"][..], "--session"),
             (&["label=x"][..], "label"),
             (&["encrypt=maybe"][..], "maybe"),
@@ -192,11 +200,18 @@ mod tests {
             (&["colour=red"][..], "colour"),
             (&["sign=true", "sign=false"][..], "twice"),
         ] {
-            assert!(made(given).unwrap_err().contains(said), "{given:?}");
+            assert!(aes_attributes(given).unwrap_err().contains(expected), "{given:?}");
         }
         let sessions = SessionManager::single_command();
-        let session =
-            of_parts(&sessions, "l", true, &[], ObjectClass::SecretKey, KeyType::Aes, KeyOrigin::Generate);
+        let session = Template::new(
+            &sessions,
+            "l",
+            true,
+            &[],
+            ObjectClass::SecretKey,
+            KeyType::Aes,
+            KeyOrigin::Generate,
+        );
         assert!(session.unwrap_err().to_string().contains("strongroom interactive"));
     }
 }

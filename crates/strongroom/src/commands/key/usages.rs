@@ -1,40 +1,54 @@
-//! Tells users which usages a new key lacks. The defaults of cloudhsm-cli leave most keys without any.
+//! Warns when a new key can't be used for the operations that are typical for its type, such as signing.
+//!
+//! The commands follow cloudhsm-cli's defaults, which leave most keys without any usage.
 
 use serde_json::{Value, json};
 use strongroom_model::ObjectInfo;
 use strongroom_seed::default_usages;
 
-use super::describe::USES;
-use crate::attributes;
+use super::describe::USAGE_ATTRIBUTES;
 use crate::error::CliError;
 use crate::output::{Output, Text};
 use crate::session::Session;
+use crate::{attributes, cloudhsm_cli};
 
-/// Returns what to add for a key that lacks the usages of its type, unless the user has chosen its usages.
-/// `given` has the values of `option`.
-pub(super) fn missing(key: &ObjectInfo, option: &str, given: &[String]) -> Option<String> {
-    if given.iter().filter_map(|given| given.split_once('=')).any(|(name, _)| USES.contains(&name)) {
+/// Returns a warning that names the usages which a new key is missing, and how to enable them.
+///
+/// `option` is the name of the command's option for attributes, and `option_values` has its values. If they
+/// include any usage attribute, the user has chosen the usages deliberately, and gets no warning.
+pub(super) fn missing_usage_warning(
+    key: &ObjectInfo,
+    option: &str,
+    option_values: &[String],
+) -> Option<String> {
+    let mut assignments = option_values.iter().filter_map(|value| value.split_once('='));
+    if assignments.any(|(name, _)| USAGE_ATTRIBUTES.contains(&name)) {
         return None;
     }
 
-    let mut usages = default_usages(key.class, key.key_type?).to_vec();
-    usages.retain(|usage| attributes::is_flag(*usage) && !key.usage.allows(*usage));
-    let names: Vec<&str> = usages.into_iter().map(attributes::name).collect();
-    if names.is_empty() {
+    let missing: Vec<&str> = default_usages(key.class, key.key_type?)
+        .iter()
+        .filter(|usage| attributes::is_flag(**usage) && !key.usage.allows(**usage))
+        .map(|usage| attributes::name(*usage))
+        .collect();
+    if missing.is_empty() {
         return None;
     }
 
     let class = attributes::class_name(key.class).replace('-', " ");
-    let values: Vec<String> = names.iter().map(|name| format!("{name}=true")).collect();
+    let suggested_values: Vec<String> = missing.iter().map(|name| format!("{name}=true")).collect();
     Some(format!(
         "The {class} can't {}. To allow that, create it with `{option} {}`",
-        names.join(" or "),
-        values.join(" ")
+        missing.join(" or "),
+        suggested_values.join(" ")
     ))
 }
 
-/// Adds the warnings of [`missing`] to the output of a command. The JSON of cloudhsm-cli has no such member.
-pub(super) fn add_warnings(
+/// Completes a command's output with the results of [`missing_usage_warning`].
+///
+/// When cloudhsm-cli is imitated, the warnings are only in the text, because that tool's JSON has no
+/// `warnings` member.
+pub(super) fn finish_with_warnings(
     session: &Session,
     mut text: Text,
     mut data: Value,
@@ -45,7 +59,7 @@ pub(super) fn add_warnings(
         text = text.warning(format!("{warning}."));
     }
 
-    if !warnings.is_empty() && !crate::cloudhsm_cli::is_invoked() && !session.imitates_cloudhsm_cli()? {
+    if !warnings.is_empty() && !cloudhsm_cli::is_invoked() && !session.imitates_cloudhsm_cli()? {
         data["warnings"] = json!(warnings);
     }
     Ok(text.with_json(data))

@@ -1,10 +1,11 @@
 //! `strongroom login` and `logout`.
+//!
+//! In interactive mode, a login lasts until `logout`. As a single command, `login` only checks credentials.
 
-use serde_json::json;
 use strongroom_wire::ChallengeKind;
+use zeroize::Zeroizing;
 
-use super::second_factor;
-use super::user::named;
+use super::{second_factor, user};
 use crate::args::{ClusterSelector, Login, SecondFactor};
 use crate::cloudhsm_cli;
 use crate::config::secrets::Secrets;
@@ -13,70 +14,92 @@ use crate::input::password;
 use crate::output::{Output, paragraph};
 use crate::session::{Session, SessionManager};
 
-/// Logs in; in interactive mode until `logout`.
+/// The password for a login.
+struct LoginPassword {
+    text: Zeroizing<String>,
+    /// Whether the password comes from `secrets.json` rather than from the user.
+    is_saved: bool,
+}
+
+/// Logs in with a password and, if the command line requests it, with a second factor.
 pub(crate) fn login(sessions: &SessionManager, arguments: &Login) -> Result<Output, CliError> {
     let Login { selector, username, role, .. } = arguments;
     let session = sessions.connect(selector)?;
-    if let Some(logged_in) = session.logged_in_user() {
-        // AWS's tool asks first. Otherwise a scripted dialog would type the password as a command.
-        if cloudhsm_cli::is_invoked() && arguments.password.is_none() {
-            password::ask("password")?;
-        }
-        return Err(CliError::new(
-            ErrorCode::Login,
-            format!(
-                "{} {} is already logged in to cluster {}: run `logout` first",
-                logged_in.role,
-                logged_in.user,
-                session.cluster()
-            ),
-        ));
-    }
-    let known = match &arguments.password {
-        Some(_) => None,
-        None => known_password(&session, arguments)?,
-    };
-    let is_known = known.is_some();
-    let password = match (known, &arguments.password) {
-        (Some(known), _) => known,
-        (None, Some(given)) => given.read()?,
-        (None, None) => password::ask("password")?,
-    };
-    let signed = match &arguments.factor {
+    check_not_logged_in(&session, arguments)?;
+
+    let password = read_password(&session, arguments)?;
+    let proof = match &arguments.factor {
         None => None,
-        Some(SecondFactor::MfaTokenSign { token }) => {
-            Some(second_factor::signed(&session, ChallengeKind::Login, *role, username, token)?)
-        }
+        Some(SecondFactor::MfaTokenSign { token }) => Some(second_factor::prompt_for_signatures(
+            &session,
+            ChallengeKind::Login,
+            *role,
+            username,
+            token,
+        )?),
     };
-    session.log_in(*role, username.clone(), &password, signed).map_err(|error| match is_known {
-        true => session.saved_login_error(error, *role, username),
-        false => error.into(),
-    })?;
-    let (user, cluster) = (named(*role, username), session.cluster());
-    let text = match sessions.is_interactive() {
-        true => paragraph(format!("Logged in to cluster {cluster} as {user}.")),
-        false => paragraph(format!(
-            "Cluster {cluster} accepts {user}. The login ends with this command: `strongroom interactive` keeps one."
-        )),
+
+    match session.log_in(*role, username.clone(), &password.text, proof) {
+        Ok(()) => {}
+        Err(error) if password.is_saved => return Err(session.saved_login_error(error, *role, username)),
+        Err(error) => return Err(error.into()),
+    }
+
+    let user = user::display_name(*role, username);
+    let cluster = session.cluster();
+    let message = if sessions.is_interactive() {
+        format!("Logged in to cluster {cluster} as {user}.")
+    } else {
+        format!(
+            "Cluster {cluster} accepts {user}. The login ends with this command: `strongroom interactive` \
+             keeps one."
+        )
     };
-    Ok(text.with_json(json!({"username": username.as_str(), "role": role.to_string()})))
+    Ok(paragraph(message).with_json(user::user_json(*role, username)))
 }
 
-/// Logs out.
+/// Logs out of the selected cluster. Fails if no user is logged in.
 pub(crate) fn logout(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
     let session = sessions.connect(selector)?;
     session.require_login()?;
     session.log_out()?;
-    Ok(paragraph(format!("Logged out of cluster {}.", session.cluster()))
-        .with_json("Logout successful".into()))
+
+    let text = paragraph(format!("Logged out of cluster {}.", session.cluster()));
+    Ok(text.with_json("Logout successful".into()))
 }
 
-/// Returns the saved password of a user that `up` created.
-fn known_password(
-    session: &Session,
-    arguments: &Login,
-) -> Result<Option<zeroize::Zeroizing<String>>, CliError> {
+fn check_not_logged_in(session: &Session, arguments: &Login) -> Result<(), CliError> {
+    let Some(logged_in) = session.logged_in_user() else { return Ok(()) };
+
+    // cloudhsm-cli prompts for the password before it reports this error. Without the prompt, the password
+    // that a script sends next would be read as a command.
+    if cloudhsm_cli::is_invoked() && arguments.password.is_none() {
+        password::ask("password")?;
+    }
+
+    let message = format!(
+        "{} {} is already logged in to cluster {}: run `logout` first",
+        logged_in.role,
+        logged_in.user,
+        session.cluster()
+    );
+    Err(CliError::new(ErrorCode::Login, message))
+}
+
+/// Returns the password from `--password`, or else the saved password, or else prompts for the password.
+fn read_password(session: &Session, arguments: &Login) -> Result<LoginPassword, CliError> {
+    if let Some(option) = &arguments.password {
+        return Ok(LoginPassword { text: option.read()?, is_saved: false });
+    }
+    if let Some(text) = saved_password(session, arguments)? {
+        return Ok(LoginPassword { text, is_saved: true });
+    }
+    Ok(LoginPassword { text: password::ask("password")?, is_saved: false })
+}
+
+/// Returns the user's password from `secrets.json`, which has the passwords of the users that `up` created.
+fn saved_password(session: &Session, arguments: &Login) -> Result<Option<Zeroizing<String>>, CliError> {
     let mut secrets = Secrets::load_if_readable(session.home())?;
-    let known = secrets.user_mut(session.cluster(), arguments.role, &arguments.username);
-    Ok(known.map(|known| known.password.clone().into()))
+    let saved = secrets.user_mut(session.cluster(), arguments.role, &arguments.username);
+    Ok(saved.map(|saved| saved.password.clone().into()))
 }

@@ -1,4 +1,5 @@
-//! `strongroom cluster mtls ...`. The output is that of cloudhsm-cli.
+//! `strongroom cluster mtls`, which controls mutual TLS: whether clients need a certificate, and which CAs
+//! (*trust anchors*) may issue it. The subcommands print the same JSON as cloudhsm-cli.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,47 +11,35 @@ use strongroom_wire::{Request, Response, TrustAnchorInfo, UnexpectedResponse};
 
 use crate::args::{Access, ApprovalOption, ClusterSelector, MtlsCommand};
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, Text, paragraph, plain_text};
+use crate::output::{Output, Text, paragraph};
 use crate::session::node_views::{self, coverage};
 use crate::session::{Session, SessionManager};
 use crate::system::files::read_key_file;
 
-const LABEL: &str = "CERTIFICATE";
-const NOT_EVERYWHERE: &str = "A node lacks this trust anchor or doesn't answer: run `strongroom status`.";
+const PEM_LABEL: &str = "CERTIFICATE";
+const INCONSISTENCY_WARNING: &str =
+    "A node lacks this trust anchor or doesn't answer: run `strongroom status`.";
 
-/// Manages which clients the cluster accepts.
+/// A trust anchor that at least one node has.
+struct ClusterAnchor {
+    info: TrustAnchorInfo,
+    is_on_all_nodes: bool,
+}
+
+/// Runs a subcommand of `cluster mtls`.
 pub(crate) fn run(sessions: &SessionManager, command: &MtlsCommand) -> Result<Output, CliError> {
     match command {
         MtlsCommand::RegisterTrustAnchor { access, path, approval } => {
             register(sessions, access, path, approval)
         }
         MtlsCommand::DeregisterTrustAnchor { access, certificate_reference, approval } => {
-            let reference = certificate_reference.0;
-            let (session, extras) = sessions.login_with_approval(access, Role::Admin, approval)?;
-            session.execute(&extras, &Request::DeregisterTrustAnchor { reference })?;
-            let message = format!("Trust anchor with reference {reference:#04x} deregistered successfully");
-            Ok(paragraph(format!(
-                "Deregistered the trust anchor {reference:#04x} {}.",
-                session.describe_login()
-            ))
-            .with_json(json!({"message": message})))
+            deregister(sessions, access, certificate_reference.0, approval)
         }
         MtlsCommand::ListTrustAnchors { selector } => list(sessions, selector),
         MtlsCommand::SetEnforcement { access, level, approval } => {
-            let (session, extras) = sessions.login_with_approval(access, Role::Admin, approval)?;
-            session.execute(&extras, &Request::SetMtlsEnforcement { level: *level })?;
-            let name = match level {
-                MtlsEnforcement::None => "None",
-                MtlsEnforcement::Cluster => "Cluster",
-            };
-            Ok(enforced(*level)
-                .with_json(json!({"message": format!("Mtls enforcement level set to {name} successfully")})))
+            set_enforcement(sessions, access, *level, approval)
         }
-        MtlsCommand::GetEnforcement { access } => {
-            let session = sessions.login(access, Role::Admin)?;
-            let level = session.call(&Request::MtlsEnforcement)?.into_mtls_enforcement()?;
-            Ok(enforced(level).with_json(json!({"mtls-enforcement-level": level.to_string()})))
-        }
+        MtlsCommand::GetEnforcement { access } => get_enforcement(sessions, access),
     }
 }
 
@@ -63,44 +52,85 @@ fn register(
     let file = read_key_file(path)?;
     let certificate = Blob::from(file.certificate()?.der());
     let (session, extras) = sessions.login_with_approval(access, Role::Admin, approval)?;
+
     if file.is_der() && session.imitates_cloudhsm_cli()? {
         let message = format!(
-            "cloudhsm-cli takes trust anchors only as PEM: convert it with `openssl x509 -inform DER -in {}`; {}",
+            "cloudhsm-cli takes trust anchors only as PEM: convert it with \
+             `openssl x509 -inform DER -in {}`; {}",
             file.path(),
             Quirk::VendorCli.remedy()
         );
         return Err(CliError::new(ErrorCode::FileContent, message));
     }
+
     let request = Request::RegisterTrustAnchor { certificate };
-    let added = session.call_with_extras(None, &extras, &request)?.into_trust_anchors()?;
-    let added = added.into_iter().next().ok_or(UnexpectedResponse)?;
-    let anchors = seen(&session)?;
-    let everywhere = anchors.get(&added.reference).is_some_and(|(_, everywhere)| *everywhere);
-    let text = paragraph(format!("Registered the trust anchor {:#04x}.", added.reference));
-    let text = if everywhere { text } else { text.warning(NOT_EVERYWHERE) };
-    Ok(text.with_json(json!({"trust_anchor": shown(&added, everywhere)})))
+    let registered = session.call_with_extras(None, &extras, &request)?.into_trust_anchors()?;
+    let info = registered.into_iter().next().ok_or(UnexpectedResponse)?;
+    let is_on_all_nodes =
+        query_anchors(&session)?.get(&info.reference).is_some_and(|anchor| anchor.is_on_all_nodes);
+    let anchor = ClusterAnchor { info, is_on_all_nodes };
+
+    let text = paragraph(format!("Registered the trust anchor {}.", anchor.reference()));
+    Ok(anchor.warn_if_inconsistent(text).with_json(json!({"trust_anchor": anchor.to_json()})))
+}
+
+fn deregister(
+    sessions: &SessionManager,
+    access: &Access,
+    reference: u32,
+    approval: &ApprovalOption,
+) -> Result<Output, CliError> {
+    let (session, extras) = sessions.login_with_approval(access, Role::Admin, approval)?;
+    session.execute(&extras, &Request::DeregisterTrustAnchor { reference })?;
+
+    let text =
+        paragraph(format!("Deregistered the trust anchor {reference:#04x} {}.", session.describe_login()));
+    let message = format!("Trust anchor with reference {reference:#04x} deregistered successfully");
+    Ok(text.with_json(json!({"message": message})))
 }
 
 fn list(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
     let session = sessions.connect(selector)?;
-    let anchors: Vec<Value> =
-        seen(&session)?.values().map(|(anchor, everywhere)| shown(anchor, *everywhere)).collect();
+    let anchors = query_anchors(&session)?;
+
     let mut text =
         if anchors.is_empty() { paragraph("The cluster has no trust anchors.") } else { Text::new() };
-    for anchor in &anchors {
+    for anchor in anchors.values() {
         text = text
             .blank_line()
-            .paragraph(format!("Trust anchor {}:", plain_text(&anchor["certificate-reference"])));
-        text = text.copyable(plain_text(&anchor["certificate"]));
-        if anchor["cluster-coverage"] == node_views::INCONSISTENT {
-            text = text.warning(NOT_EVERYWHERE);
-        }
+            .paragraph(format!("Trust anchor {}:", anchor.reference()))
+            .copyable(anchor.pem());
+        text = anchor.warn_if_inconsistent(text);
     }
-    Ok(text.with_json(json!({"trust_anchors": anchors})))
+
+    let data: Vec<Value> = anchors.values().map(ClusterAnchor::to_json).collect();
+    Ok(text.with_json(json!({"trust_anchors": data})))
 }
 
-/// Says what a level of enforcement means.
-fn enforced(level: MtlsEnforcement) -> Text {
+fn set_enforcement(
+    sessions: &SessionManager,
+    access: &Access,
+    level: MtlsEnforcement,
+    approval: &ApprovalOption,
+) -> Result<Output, CliError> {
+    let (session, extras) = sessions.login_with_approval(access, Role::Admin, approval)?;
+    session.execute(&extras, &Request::SetMtlsEnforcement { level })?;
+
+    let name = match level {
+        MtlsEnforcement::None => "None",
+        MtlsEnforcement::Cluster => "Cluster",
+    };
+    let message = format!("Mtls enforcement level set to {name} successfully");
+    Ok(describe_enforcement(level).with_json(json!({"message": message})))
+}
+
+fn get_enforcement(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> {
+    let session = sessions.login(access, Role::Admin)?;
+    let level = session.call(&Request::MtlsEnforcement)?.into_mtls_enforcement()?;
+    Ok(describe_enforcement(level).with_json(json!({"mtls-enforcement-level": level.to_string()})))
+}
+
+fn describe_enforcement(level: MtlsEnforcement) -> Text {
     paragraph(match level {
         MtlsEnforcement::None => {
             "The level of enforcement is none: clients need no certificate from a trust anchor."
@@ -111,22 +141,37 @@ fn enforced(level: MtlsEnforcement) -> Text {
     })
 }
 
-/// Returns the trust anchors by reference, each with true if every node has it.
-fn seen(session: &Session) -> Result<BTreeMap<u32, (TrustAnchorInfo, bool)>, CliError> {
-    let answers = node_views::query_all_nodes(session, &Request::TrustAnchors, Response::into_trust_anchors)?;
-    let mut all = BTreeMap::new();
-    for anchor in answers.values().flatten().flatten() {
-        let everywhere = answers.values().all(|view| view.as_ref().is_some_and(|view| view.contains(anchor)));
-        all.insert(anchor.reference, (anchor.clone(), everywhere));
+/// Queries all nodes for their trust anchors, and returns the union, keyed by the anchors' references.
+fn query_anchors(session: &Session) -> Result<BTreeMap<u32, ClusterAnchor>, CliError> {
+    let views = node_views::query_all_nodes(session, &Request::TrustAnchors, Response::into_trust_anchors)?;
+
+    let mut anchors = BTreeMap::new();
+    for info in views.values().flatten().flatten() {
+        let is_on_all_nodes =
+            views.values().all(|view| view.as_ref().is_some_and(|view| view.contains(info)));
+        anchors.insert(info.reference, ClusterAnchor { info: info.clone(), is_on_all_nodes });
     }
-    Ok(all)
+    Ok(anchors)
 }
 
-fn shown(anchor: &TrustAnchorInfo, everywhere: bool) -> Value {
-    let pem = pem_rfc7468::encode_string(LABEL, LineEnding::LF, &anchor.certificate);
-    json!({
-        "certificate-reference": format!("{:#04x}", anchor.reference),
-        "certificate": pem.unwrap_or_default(),
-        "cluster-coverage": coverage(everywhere),
-    })
+impl ClusterAnchor {
+    fn reference(&self) -> String {
+        format!("{:#04x}", self.info.reference)
+    }
+
+    fn pem(&self) -> String {
+        pem_rfc7468::encode_string(PEM_LABEL, LineEnding::LF, &self.info.certificate).unwrap_or_default()
+    }
+
+    fn warn_if_inconsistent(&self, text: Text) -> Text {
+        if self.is_on_all_nodes { text } else { text.warning(INCONSISTENCY_WARNING) }
+    }
+
+    fn to_json(&self) -> Value {
+        json!({
+            "certificate-reference": self.reference(),
+            "certificate": self.pem(),
+            "cluster-coverage": coverage(self.is_on_all_nodes),
+        })
+    }
 }

@@ -1,4 +1,7 @@
-//! `strongroom quorum ...`.
+//! `strongroom quorum`, which manages quorum tokens, quorum values and approval keys.
+//!
+//! The subcommands of `quorum token-sign` follow cloudhsm-cli, and print the same JSON. `request`, `approve`
+//! and `register` are Strongroom's own subcommands, which don't need interactive mode.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,8 +12,9 @@ use strongroom_model::{Handle, ObjectClass, Role, Service};
 use strongroom_wire::{ChallengeKind, Extras, QuorumSettings, QuorumTokenInfo, Request, Response};
 
 use super::key::find_half;
-use super::second_factor::challenges;
-use crate::args::{Access, ClusterSelector, Purpose, QuorumCommand, Scope, TokenSignCommand};
+use super::second_factor::request_challenges;
+use super::{sign_token, user};
+use crate::args::{Access, ApprovalOption, ClusterSelector, Purpose, QuorumCommand, Scope, TokenSignCommand};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode, Hint};
 use crate::output::Column::{Fixed, Label, Optional};
@@ -20,172 +24,178 @@ use crate::session::{Session, SessionManager};
 use crate::system::files::quoted;
 use crate::tokens::{ChallengeFormat, write_challenges, write_token};
 
-/// Manages quorum tokens, quorum values and approval keys.
+/// The maximum difference between the remaining lifetimes that two nodes report for the same token, in
+/// seconds. It allows for differences between the nodes' clocks.
+const MAX_CLOCK_SKEW_SECS: u32 = 2;
+
+/// A quorum token, as `quorum token-sign list` shows it.
+struct ListedToken {
+    info: QuorumTokenInfo,
+    is_on_all_nodes: bool,
+}
+
+/// Runs a subcommand of `quorum`.
 pub(crate) fn run(sessions: &SessionManager, command: &QuorumCommand) -> Result<Output, CliError> {
     match command {
         QuorumCommand::Request { access, token, service, filter } => {
-            request(sessions, access, *service, token, filter)
+            request_token(sessions, access, *service, token, filter)
         }
-        QuorumCommand::Approve(arguments) => super::sign_token::approve(arguments),
+        QuorumCommand::Approve(arguments) => sign_token::approve(arguments),
         QuorumCommand::Register { access, private_key } => {
-            super::user::register::with_private_key(sessions, access, private_key)
+            user::register::with_private_key(sessions, access, private_key)
         }
-        QuorumCommand::TokenSign(command) => token_sign(sessions, command),
+        QuorumCommand::TokenSign(command) => run_token_sign(sessions, command),
     }
 }
 
-/// Runs a command of cloudhsm-cli, with its output.
-fn token_sign(sessions: &SessionManager, command: &TokenSignCommand) -> Result<Output, CliError> {
+fn run_token_sign(sessions: &SessionManager, command: &TokenSignCommand) -> Result<Output, CliError> {
     match command {
         TokenSignCommand::Generate { access, service, token, filter } => {
-            generate(sessions, access, *service, token, filter)
+            generate_token(sessions, access, *service, token, filter)
         }
-        TokenSignCommand::Sign(arguments) => super::sign_token::run(arguments),
-        TokenSignCommand::List { access } => list(sessions, access),
-        TokenSignCommand::Delete { access, scope } => {
-            let session = sessions.login(access, Role::Admin)?;
-            let all = *scope == Scope::All;
-            session.execute(&Extras::default(), &Request::DeleteQuorumTokens { all })?;
-            let text = paragraph(format!(
-                "Deleted {} quorum tokens {}.",
-                if all { "all" } else { "your" },
-                session.describe_login()
-            ));
-            Ok(text.with_json("Deletion of quorum token(s) successful".into()))
-        }
+        TokenSignCommand::Sign(arguments) => sign_token::run(arguments),
+        TokenSignCommand::List { access } => list_tokens(sessions, access),
+        TokenSignCommand::Delete { access, scope } => delete_tokens(sessions, access, *scope == Scope::All),
         TokenSignCommand::ListQuorumValues { selector } => list_values(sessions, selector),
         TokenSignCommand::ListTimeouts { selector } => list_timeouts(sessions, selector),
         TokenSignCommand::SetQuorumValue { access, service, value, approval } => {
-            let (session, extras) = sessions.login_with_approval(access, Role::Admin, approval)?;
-            session.execute(&extras, &Request::SetQuorumValue { service: *service, value: *value })?;
-            let text = paragraph(format!(
-                "The service {service} needs {} now.",
-                count(usize::from(*value), "approval")
-            ));
-            Ok(text.with_json("Set quorum value successful".into()))
+            set_value(sessions, access, *service, *value, approval)
         }
         TokenSignCommand::SetTimeout { access, generated, approved } => {
             let session = sessions.login(access, Role::Admin)?;
             let request = Request::SetQuorumTimeouts { generated: *generated, approved: *approved };
             session.execute(&Extras::default(), &request)?;
-            Ok(paragraph("Set the timeouts of quorum tokens.")
-                .with_json("Set token timeout successful".into()))
+
+            let text = paragraph("Set the timeouts of quorum tokens.");
+            Ok(text.with_json("Set token timeout successful".into()))
         }
     }
 }
 
-/// Writes a token that outlasts this command.
-fn request(
+/// Writes a quorum token that stays valid after this command has logged out, and prints the commands with
+/// which approvers sign it.
+fn request_token(
     sessions: &SessionManager,
     access: &Access,
     service: Service,
-    token: &Path,
+    path: &Path,
     filter: &[String],
 ) -> Result<Output, CliError> {
-    check_is_new(token)?;
+    check_does_not_exist(path)?;
     let session = sessions.login(access, service.approvers())?;
     let key = protected_key(&session, service, filter)?;
-    let commands =
-        session.approval_commands(token, session.quorum_requirement(service, key)?, &BTreeSet::new())?;
+    let requirement = session.quorum_requirement(service, key)?;
+    let commands = session.approval_commands(path, requirement, &BTreeSet::new())?;
 
-    let data = session.call(&Request::DetachedQuorumToken { service, key })?.into_bytes()?;
-    write_token(token, &data, key.map(|key| (service, key)))?;
+    let token = session.call(&Request::DetachedQuorumToken { service, key })?.into_bytes()?;
+    write_token(path, &token, key.map(|key| (service, key)))?;
 
-    let sentence = format!(
+    let message = format!(
         "Wrote a request of {} to {}. Have it approved, on any machine, and pass it with --approval:",
         session.require_login()?.user,
-        token.display()
+        path.display()
     );
-    Ok(Text::new().hint(&Hint { message: sentence, commands }).with_json(json!({"path": token})))
+    Ok(Text::new().hint(&Hint { message, commands }).with_json(json!({"path": path})))
 }
 
-fn check_is_new(token: &Path) -> Result<(), CliError> {
-    if token.exists() {
-        return Err(CliError::new(
-            ErrorCode::FileExists,
-            format!("{} already exists: delete it, or choose another name", token.display()),
-        ));
-    }
-    Ok(())
-}
-
-fn generate(
+/// Writes a quorum token, or the challenges for registering an approval key. The command needs interactive
+/// mode, because its token expires with the current login.
+fn generate_token(
     sessions: &SessionManager,
     access: &Access,
     purpose: Purpose,
-    token: &Path,
+    path: &Path,
     filter: &[String],
 ) -> Result<Output, CliError> {
-    check_is_new(token)?;
+    check_does_not_exist(path)?;
     if !sessions.is_interactive() {
-        let other = if purpose == Purpose::Registration { "register" } else { "request" };
-        let sentence = format!("`strongroom quorum {other}` needs no interactive mode.");
-        let error = CliError::new(
-            ErrorCode::Interactive,
-            format!(
-                "a quorum token ends with the login that generated it, so a single command can't use \
-                 one: run `strongroom interactive`, then `login` and `quorum token-sign generate --token \
-                 {}`",
-                token.display()
-            ),
-        );
-        return Err(error.with_hint(Hint::new(sentence)));
+        return Err(not_interactive_error(purpose, path));
     }
 
-    match purpose {
+    let (next_step, option) = match purpose {
         Purpose::Registration => {
             let session = sessions.login(access, Role::Admin)?;
-            let logged_in = session.require_login()?;
-            let drawn = challenges(&session, ChallengeKind::Registration, logged_in.role, &logged_in.user)?;
-            write_challenges(token, &drawn, ChallengeFormat::Registration)?;
+            let login = session.require_login()?;
+            let challenges =
+                request_challenges(&session, ChallengeKind::Registration, login.role, &login.user)?;
+            write_challenges(path, &challenges, ChallengeFormat::Registration)?;
+            ("Sign it with the key that you want to register", "")
         }
         Purpose::Service(service) => {
             let session = sessions.login(access, service.approvers())?;
             let key = protected_key(&session, service, filter)?;
-            let data = session.call(&Request::QuorumToken { service, key })?.into_bytes()?;
-            write_token(token, &data, key.map(|key| (service, key)))?;
+            let token = session.call(&Request::QuorumToken { service, key })?.into_bytes()?;
+            write_token(path, &token, key.map(|key| (service, key)))?;
+            ("Each approver signs it", " --approver NAME")
         }
-    }
-    let (next, option) = match purpose {
-        Purpose::Registration => ("Sign it with the key that you want to register", ""),
-        Purpose::Service(_) => ("Each approver signs it", " --approver NAME"),
     };
+
     let text = paragraph(format!(
-        "Wrote the token to {}. {next}, here or with `strongroom` on any machine:",
-        token.display()
-    ))
-    .copyable(format!("  quorum token-sign sign --token {} --private-key FILE{option}", quoted(token)));
-    Ok(text.with_json(json!({"path": token})))
+        "Wrote the token to {}. {next_step}, here or with `strongroom` on any machine:",
+        path.display()
+    ));
+    let command = format!("  quorum token-sign sign --token {} --private-key FILE{option}", quoted(path));
+    Ok(text.copyable(command).with_json(json!({"path": path})))
 }
 
-/// Returns the key that a token is for, if the service protects keys.
-fn protected_key(session: &Session, service: Service, filter: &[String]) -> Result<Option<Handle>, CliError> {
-    let usage = |message| Err(CliError::new(ErrorCode::Usage, message));
-    match (service.is_for_a_key(), filter.is_empty()) {
-        (true, false) => {
-            let filter = Filter::parse(filter)?;
-            Ok(Some(find_half(session, &filter, ObjectClass::PrivateKey, "so there is no token")?.handle))
-        }
-        (false, true) => Ok(None),
-        (true, true) => usage(format!("a token for {service} approves one key: name the key with --filter")),
-        (false, false) => usage(format!("a token for {service} isn't for a key: leave --filter out")),
+fn check_does_not_exist(path: &Path) -> Result<(), CliError> {
+    if path.exists() {
+        let message = format!("{} already exists: delete it, or choose another name", path.display());
+        return Err(CliError::new(ErrorCode::FileExists, message));
     }
+    Ok(())
 }
 
-fn list(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> {
+/// Returns the error for `quorum token-sign generate` outside interactive mode, with a hint at the subcommand
+/// that works there.
+fn not_interactive_error(purpose: Purpose, path: &Path) -> CliError {
+    let message = format!(
+        "a quorum token ends with the login that generated it, so a single command can't use one: run \
+         `strongroom interactive`, then `login` and `quorum token-sign generate --token {}`",
+        path.display()
+    );
+
+    let alternative = if purpose == Purpose::Registration { "register" } else { "request" };
+    let hint = Hint::new(format!("`strongroom quorum {alternative}` needs no interactive mode."));
+    CliError::new(ErrorCode::Interactive, message).with_hint(hint)
+}
+
+/// Returns the key for which a token is requested, or `None` if the service isn't about keys. `filter` is
+/// required in the first case, and forbidden in the second.
+fn protected_key(session: &Session, service: Service, filter: &[String]) -> Result<Option<Handle>, CliError> {
+    if !service.is_for_a_key() {
+        if filter.is_empty() {
+            return Ok(None);
+        }
+        let message = format!("a token for {service} isn't for a key: leave --filter out");
+        return Err(CliError::new(ErrorCode::Usage, message));
+    }
+
+    if filter.is_empty() {
+        let message = format!("a token for {service} approves one key: name the key with --filter");
+        return Err(CliError::new(ErrorCode::Usage, message));
+    }
+
+    let key = find_half(session, &Filter::parse(filter)?, ObjectClass::PrivateKey, "so there is no token")?;
+    Ok(Some(key.handle))
+}
+
+/// Deletes the quorum tokens of all users, or only those of the logged-in user.
+fn delete_tokens(sessions: &SessionManager, access: &Access, all: bool) -> Result<Output, CliError> {
     let session = sessions.login(access, Role::Admin)?;
-    let answers =
+    session.execute(&Extras::default(), &Request::DeleteQuorumTokens { all })?;
+
+    let scope = if all { "all" } else { "your" };
+    let text = paragraph(format!("Deleted {scope} quorum tokens {}.", session.describe_login()));
+    Ok(text.with_json("Deletion of quorum token(s) successful".into()))
+}
+
+fn list_tokens(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> {
+    let session = sessions.login(access, Role::Admin)?;
+    let views =
         node_views::query_all_nodes(&session, &Request::ListQuorumTokens, Response::into_quorum_tokens)?;
-    let tokens = merged(&answers);
-    let row = |(token, coverage): &(QuorumTokenInfo, &str)| {
-        let approvals = format!("{} of {}", token.approvals, token.required);
-        let key = token.key.map(|key| key.reference()).unwrap_or_default();
-        Row::new(&[&token.user, &token.service, &approvals, &duration(token.seconds_left as f64), &key])
-            .highlighted(*coverage == INCONSISTENT)
-            .with_note(
-                (*coverage == INCONSISTENT).then(|| "a node lacks this token or doesn't answer".to_owned()),
-            )
-    };
+    let tokens = merge_tokens(&views);
+
     let columns = [
         Label("username"),
         Fixed("service"),
@@ -193,90 +203,133 @@ fn list(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> 
         Fixed("time left"),
         Optional("key-reference"),
     ];
-    let text = Text::new().table_or(&columns, tokens.iter().map(row), "There are no quorum tokens.");
-    let described: Vec<Value> = tokens.iter().map(|(token, coverage)| described(token, coverage)).collect();
-    Ok(text.with_json(json!({"tokens": described})))
+    let rows = tokens.iter().map(ListedToken::to_row);
+    let text = Text::new().table_or(&columns, rows, "There are no quorum tokens.");
+
+    let data: Vec<Value> = tokens.iter().map(ListedToken::to_json).collect();
+    Ok(text.with_json(json!({"tokens": data})))
 }
 
-/// Merges the tokens of all nodes. Tokens have no name, so two of a user for the same service count as one if their ages differ
-/// by at most two seconds, as clocks do.
-fn merged(answers: &NodeViews<Vec<QuorumTokenInfo>>) -> Vec<(QuorumTokenInfo, &'static str)> {
-    let Some(longest) = answers.values().flatten().max_by_key(|tokens| tokens.len()) else {
+/// Takes the tokens of the node that has the most, and determines for each token whether all nodes have it.
+fn merge_tokens(views: &NodeViews<Vec<QuorumTokenInfo>>) -> Vec<ListedToken> {
+    let Some(longest_list) = views.values().flatten().max_by_key(|tokens| tokens.len()) else {
         return Vec::new();
     };
-    let same = |one: &QuorumTokenInfo, other: &QuorumTokenInfo| {
-        (&one.user, one.role, one.service, one.key) == (&other.user, other.role, other.service, other.key)
-            && one.seconds_left.abs_diff(other.seconds_left) <= 2
-    };
-    let everywhere = |token: &QuorumTokenInfo| {
-        answers
-            .values()
-            .all(|view| view.as_ref().is_some_and(|tokens| tokens.iter().any(|other| same(token, other))))
-    };
-    longest.iter().map(|token| (token.clone(), coverage(everywhere(token)))).collect()
-}
 
-fn described(token: &QuorumTokenInfo, coverage: &str) -> Value {
-    let mut described = json!({
-        "username": token.user.as_str(),
-        "service": token.service.to_string(),
-        "approvals-required": {"value": token.required},
-        "number-of-approvals": {"value": token.approvals},
-        "token-timeout-seconds": {"value": token.seconds_left},
-        "cluster-coverage": coverage,
-    });
-    if let Some(key) = token.key {
-        described["key-reference"] = key.reference().into();
+    let mut merged = Vec::new();
+    for token in longest_list {
+        let is_on_all_nodes =
+            views.values().all(|view| view.iter().flatten().any(|candidate| is_same_token(token, candidate)));
+        merged.push(ListedToken { info: token.clone(), is_on_all_nodes });
     }
-    described
+    merged
 }
 
-/// Returns the settings of all nodes that answer.
-fn settings(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Vec<QuorumSettings>, CliError> {
+/// Returns whether two nodes' entries describe the same token. Tokens have no ID, so they are compared by
+/// their user, their purpose and their approximate remaining lifetime.
+fn is_same_token(a: &QuorumTokenInfo, b: &QuorumTokenInfo) -> bool {
+    (&a.user, a.role, a.service, a.key) == (&b.user, b.role, b.service, b.key)
+        && a.seconds_left.abs_diff(b.seconds_left) <= MAX_CLOCK_SKEW_SECS
+}
+
+impl ListedToken {
+    fn to_row(&self) -> Row {
+        let token = &self.info;
+        let approvals = format!("{} of {}", token.approvals, token.required);
+        let time_left = duration(token.seconds_left as f64);
+        let key = token.key.map(|key| key.reference()).unwrap_or_default();
+        let row = Row::new(&[&token.user, &token.service, &approvals, &time_left, &key]);
+
+        if self.is_on_all_nodes {
+            return row;
+        }
+        row.highlighted(true).with_note(Some("a node lacks this token or doesn't answer".to_owned()))
+    }
+
+    fn to_json(&self) -> Value {
+        let token = &self.info;
+        let mut data = json!({
+            "username": token.user.as_str(),
+            "service": token.service.to_string(),
+            "approvals-required": {"value": token.required},
+            "number-of-approvals": {"value": token.approvals},
+            "token-timeout-seconds": {"value": token.seconds_left},
+            "cluster-coverage": coverage(self.is_on_all_nodes),
+        });
+
+        if let Some(key) = token.key {
+            data["key-reference"] = key.reference().into();
+        }
+        data
+    }
+}
+
+/// Sets the number of approvals that the operations of `service` need.
+fn set_value(
+    sessions: &SessionManager,
+    access: &Access,
+    service: Service,
+    value: u8,
+    approval: &ApprovalOption,
+) -> Result<Output, CliError> {
+    let (session, extras) = sessions.login_with_approval(access, Role::Admin, approval)?;
+    session.execute(&extras, &Request::SetQuorumValue { service, value })?;
+
+    let text =
+        paragraph(format!("The service {service} needs {} now.", count(usize::from(value), "approval")));
+    Ok(text.with_json("Set quorum value successful".into()))
+}
+
+fn list_values(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
+    let settings = query_settings(sessions, selector)?;
+    let mut values = json!({
+        "user": common_value(&settings, |settings| settings.user.into()),
+        "quorum": common_value(&settings, |settings| settings.quorum.into()),
+    });
+
+    // cloudhsm-cli shows the service `cluster` only if that service needs a quorum.
+    let cluster = common_value(&settings, |settings| settings.cluster.into());
+    if cluster != 1 {
+        values["cluster"] = cluster;
+    }
+    Ok(settings_output(values, "service", "approvals"))
+}
+
+fn list_timeouts(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
+    let settings = query_settings(sessions, selector)?;
+    let values = json!({
+        "generated": common_value(&settings, |settings| settings.generated),
+        "approved": common_value(&settings, |settings| settings.approved),
+    });
+    Ok(settings_output(values, "timeout", "seconds"))
+}
+
+/// Returns the quorum settings of each node that responds. The result is never empty.
+fn query_settings(
+    sessions: &SessionManager,
+    selector: &ClusterSelector,
+) -> Result<Vec<QuorumSettings>, CliError> {
     let session = sessions.connect(selector)?;
-    let answers =
+    let views =
         node_views::query_all_nodes(&session, &Request::QuorumSettings, Response::into_quorum_settings)?;
-    let settings: Vec<QuorumSettings> = answers.into_values().flatten().collect();
+
+    let settings: Vec<QuorumSettings> = views.into_values().flatten().collect();
     if settings.is_empty() {
         return Err(session.unreachable_error());
     }
     Ok(settings)
 }
 
-/// Returns a value that all nodes should have, or `inconsistent`.
-fn agreed(settings: &[QuorumSettings], of: fn(&QuorumSettings) -> u32) -> Value {
-    let first = of(&settings[0]);
-    if settings.iter().all(|one| of(one) == first) { json!(first) } else { json!(INCONSISTENT) }
+/// Returns the value of one setting if all nodes agree on it, and otherwise the string `inconsistent`.
+fn common_value(settings: &[QuorumSettings], field: fn(&QuorumSettings) -> u32) -> Value {
+    let first = field(&settings[0]);
+    if settings.iter().all(|settings| field(settings) == first) { json!(first) } else { json!(INCONSISTENT) }
 }
 
-fn list_values(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
-    let settings = settings(sessions, selector)?;
-    let mut values = json!({
-        "user": agreed(&settings, |settings| settings.user.into()),
-        "quorum": agreed(&settings, |settings| settings.quorum.into()),
-    });
-    let cluster = agreed(&settings, |settings| settings.cluster.into());
-    // cloudhsm-cli shows the service `cluster` only if it needs a quorum.
-    if cluster != 1 {
-        values["cluster"] = cluster;
-    }
-    Ok(shown(values, "service", "approvals"))
-}
-
-fn list_timeouts(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
-    let settings = settings(sessions, selector)?;
-    let values = json!({
-        "generated": agreed(&settings, |settings| settings.generated),
-        "approved": agreed(&settings, |settings| settings.approved),
-    });
-    Ok(shown(values, "timeout", "seconds"))
-}
-
-/// Returns settings with their table, whose columns have these headings.
-fn shown(values: Value, name: &'static str, value: &'static str) -> Output {
-    let row = |(name, value): (&String, &Value)| {
-        Row::new(&[name, &plain_text(value)]).highlighted(value == INCONSISTENT)
-    };
-    let rows = values.as_object().into_iter().flatten().map(row);
-    Text::new().table(&[Fixed(name), Fixed(value)], rows).with_json(values)
+/// Returns the output for a JSON object of settings. The text form is a table with a row for each member.
+fn settings_output(values: Value, name_heading: &'static str, value_heading: &'static str) -> Output {
+    let members = values.as_object().into_iter().flatten();
+    let rows =
+        members.map(|(name, value)| Row::new(&[name, &plain_text(value)]).highlighted(value == INCONSISTENT));
+    Text::new().table(&[Fixed(name_heading), Fixed(value_heading)], rows).with_json(values)
 }

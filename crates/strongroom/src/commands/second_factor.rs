@@ -1,4 +1,5 @@
-//! Challenges that users sign to prove that they have a private key.
+//! The challenge-response exchange in which a user proves possession of a private key. The exchange is used
+//! to log in with a second factor, and to register a key as a second factor or as an approval key.
 
 use std::path::Path;
 
@@ -10,35 +11,39 @@ use crate::input::prompt;
 use crate::session::{Session, node_views};
 use crate::tokens::{ChallengeFormat, read_signed_challenges, write_challenges};
 
-const WHERE: &str = "Enter signed token file path (press enter if same as the unsigned token file)";
+const SIGNED_FILE_PROMPT: &str =
+    "Enter signed token file path (press enter if same as the unsigned token file)";
 
-/// Gets a challenge for a user from each node that can be reached.
-pub(crate) fn challenges(
+/// Requests a challenge for `user` from each reachable node. Fails if no node is reachable.
+pub(crate) fn request_challenges(
     session: &Session,
     kind: ChallengeKind,
     role: Role,
     user: &UserName,
 ) -> Result<Vec<Blob>, CliError> {
     let request = Request::Challenge { kind, role, user: user.clone() };
-    let drawn = node_views::query_all_nodes(session, &request, Response::into_bytes)?;
-    let challenges: Vec<Blob> = drawn.into_values().flatten().collect();
+    let views = node_views::query_all_nodes(session, &request, Response::into_bytes)?;
+
+    let challenges: Vec<Blob> = views.into_values().flatten().collect();
     if challenges.is_empty() {
         return Err(session.unreachable_error());
     }
     Ok(challenges)
 }
 
-/// Writes challenges to the file `token`, asks for the file with the signatures, and reads it.
-pub(crate) fn signed(
+/// Writes new challenges to `token_file`, and waits at a prompt until the user has signed them with another
+/// program. Returns the signatures from the file that the user names, which defaults to `token_file`.
+pub(crate) fn prompt_for_signatures(
     session: &Session,
     kind: ChallengeKind,
     role: Role,
     user: &UserName,
-    token: &Path,
+    token_file: &Path,
 ) -> Result<Vec<SignedChallenge>, CliError> {
-    let drawn = challenges(session, kind, role, user)?;
-    write_challenges(token, &drawn, ChallengeFormat::SecondFactor)?;
-    let answer = prompt::ask(WHERE)?;
-    let path = if answer.is_empty() { token } else { Path::new(&answer) };
-    read_signed_challenges(path, Some(&drawn))
+    let challenges = request_challenges(session, kind, role, user)?;
+    write_challenges(token_file, &challenges, ChallengeFormat::SecondFactor)?;
+
+    let reply = prompt::ask(SIGNED_FILE_PROMPT)?;
+    let signed_file = if reply.is_empty() { token_file } else { Path::new(&reply) };
+    read_signed_challenges(signed_file, Some(&challenges))
 }

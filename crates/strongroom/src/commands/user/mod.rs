@@ -1,4 +1,7 @@
-//! `strongroom user ...`.
+//! `strongroom user`, which creates, lists, replicates and deletes users, and changes their credentials.
+//!
+//! The subcommands print the same JSON as cloudhsm-cli. `up` saves the passwords of the users that it creates
+//! in `secrets.json`, so the subcommands also keep that file up to date.
 
 mod mfa;
 pub(super) mod register;
@@ -25,7 +28,7 @@ use crate::output::{Output, Row, Text, paragraph, plain_text};
 use crate::session::{Session, SessionManager, node_views};
 use crate::tokens::read_tokens;
 
-/// Manages users. The output is that of cloudhsm-cli.
+/// Runs a subcommand of `user`.
 pub(crate) fn run(sessions: &SessionManager, command: &UserCommand) -> Result<Output, CliError> {
     match command {
         UserCommand::Create(arguments) => create(sessions, arguments),
@@ -50,38 +53,48 @@ pub(crate) fn run(sessions: &SessionManager, command: &UserCommand) -> Result<Ou
             access,
             public_key,
             signed_token,
-        })) => register::run(sessions, access, public_key, signed_token),
+        })) => register::with_signed_token(sessions, access, public_key, signed_token),
         UserCommand::Replicate { user, clusters, approval } => replicate(sessions, user, clusters, approval),
     }
 }
 
 fn create(sessions: &SessionManager, arguments: &UserWithPassword) -> Result<Output, CliError> {
-    let (session, extras) =
-        sessions.login_with_approval(&arguments.user.access, Role::Admin, &arguments.approval)?;
-    let password = new_password(&session, arguments)?;
-    session.execute(&extras, &Request::CreateUser(new_login(&arguments.user, &password)))?;
-    Ok(described("Created", &arguments.user))
+    let user = &arguments.user;
+    let (session, extras) = sessions.login_with_approval(&user.access, Role::Admin, &arguments.approval)?;
+    let password = read_new_password(&session, arguments)?;
+    session.execute(&extras, &Request::CreateUser(credentials(user, &password)))?;
+
+    let text = paragraph(format!("Created {}.", display_name(user.role, &user.username)));
+    Ok(text.with_json(user_json(user.role, &user.username)))
 }
 
 fn delete(sessions: &SessionManager, user: &User, approval: &ApprovalOption) -> Result<Output, CliError> {
     let (session, extras) = sessions.login_with_approval(&user.access, Role::Admin, approval)?;
     session.execute(&extras, &Request::DeleteUser { role: user.role, user: user.username.clone() })?;
+    let new_default_user =
+        remove_saved_user(&session, user).map_err(|error| error.after_success("the user was deleted"))?;
 
-    let firsts = Secrets::update(session.home(), |secrets| {
-        let before = secrets.first(session.cluster(), user.role);
-        secrets.forget_user(session.cluster(), user.role, &user.username);
-        [before, secrets.first(session.cluster(), user.role)]
-    });
-
-    let mut text =
-        paragraph(format!("Deleted {} {}.", named(user.role, &user.username), session.describe_login()));
-    if let Some([Some(before), Some(now)]) =
-        firsts.map_err(|error| error.after_success("the user was deleted"))?
-        && before != now
-    {
-        text = text.warning(format!("Commands that name no user now log in as {now}."));
+    let name = display_name(user.role, &user.username);
+    let mut text = paragraph(format!("Deleted {name} {}.", session.describe_login()));
+    if let Some(default_user) = new_default_user {
+        text = text.warning(format!("Commands that name no user now log in as {default_user}."));
     }
-    Ok(text.with_json(name_and_role(&user.username, user.role)))
+    Ok(text.with_json(user_json(user.role, &user.username)))
+}
+
+/// Removes a user from `secrets.json`.
+///
+/// By default, commands log in as the first saved user of a role. If the removal makes a different user the
+/// first, that user's name is returned.
+fn remove_saved_user(session: &Session, user: &User) -> Result<Option<UserName>, CliError> {
+    let new_default_user = Secrets::update(session.home(), |secrets| {
+        let previous = secrets.first(session.cluster(), user.role);
+        secrets.forget_user(session.cluster(), user.role, &user.username);
+
+        let current = secrets.first(session.cluster(), user.role);
+        if previous.is_some() && current != previous { current } else { None }
+    })?;
+    Ok(new_default_user.flatten())
 }
 
 fn change_password(
@@ -92,79 +105,95 @@ fn change_password(
 ) -> Result<Output, CliError> {
     let user = &arguments.user;
     let (session, extras) = sessions.login_with_approval(&user.access, Role::Admin, &arguments.approval)?;
-    let password = new_password(&session, arguments)?;
-    // The second factor and the approvals have the same key. A user without a second factor stays an approver unless the option
-    // says otherwise.
-    let has_factor = || Ok::<_, CliError>(known(&session, user)?.is_some_and(|known| known.mfa));
-    let request: fn(Login) -> Request = match deregister_quorum || (deregister_mfa && has_factor()?) {
-        true => Request::ChangePasswordAndDeregister,
-        false => Request::ChangePassword,
-    };
-    let saved = set_password(&session, user, &password, arguments.password.as_ref(), &extras, request)?;
-    let text = paragraph(format!("Changed the password of {}.", named(user.role, &user.username)));
-    Ok(with_saved(text, name_and_role(&user.username, user.role), saved))
+    let password = read_new_password(&session, arguments)?;
+
+    // One key serves both as the second factor and for approvals. If the user has no second factor,
+    // `--deregister-mfa` must not remove that key, so that the user remains an approver.
+    let removes_key = deregister_quorum || (deregister_mfa && has_second_factor(&session, user)?);
+    let build_request =
+        if removes_key { Request::ChangePasswordAndDeregister } else { Request::ChangePassword };
+    let password_file =
+        set_password(&session, user, &password, arguments.password.as_ref(), &extras, build_request)?;
+
+    let text = paragraph(format!("Changed the password of {}.", display_name(user.role, &user.username)));
+    Ok(password_output(text, user_json(user.role, &user.username), password_file))
 }
 
-/// Sets a password with the given kind of request. Changing one's own password ends the login, so the function logs in again.
+/// Changes a user's password in the cluster and in `secrets.json`. For `option` and the result, see
+/// [`update_saved_password`].
 fn set_password(
     session: &Session,
     user: &User,
     password: &str,
-    given: Option<&PasswordArg>,
+    option: Option<&PasswordArg>,
     extras: &Extras,
-    request: fn(Login) -> Request,
+    build_request: fn(Login) -> Request,
 ) -> Result<Option<PathBuf>, CliError> {
-    let logged_in = session.logged_in_user();
-    session.execute(extras, &request(new_login(user, password)))?;
-    let saved = save_password(session.home(), session.cluster(), user.role, &user.username, password, given)?;
-    if logged_in.is_some_and(|logged_in| (logged_in.role, &logged_in.user) == (user.role, &user.username)) {
-        // A user with a second factor can't log in this way. The next command then asks for a login.
+    let is_own_password = session
+        .logged_in_user()
+        .is_some_and(|logged_in| logged_in.role == user.role && logged_in.user == user.username);
+
+    session.execute(extras, &build_request(credentials(user, password)))?;
+    let password_file = update_saved_password(
+        session.home(),
+        session.cluster(),
+        user.role,
+        &user.username,
+        password,
+        option,
+    )?;
+
+    // Changing a password invalidates the user's logins, so the session logs in again. This fails for a user
+    // with a second factor, whose next command then asks for a login.
+    if is_own_password {
         let _ = session.log_in(user.role, user.username.clone(), password, None);
     }
-    Ok(saved)
+    Ok(password_file)
 }
 
-/// Replaces a saved password. `up` prints those of users that it created, so they must be current.
-/// `given` is the option that the password comes from. Returns the file if it has the password now.
-fn save_password(
+/// Replaces a user's password in `secrets.json`, and returns the file's path. Returns `None` if the file has
+/// no entry for the user.
+///
+/// `up` prints saved passwords, so they must be current. `option` is the command-line option that supplied
+/// the password, if any. A password from a prompt or from standard input is marked so that `up` never prints
+/// it.
+fn update_saved_password(
     home: &Home,
     cluster: &str,
     role: Role,
     name: &UserName,
     password: &str,
-    given: Option<&PasswordArg>,
+    option: Option<&PasswordArg>,
 ) -> Result<Option<PathBuf>, CliError> {
-    let noted = Secrets::update(home, |secrets| {
-        secrets.user_mut(cluster, role, name).is_some_and(|known| {
-            known.password = password.to_string();
-            known.is_unseen = given.is_none_or(PasswordArg::is_from_stdin);
-            true
-        })
+    let result = Secrets::update(home, |secrets| {
+        let saved = secrets.user_mut(cluster, role, name)?;
+        saved.password = password.to_string();
+        saved.is_unseen = option.is_none_or(PasswordArg::is_from_stdin);
+        Some(home.secrets())
     });
-    let is_saved = noted.map_err(|error| error.after_success("the password was changed"))? == Some(true);
-    Ok(is_saved.then(|| home.secrets()))
+
+    result.map(Option::flatten).map_err(|error| error.after_success("the password was changed"))
 }
 
-/// Completes the output about a new password with the file in which it was saved.
-fn with_saved(text: Text, mut data: Value, saved: Option<PathBuf>) -> Output {
-    let Some(file) = saved else { return text.with_json(data) };
+/// Finishes the output of a command that may have changed a password. If the new password was saved in
+/// `password_file`, the output says so.
+fn password_output(text: Text, mut data: Value, password_file: Option<PathBuf>) -> Output {
+    let Some(file) = password_file else { return text.with_json(data) };
 
     data["password_file"] = json!(file.to_string_lossy());
-    let sentence = format!(
-        "The new password is saved in plaintext in {}, as the former one was. To keep it off the disk and out of \
-         backups, delete the user's entry there.",
+    let notice = format!(
+        "The new password is saved in plaintext in {}, as the former one was. To keep it off the disk and \
+         out of backups, delete the user's entry there.",
         file.display()
     );
-    text.paragraph(sentence).with_json(data)
+    text.paragraph(notice).with_json(data)
 }
 
 fn list(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> {
     let session = sessions.connect(&access.selector)?;
-    let users = node_views::describe_users(&node_views::query_all_nodes(
-        &session,
-        &Request::ListUsers,
-        Response::into_users,
-    )?);
+    let views = node_views::query_all_nodes(&session, &Request::ListUsers, Response::into_users)?;
+    let users = node_views::describe_users(&views);
+
     let columns = [
         Label("username"),
         Fixed("role"),
@@ -173,23 +202,31 @@ fn list(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> 
         Optional("quorum"),
         Fixed("coverage"),
     ];
-    Ok(Text::new()
-        .table_or(&columns, users.iter().map(row), "The cluster has no users, because it isn't initialized.")
-        .with_json(json!({"users": users})))
+    let empty_message = "The cluster has no users, because it isn't initialized.";
+    let text = Text::new().table_or(&columns, users.iter().map(user_row), empty_message);
+    Ok(text.with_json(json!({"users": users})))
 }
 
-/// Returns the line of a user, from its JSON.
-fn row(user: &Value) -> Row {
+/// Converts a user's JSON from [`node_views::describe_users`] to a table row. The row is highlighted if the
+/// user is locked, or if the nodes disagree about the user.
+fn user_row(user: &Value) -> Row {
     let [name, role, locked, coverage] =
         ["username", "role", "locked", "cluster-coverage"].map(|member| plain_text(&user[member]));
     let [mfa, quorum] = ["mfa", "quorum"].map(|member| plain_text(&user[member][0]["status"]));
-    let is_trouble = locked != "false"
+    let has_problem = locked != "false"
         || [&role, &coverage, &mfa, &quorum].iter().any(|cell| *cell == node_views::INCONSISTENT);
+
     let role = if role == Role::Appliance.name() { "internal" } else { &role };
-    let locked = locked.parse().map_or(locked.as_str(), |is_locked| if is_locked { "yes" } else { "no" });
-    Row::new(&[&name, &role, &locked, &mfa, &quorum, &coverage]).highlighted(is_trouble)
+    let locked = match locked.as_str() {
+        "true" => "yes",
+        "false" => "no",
+        inconsistent => inconsistent,
+    };
+    Row::new(&[&name, &role, &locked, &mfa, &quorum, &coverage]).highlighted(has_problem)
 }
 
+/// Copies a user to a clone of the cluster. If the source is also the destination, the cluster gets a single
+/// `ReplicateUser` request instead.
 fn replicate(
     sessions: &SessionManager,
     user: &User,
@@ -197,61 +234,56 @@ fn replicate(
     approval: &ApprovalOption,
 ) -> Result<Output, CliError> {
     let tokens = read_tokens([&approval.approval])?;
-    let (role, name) = (user.role, user.username.clone());
-    match sessions.replication_pair(&user.access, clusters)? {
-        None => {
-            let session = sessions.login(&user.access, Role::Admin)?;
-            session.execute(&Extras::default(), &Request::ReplicateUser { role, user: name })?;
-        }
-        Some(both) => {
-            let [from, to] = sessions.login_to_both(&both, Role::Admin)?;
-            let (_, serial) = to.label_and_serial()?;
-            let request = Request::ExtractMaskedUser { role, user: name.clone(), to: serial };
-            let masked = from.call(&request)?.into_bytes()?;
-            to.execute(
-                &to.approval_extras(tokens)?,
-                &Request::InsertMaskedUser { role, user: name, masked },
-            )?;
-        }
+    let role = user.role;
+    let name = &user.username;
+
+    if let Some(pair) = sessions.replication_pair(&user.access, clusters)? {
+        let [source, destination] = sessions.login_to_both(&pair, Role::Admin)?;
+        let (_, serial) = destination.label_and_serial()?;
+        let request = Request::ExtractMaskedUser { role, user: name.clone(), to: serial };
+        let masked = source.call(&request)?.into_bytes()?;
+
+        let extras = destination.approval_extras(tokens)?;
+        destination.execute(&extras, &Request::InsertMaskedUser { role, user: name.clone(), masked })?;
+    } else {
+        let session = sessions.login(&user.access, Role::Admin)?;
+        session.execute(&Extras::default(), &Request::ReplicateUser { role, user: name.clone() })?;
     }
-    Ok(paragraph(format!("Replicated {}.", named(role, &user.username)))
-        .with_json(json!({"message": "Successfully replicated user"})))
+
+    let text = paragraph(format!("Replicated {}.", display_name(role, name)));
+    Ok(text.with_json(json!({"message": "Successfully replicated user"})))
 }
 
-/// Returns true if the user has registered a key.
-fn is_registered(session: &Session, user: &User) -> Result<bool, CliError> {
-    Ok(known(session, user)?.is_some_and(|known| known.mfa || known.quorum))
+fn has_second_factor(session: &Session, user: &User) -> Result<bool, CliError> {
+    Ok(query_user(session, user)?.is_some_and(|info| info.mfa))
 }
 
-/// Returns what a node knows about the user.
-fn known(session: &Session, user: &User) -> Result<Option<UserInfo>, CliError> {
+/// Returns a user's entry in the user list of one node, or `None` if that node doesn't have the user.
+fn query_user(session: &Session, user: &User) -> Result<Option<UserInfo>, CliError> {
     let users = session.call(&Request::ListUsers)?.into_users()?;
-    Ok(users.into_iter().find(|known| (known.role, &known.name) == (user.role, &user.username)))
+    Ok(users.into_iter().find(|info| info.role == user.role && info.name == user.username))
 }
 
-fn new_password(session: &Session, arguments: &UserWithPassword) -> Result<Zeroizing<String>, CliError> {
+/// Returns the new password from `--password`, or prompts for it.
+fn read_new_password(session: &Session, arguments: &UserWithPassword) -> Result<Zeroizing<String>, CliError> {
     let UserWithPassword { user, password, approval } = arguments;
 
-    // AWS's tool asks first, and scripted dialogs wait for that.
-    let prompts = password.is_none() && !cloudhsm_cli::is_invoked();
-    if prompts && approval.approval.is_none() && session.require_login()?.user != user.username {
+    // Report a missing quorum approval before the user types a password for nothing. Under the name
+    // `cloudhsm-cli`, the prompt has to come first, because scripts written for AWS's tool wait for it.
+    let checks_before_prompt = password.is_none() && !cloudhsm_cli::is_invoked();
+    if checks_before_prompt && approval.approval.is_none() && session.require_login()?.user != user.username {
         session.check_users_need_no_approval()?;
     }
 
     password::read_new(&format!("the new password of {}", user.username), password.as_ref())
 }
 
-fn new_login(user: &User, password: &str) -> Login {
+fn credentials(user: &User, password: &str) -> Login {
     Login { role: user.role, user: Some(user.username.clone()), password: blob(password) }
 }
 
-/// Returns the output of a change to a user. The sentence about it begins with `done`.
-fn described(done: &str, User { username, role, .. }: &User) -> Output {
-    paragraph(format!("{done} {}.", named(*role, username))).with_json(name_and_role(username, *role))
-}
-
-/// Returns words such as "the crypto user bob".
-pub(super) fn named(role: Role, username: &UserName) -> String {
+/// Returns a user's role and name for use in a sentence, such as "the crypto user bob".
+pub(super) fn display_name(role: Role, username: &UserName) -> String {
     match role {
         Role::Admin | Role::UnactivatedAdmin => format!("the officer {username}"),
         Role::CryptoUser => format!("the crypto user {username}"),
@@ -259,6 +291,7 @@ pub(super) fn named(role: Role, username: &UserName) -> String {
     }
 }
 
-fn name_and_role(username: &UserName, role: Role) -> Value {
+/// Returns the JSON output of a command that has acted on one user.
+pub(super) fn user_json(role: Role, username: &UserName) -> Value {
     json!({"username": username.as_str(), "role": role.to_string()})
 }

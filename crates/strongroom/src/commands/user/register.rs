@@ -1,13 +1,16 @@
-//! `strongroom user change-quorum` and `quorum register`.
+//! `strongroom user change-quorum` and `quorum register`, which register the public key that verifies the
+//! logged-in user's quorum approvals.
+//!
+//! To prove possession of the private key, the user signs a challenge from each node.
 
 use std::path::Path;
 
 use strongroom_model::Role;
 use strongroom_wire::{ChallengeKind, Extras, OwnKey, Request};
 
-use super::{name_and_role, named};
+use super::{display_name, user_json};
 use crate::args::Access;
-use crate::commands::second_factor::challenges;
+use crate::commands::second_factor::request_challenges;
 use crate::config::secrets::Secrets;
 use crate::error::CliError;
 use crate::output::{Output, paragraph};
@@ -15,32 +18,34 @@ use crate::session::{Session, SessionManager};
 use crate::system::files::read_key_file;
 use crate::tokens::{SigningKey, read_signed_challenges};
 
-/// Registers the key with which the logged-in user approves.
-pub(crate) fn run(
+/// Registers a public key whose challenges the user has already signed, as in cloudhsm-cli.
+pub(super) fn with_signed_token(
     sessions: &SessionManager,
     access: &Access,
-    public_key: &Path,
-    signed: &Path,
+    public_key_file: &Path,
+    signed_token_file: &Path,
 ) -> Result<Output, CliError> {
     let key = OwnKey {
-        public_key: read_key_file(public_key)?.public_key()?,
-        proof: read_signed_challenges(signed, None)?,
+        public_key: read_key_file(public_key_file)?.public_key()?,
+        proof: read_signed_challenges(signed_token_file, None)?,
     };
     register(&sessions.login(access, Role::Admin)?, key)
 }
 
-/// Does the same as [`run`] in one step, with the private key.
+/// Registers the public half of a private key in one step: the command requests and signs the challenges.
 pub(crate) fn with_private_key(
     sessions: &SessionManager,
     access: &Access,
-    file: &Path,
+    private_key_file: &Path,
 ) -> Result<Output, CliError> {
-    let key = SigningKey::read(file)?;
+    let key = SigningKey::read(private_key_file)?;
     let session = sessions.login(access, Role::Admin)?;
     let logged_in = session.require_login()?;
 
-    let drawn = challenges(&session, ChallengeKind::Registration, logged_in.role, &logged_in.user)?;
-    let proof = drawn.into_iter().map(|challenge| key.sign_challenge(challenge)).collect::<Result<_, _>>()?;
+    let challenges =
+        request_challenges(&session, ChallengeKind::Registration, logged_in.role, &logged_in.user)?;
+    let proof =
+        challenges.into_iter().map(|challenge| key.sign_challenge(challenge)).collect::<Result<_, _>>()?;
     register(&session, OwnKey { public_key: key.public_key()?, proof })
 }
 
@@ -48,15 +53,13 @@ fn register(session: &Session, key: OwnKey) -> Result<Output, CliError> {
     let logged_in = session.require_login()?;
     session.execute(&Extras::default(), &Request::RegisterQuorumKey(key))?;
 
-    // The key that `up` has saved no longer approves anything.
+    // The new key replaces any approval key that `up` has saved, so the saved key is removed.
     Secrets::update(session.home(), |secrets| {
         secrets.set_approval_key(session.cluster(), &logged_in.user, None)
     })
     .map_err(|error| error.after_success("the key was registered"))?;
 
-    let text = paragraph(format!(
-        "Registered the quorum approval key of {}.",
-        named(logged_in.role, &logged_in.user)
-    ));
-    Ok(text.with_json(name_and_role(&logged_in.user, logged_in.role)))
+    let name = display_name(logged_in.role, &logged_in.user);
+    let text = paragraph(format!("Registered the quorum approval key of {name}."));
+    Ok(text.with_json(user_json(logged_in.role, &logged_in.user)))
 }

@@ -1,4 +1,7 @@
-//! `strongroom clock confirm`.
+//! `strongroom clock confirm`, which tells the daemon that the system time is correct.
+//!
+//! After the clock has jumped far ahead, the daemon postpones the scheduled deletions of keys, CAs and
+//! backups, because they can't be undone. A confirmation lets these deletions proceed.
 
 use serde_json::json;
 use strongroom_daemon_control::{ControlRequest, call};
@@ -7,9 +10,12 @@ use crate::args::ClockCommand;
 use crate::error::CliError;
 use crate::output::{Output, paragraph};
 
-/// Ends the wait that follows a jump of the clock.
-pub(crate) fn run(ClockCommand::Confirm(home): &ClockCommand) -> Result<Output, CliError> {
-    call::<()>(&super::enter_home(home)?, ControlRequest::ConfirmClock)?;
+/// Sends the confirmation to the daemon.
+pub(crate) fn run(command: &ClockCommand) -> Result<Output, CliError> {
+    let ClockCommand::Confirm(home_option) = command;
+    let home = super::enter_home(home_option)?;
+    call::<()>(&home, ControlRequest::ConfirmClock)?;
+
     let message = "The daemon trusts the system's time, and deletes what is due";
     Ok(paragraph(format!("{message}.")).with_json(json!({ "message": message })))
 }

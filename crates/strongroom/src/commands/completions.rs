@@ -1,4 +1,5 @@
-//! `strongroom completions`: the scripts for shells, and the answers to them.
+//! `strongroom completions`, which prints the completion script for a shell, and responds to the queries that
+//! the script sends when the user presses Tab.
 
 use std::io::{self, Read};
 
@@ -8,54 +9,83 @@ use crate::args::{self, Completions};
 use crate::completion::{self, Candidate, Candidates, Line};
 use crate::output::Output;
 
-/// The most bytes that a script can send.
-const LONGEST_QUESTION: u64 = 1024 * 1024;
+/// The maximum length of a query from a completion script, in bytes.
+const MAX_QUERY_LEN: u64 = 1024 * 1024;
 
-/// Returns the script that makes a shell complete the commands, or answers that script.
-pub(crate) fn run(shell: Completions) -> Output {
-    Output::Text(match shell.shell {
-        _ if shell.answer => answer(shell.shell),
+/// Prints a completion script or, with `--answer`, the response to a script's query.
+pub(crate) fn run(arguments: Completions) -> Output {
+    if arguments.answer {
+        return Output::Text(respond(arguments.shell, &read_query()));
+    }
+    Output::Text(script(arguments.shell))
+}
+
+fn script(shell: Shell) -> String {
+    match shell {
         Shell::Bash => include_str!("../completion/strongroom.bash").into(),
         Shell::Zsh => include_str!("../completion/strongroom.zsh").into(),
         Shell::Fish => include_str!("../completion/strongroom.fish").into(),
-        other => {
+        // Other shells get a static script from clap, which sends no queries.
+        _ => {
             let mut script = Vec::new();
-            generate(other, &mut args::command(), "strongroom", &mut script);
+            generate(shell, &mut args::command(), "strongroom", &mut script);
             String::from_utf8_lossy(&script).into_owned()
         }
-    })
+    }
 }
 
-/// Answers a script. Users save the scripts, so this exchange must keep working.
+/// Reads a script's query from standard input. The query isn't an argument, because the command line being
+/// completed can contain a password, and other users can see the arguments of a process.
+fn read_query() -> String {
+    // If the read fails, the bytes read so far are completed, which may be an empty line.
+    let mut query = Vec::new();
+    let _ = io::stdin().take(MAX_QUERY_LEN).read_to_end(&mut query);
+    String::from_utf8_lossy(&query).into_owned()
+}
+
+/// Returns the response to a query. Users save the scripts, so the format must stay compatible.
 ///
-/// The script sends the line up to the cursor, a zero byte, and in bash the end of the line that bash will replace. It uses standard
-/// input, because the line can have a password, and other users can see arguments. The answer is a line with the kind of the offer, and
-/// then a line for each word.
-fn answer(shell: Shell) -> String {
-    let mut question = Vec::new();
-    // Without a question, the answer is about an empty line.
-    let _ = io::stdin().take(LONGEST_QUESTION).read_to_end(&mut question);
-    let question = String::from_utf8_lossy(&question);
-    let (typed, replaced) = question.split_once('\0').unwrap_or((&question, ""));
+/// A query consists of the command line up to the cursor, a NUL byte and, for bash, the end of the line that
+/// bash will replace with the completion. The response has a line with the kind of completion, followed by a
+/// line for each candidate.
+fn respond(shell: Shell, query: &str) -> String {
+    let (typed, replaced) = query.split_once('\0').unwrap_or((query, ""));
     let line = Line::parse(typed).expanded();
     let kept = Line::parse(typed.strip_suffix(replaced).unwrap_or(typed));
-    let (selector, before) = completion::split_shell_words(&line.words);
-    let (kind, words) =
-        match completion::complete(&args::with_groups(args::command()), &selector, before, &line.partial) {
-            Candidates::Words(words) => ("words", words),
-            Candidates::Prefixes(words) => ("beginnings", words),
-            Candidates::Files => ("files", Vec::new()),
-            Candidates::Folders => ("folders", Vec::new()),
-            Candidates::Programs => ("programs", Vec::new()),
-        };
-    // Zsh and fish quote what they insert. Bash inserts it as it is.
-    let shown = |Candidate { text, description: about }: Candidate| match shell {
+
+    let definition = args::with_groups(args::command());
+    let (selector, words) = completion::split_shell_words(&line.words);
+    let (kind, candidates) = match completion::complete(&definition, &selector, words, &line.partial) {
+        Candidates::Words(candidates) => ("words", candidates),
+        Candidates::Prefixes(candidates) => ("beginnings", candidates),
+        Candidates::Files => ("files", Vec::new()),
+        Candidates::Folders => ("folders", Vec::new()),
+        Candidates::Programs => ("programs", Vec::new()),
+    };
+
+    let mut response = format!("{kind}\n");
+    for candidate in candidates {
+        if let Some(formatted) = format_candidate(shell, candidate, &kept) {
+            response.push_str(&formatted);
+            response.push('\n');
+        }
+    }
+    response
+}
+
+/// Formats a candidate as the shell's script expects it, or returns `None` if bash can't insert it. `kept` is
+/// the part of the command line that bash doesn't replace.
+fn format_candidate(shell: Shell, candidate: Candidate, kept: &Line) -> Option<String> {
+    let Candidate { text, description } = candidate;
+
+    match shell {
+        // Unlike zsh and fish, bash inserts a completion without quoting it.
         Shell::Bash => kept.quoted(text.strip_prefix(&kept.partial)?),
         Shell::Zsh => {
             let text = text.replace('\\', "\\\\").replace(':', "\\:");
-            Some(if about.is_empty() { text } else { format!("{text}:{}", about.replace('\\', "\\\\")) })
+            let description = description.replace('\\', "\\\\");
+            Some(if description.is_empty() { text } else { format!("{text}:{description}") })
         }
-        _ => Some(format!("{text}\t{about}")),
-    };
-    words.into_iter().filter_map(shown).fold(format!("{kind}\n"), |answer, word| answer + &word + "\n")
+        _ => Some(format!("{text}\t{description}")),
+    }
 }

@@ -1,4 +1,6 @@
-//! `strongroom console`, and the addresses that `up` prints.
+//! `strongroom console`, which starts and stops the daemon's web console.
+//!
+//! `up` and `run` also use this module to start the console and the metrics server, and to print their URLs.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -12,77 +14,84 @@ use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, paragraph};
 
-/// A free port on the loopback.
+/// The address that lets the operating system choose a free port on the loopback interface.
 pub(super) const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
-/// Starts the console, unless it runs, and returns its address. Or stops it.
+/// Starts the console if it isn't running, and prints its URL. With `--stop`, stops the console instead.
 pub(crate) fn run(arguments: &args::Console) -> Result<Output, CliError> {
     let home = super::enter_home(&arguments.home)?;
     if arguments.stop {
         call::<()>(&home, ControlRequest::StopConsole).map_err(map_rejection(ErrorCode::Daemon))?;
-        return Ok(paragraph("The console is stopped, and its token is no longer valid.")
-            .with_json(json!({ "url": null })));
+        let text = paragraph("The console is stopped, and its token is no longer valid.");
+        return Ok(text.with_json(json!({ "url": null })));
     }
+
     let url = url(&start(&home, Some(arguments.listen), None)?);
     let text = paragraph("The console is running. Open this address in a browser:")
         .copyable(url.as_str().unwrap_or_default());
     Ok(text.with_json(json!({ "url": url })))
 }
 
-/// Starts the console and the server for metrics, as far as they are wanted. Each has one address until the daemon ends.
+/// Starts the console and the metrics server, each only if an address is given for it.
+///
+/// A running server can't change its address, so the function fails if a server is already listening on a
+/// different address than the requested one.
 pub(super) fn start(
     home: &Home,
     console: Option<SocketAddr>,
     metrics: Option<SocketAddr>,
 ) -> Result<MonitorStatus, CliError> {
-    let request = ControlRequest::Monitor { console, metrics };
-    let status: MonitorStatus = match call(home, request) {
+    let status: MonitorStatus = match call(home, ControlRequest::Monitor { console, metrics }) {
         Ok(status) => status,
-        Err(error @ ControlError::Refused(_)) => {
+        Err(ControlError::Refused(message)) => {
             let option = if metrics.is_some() { "--metrics" } else { "--listen" };
-            let remedy = format!("Choose another address, or a free port with `{option} 127.0.0.1:0`");
-            let failure =
-                map_rejection(ErrorCode::Daemon)(error).after_success("the daemon and its clusters run");
-            return Err(failure.with_advice(&remedy));
+            let advice = format!("Choose another address, or a free port with `{option} 127.0.0.1:0`");
+            let error = CliError::new(ErrorCode::Daemon, message);
+            return Err(error.after_success("the daemon and its clusters run").with_advice(&advice));
         }
-        Err(error) => return Err(map_rejection(ErrorCode::Daemon)(error)),
+        Err(error) => return Err(error.into()),
     };
+
     let console_address = status.console.as_ref().map(|(address, _)| *address);
     check_address("the console", console, console_address, home)?;
-    // Without an address, the option takes those that there are.
-    let metrics = metrics.filter(|address| address.to_string() != METRICS_ADDRESS);
-    check_address("the server for metrics", metrics, status.metrics, home)?;
+
+    // `--metrics` without a value yields the default address, and accepts a running server at any address.
+    let explicit_metrics = metrics.filter(|address| address.to_string() != METRICS_ADDRESS);
+    check_address("the server for metrics", explicit_metrics, status.metrics, home)?;
     Ok(status)
 }
 
-/// Checks that a server listens where the user wants it. It doesn't if it was started before with another address.
+/// Fails if `server` isn't listening on the requested address, because it was started earlier with another
+/// address. A request for port 0 matches any address.
 fn check_address(
-    what: &str,
-    wanted: Option<SocketAddr>,
+    server: &str,
+    requested: Option<SocketAddr>,
     actual: Option<SocketAddr>,
     home: &Home,
 ) -> Result<(), CliError> {
-    let (Some(wanted), Some(actual)) = (wanted, actual) else { return Ok(()) };
-    if wanted == actual || wanted.port() == 0 {
+    let Some((requested, actual)) = requested.zip(actual) else { return Ok(()) };
+    if requested == actual || requested.port() == 0 {
         return Ok(());
     }
+
     let message = format!(
-        "{what} is already running, at http://{actual}, so it can't listen on {wanted}: use that address, or stop the daemon first with \
-         `{}`",
+        "{server} is already running, at http://{actual}, so it can't listen on {requested}: use that \
+         address, or stop the daemon first with `{}`",
         CommandTarget::of_home(home.path()).command("down")
     );
     Err(CliError::new(ErrorCode::DaemonRuns, message))
 }
 
-/// Returns the console's address with its token, which browsers don't send to the server; null if it doesn't run.
+/// Returns the console's URL, or null if the console isn't running. The access token is in the URL's
+/// fragment, which browsers don't send to the server.
 pub(super) fn url(status: &MonitorStatus) -> Value {
-    status
-        .console
-        .as_ref()
-        .map_or(Value::Null, |(address, token)| format!("http://{address}/#{token}").into())
+    match &status.console {
+        Some((address, token)) => format!("http://{address}/#{token}").into(),
+        None => Value::Null,
+    }
 }
 
-/// Returns the address of the metrics, or null if they aren't served.
+/// Returns the URL of the metrics, or null if the metrics server isn't running.
 pub(super) fn metrics_url(status: &MonitorStatus) -> Value {
     status.metrics.map_or(Value::Null, |address| format!("http://{address}/metrics").into())
 }

@@ -1,4 +1,4 @@
-//! `strongroom down`.
+//! `strongroom down`, which stops the daemon of a home directory.
 
 use serde_json::json;
 
@@ -7,20 +7,21 @@ use crate::daemon;
 use crate::error::CliError;
 use crate::output::{Output, paragraph};
 
-/// Stops the daemon if one runs, and its service.
+/// Stops the daemon, and its systemd service if it has one. It isn't an error if no daemon is running.
 pub(crate) fn run(option: &HomeOption) -> Result<Output, CliError> {
     let home = super::enter_home(option)?;
     let was_running = daemon::stop_with_service(&home)?;
-    let text = match was_running {
-        true if strongroom_softhsm_files::homes::is_home(home.path()) => {
-            paragraph("Stopped the token's daemon. Its keys stay.")
-        }
-        true => {
-            paragraph(format!("Stopped the daemon. Its clusters and keys stay in {}.", home.path().display()))
-        }
-        false => paragraph(format!("No daemon runs in {}.", home.path().display())),
+
+    let path = home.path();
+    let message = if !was_running {
+        format!("No daemon runs in {}.", path.display())
+    } else if strongroom_softhsm_files::homes::is_home(path) {
+        // In SoftHSM mode, each token has a home directory and a daemon of its own.
+        "Stopped the token's daemon. Its keys stay.".to_owned()
+    } else {
+        format!("Stopped the daemon. Its clusters and keys stay in {}.", path.display())
     };
-    Ok(text.with_json(
-        json!({"home": home.path().to_string_lossy(), "running": false, "was_running": was_running}),
-    ))
+
+    let data = json!({"home": path.to_string_lossy(), "running": false, "was_running": was_running});
+    Ok(paragraph(message).with_json(data))
 }

@@ -1,4 +1,7 @@
-//! `strongroom ksp`. The DLL has the calls that register it, and `regsvr32` of Windows runs them.
+//! `strongroom ksp`, which installs and removes the key storage provider (KSP) on Windows.
+//!
+//! The provider's DLL exports the functions that register and unregister it. The command copies the DLL to
+//! `System32`, and calls those functions through Windows' `regsvr32`.
 
 use std::path::Path;
 use std::process::Command;
@@ -12,12 +15,13 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, paragraph};
 use crate::system::libraries::{self, KSP_LIBRARY};
 
-/// Registers or unregisters the key storage provider.
+/// Runs a subcommand of `ksp`. Fails on systems other than Windows.
 pub(crate) fn run(command: &KspCommand) -> Result<Output, CliError> {
-    let folder = key_storage_folder().ok_or_else(|| {
+    let directory = key_storage_folder().ok_or_else(|| {
         CliError::new(ErrorCode::Usage, "the key storage provider needs Windows: run this command there")
     })?;
-    let library = folder.join(KSP_LIBRARY);
+    let library = directory.join(KSP_LIBRARY);
+
     let message = match command {
         KspCommand::Register => register(&libraries::find_ksp_library()?, &library)?,
         KspCommand::Unregister => unregister(&library)?,
@@ -25,37 +29,48 @@ pub(crate) fn run(command: &KspCommand) -> Result<Output, CliError> {
     Ok(paragraph(format!("{message}.")).with_json(json!({ "message": message })))
 }
 
+/// Copies the DLL from `source` to `library`, registers it, and returns the message to print.
 fn register(source: &Path, library: &Path) -> Result<&'static str, CliError> {
     let is_upgrade = library.exists();
-    fs::copy(source, library).map_err(|error| unchanged(library, &error))?;
+    fs::copy(source, library).map_err(|error| change_error(library, &error))?;
+
+    // Windows rejects a provider whose name is already registered, so an upgrade unregisters the old version
+    // first. The exit status is ignored here, because a failure also makes the registration below fail.
     if is_upgrade {
-        // Windows refuses a name that is taken. If this fails, the next step says so.
         regsvr32(library, &["/u"])?;
     }
     if regsvr32(library, &[])? {
         return Ok("Registered the key storage provider");
     }
-    // If the file stayed, the next attempt would be an upgrade, and would unregister another provider.
-    fs::remove_file(library).map_err(|error| unchanged(library, &error))?;
-    let message = "Windows refuses the key storage provider: if `certutil -csplist` lists that of AWS CloudHSM, \
-                   uninstall it first";
+
+    // If the DLL stayed, the next attempt would count as an upgrade, and would unregister the other provider
+    // that has the same name.
+    fs::remove_file(library).map_err(|error| change_error(library, &error))?;
+    let message = "Windows refuses the key storage provider: if `certutil -csplist` lists that of AWS \
+                   CloudHSM, uninstall it first";
     Err(CliError::new(ErrorCode::Module, message))
 }
 
+/// Unregisters and deletes the DLL at `library`, and returns the message to print.
 fn unregister(library: &Path) -> Result<&'static str, CliError> {
     if !library.exists() {
         return Ok("The key storage provider isn't registered");
     }
+
+    // `regsvr32` also fails without administrator rights. In that case the deletion fails too, and its error
+    // explains the cause.
     let was_registered = regsvr32(library, &["/u"])?;
-    // Without the rights of an administrator, this fails too, and says so.
-    fs::remove_file(library).map_err(|error| unchanged(library, &error))?;
-    Ok(match was_registered {
-        true => "Unregistered the key storage provider",
-        false => "Deleted the key storage provider, for which Windows had no complete registration",
-    })
+    fs::remove_file(library).map_err(|error| change_error(library, &error))?;
+
+    if was_registered {
+        Ok("Unregistered the key storage provider")
+    } else {
+        Ok("Deleted the key storage provider, for which Windows had no complete registration")
+    }
 }
 
-/// Runs the program beside the library, without its dialogs, and returns whether it succeeded.
+/// Runs `regsvr32.exe` from the library's own directory, `System32`, and returns whether it succeeded. The
+/// option `/s` suppresses its dialog boxes.
 fn regsvr32(library: &Path, options: &[&str]) -> Result<bool, CliError> {
     let program = library.with_file_name("regsvr32.exe");
     let status = Command::new(&program).arg("/s").args(options).arg(library).status().map_err(|error| {
@@ -64,7 +79,8 @@ fn regsvr32(library: &Path, options: &[&str]) -> Result<bool, CliError> {
     Ok(status.success())
 }
 
-fn unchanged(library: &Path, error: &io::Error) -> CliError {
+/// Returns the error for a DLL that couldn't be written or deleted.
+fn change_error(library: &Path, error: &io::Error) -> CliError {
     let advice = "run the command as an administrator, after all programs that use the provider have ended";
     CliError::new(ErrorCode::File, format!("{} can't be changed ({error}): {advice}", library.display()))
 }

@@ -1,4 +1,4 @@
-//! `strongroom manuals`, for packages.
+//! `strongroom manuals`, which generates the man pages that Strongroom's packages install.
 
 use std::path::Path;
 
@@ -6,10 +6,10 @@ use crate::args;
 use crate::error::{CliError, ErrorCode};
 use crate::output::Output;
 
-/// Writes a manual page for each command.
-pub(crate) fn run(folder: &Path) -> Result<Output, CliError> {
-    clap_mangen::generate_to(args::for_manuals(), folder).map_err(|error| {
-        let message = format!("the manual pages can't be written to {}: {error}", folder.display());
+/// Writes a man page for each command and subcommand to `directory`.
+pub(crate) fn run(directory: &Path) -> Result<Output, CliError> {
+    clap_mangen::generate_to(args::for_manuals(), directory).map_err(|error| {
+        let message = format!("the manual pages can't be written to {}: {error}", directory.display());
         CliError::new(ErrorCode::File, message)
     })?;
     Ok(Output::Nothing)

@@ -1,4 +1,6 @@
-//! `strongroom node ...`.
+//! `strongroom node`, which lists, adds and removes the nodes of a cluster.
+//!
+//! Other commands use this module to select a cluster by name, and to describe its nodes.
 
 use serde_json::{Value, json};
 use strongroom_client::Config;
@@ -14,72 +16,75 @@ use crate::output::Column::{Fixed, Label, Optional, Wrapped};
 use crate::output::{Output, Row, Text, paragraph};
 use crate::session::selector::select_cluster;
 
-/// Lists, adds and removes nodes.
+/// Runs a subcommand of `node`.
 pub(crate) fn run(command: &NodeCommand) -> Result<Output, CliError> {
     match command {
         NodeCommand::List(selection) => list(selection),
         NodeCommand::Add(selection) => add(selection),
-        NodeCommand::Remove(of) => remove(of),
+        NodeCommand::Remove(arguments) => remove(arguments),
     }
 }
 
 fn list(selection: &ClusterArgs) -> Result<Output, CliError> {
     let (home, name) = cluster_of(selection)?;
-    let status = daemon::status(&home)?.ok_or_else(|| {
-        map_rejection(ErrorCode::Node)(ControlError::NotRunning { home: home.path().to_owned() })
-    })?;
-    let cluster = status.clusters.into_iter().find(|cluster| cluster.name == name);
-    let cluster = cluster.ok_or_else(|| {
-        CliError::new(
-            ErrorCode::NoCluster,
-            format!("the daemon has no cluster {name}: run `strongroom status`"),
-        )
-    })?;
-    Ok(show(Text::new(), &cluster))
+    let Some(status) = daemon::status(&home)? else {
+        return Err(ControlError::NotRunning { home: home.path().to_owned() }.into());
+    };
+
+    let Some(cluster) = status.clusters.iter().find(|cluster| cluster.name == name) else {
+        let message = format!("the daemon has no cluster {name}: run `strongroom status`");
+        return Err(CliError::new(ErrorCode::NoCluster, message));
+    };
+    Ok(show(Text::new(), cluster))
 }
 
 fn add(selection: &ClusterArgs) -> Result<Output, CliError> {
     let (home, cluster) = cluster_of(selection)?;
     let (node, cluster): (NodeId, ClusterStatus) =
         call(&home, ControlRequest::AddNode { cluster }).map_err(map_rejection(ErrorCode::Node))?;
-    enter(&home, &cluster)?;
+    update_client_toml(&home, &cluster)?;
+
     let added = cluster.nodes.iter().find(|status| status.node == node);
     let added = added.ok_or(ControlError::UnexpectedResponse)?;
     let text = paragraph(format!("Added node {} to cluster {}.", node.0, cluster.name));
     Ok(table(text.blank_line(), &cluster).with_json(json(added)))
 }
 
-fn remove(of: &NodeArgs) -> Result<Output, CliError> {
-    let (home, cluster) = cluster_of(&of.selection)?;
-    let node = NodeId(of.node);
+fn remove(arguments: &NodeArgs) -> Result<Output, CliError> {
+    let (home, cluster) = cluster_of(&arguments.selection)?;
+    let node = NodeId(arguments.node);
     let cluster: ClusterStatus =
         call(&home, ControlRequest::RemoveNode { cluster, node }).map_err(map_rejection(ErrorCode::Node))?;
-    enter(&home, &cluster)?;
-    Ok(show(paragraph(format!("Removed node {} from cluster {}.", node.0, cluster.name)), &cluster))
+    update_client_toml(&home, &cluster)?;
+
+    let text = paragraph(format!("Removed node {} from cluster {}.", node.0, cluster.name));
+    Ok(show(text, &cluster))
 }
 
-/// Writes the addresses of the cluster's nodes to client.toml.
-fn enter(home: &Home, cluster: &ClusterStatus) -> Result<(), CliError> {
-    let entered = secrets::lock(home).and_then(|_alone| client_toml::update(home));
-    entered.map_err(|error| error.after_success(&format!("the nodes of {} were changed", cluster.name)))
+/// Writes the current node addresses to `client.toml`, after the nodes of `cluster` have changed.
+fn update_client_toml(home: &Home, cluster: &ClusterStatus) -> Result<(), CliError> {
+    let result = secrets::lock(home).and_then(|_lock| client_toml::update(home));
+    result.map_err(|error| error.after_success(&format!("the nodes of {} were changed", cluster.name)))
 }
 
-/// Returns the home directory and the cluster that a command selects.
+/// Returns the home directory and the name of the cluster that `--home` and `--cluster` select.
 pub(super) fn cluster_of(selection: &ClusterArgs) -> Result<(Home, String), CliError> {
     select(&selection.home, selection.cluster.as_deref())
 }
 
-/// Does the same as [`cluster_of`] for commands with other options.
+/// Enters a home directory, and returns it together with a cluster's name. Without an explicit `cluster`, the
+/// name comes from `client.toml`.
 pub(super) fn select(home: &HomeOption, cluster: Option<&str>) -> Result<(Home, String), CliError> {
     let home = super::enter_home(home)?;
     if let Some(cluster) = cluster {
         return Ok((home, cluster.to_owned()));
     }
-    let config = Config::from_file(&home.client_config()).map_err(CliError::from)?;
+
+    let config = Config::from_file(&home.client_config())?;
     Ok((home, select_cluster(config, None)?.name))
 }
 
-/// Describes the nodes of a cluster, below a text.
+/// Returns the output of a command that shows a cluster's nodes, with the table of nodes below `text`.
 pub(super) fn show(text: Text, cluster: &ClusterStatus) -> Output {
     table(text.blank_line(), cluster).with_json(json!({
         "cluster": cluster.name,
@@ -88,16 +93,18 @@ pub(super) fn show(text: Text, cluster: &ClusterStatus) -> Output {
     }))
 }
 
-/// Describes a node.
+/// Returns the status of a node as JSON. For a node on another machine, only its state and address are known.
 pub(super) fn json(node: &NodeStatus) -> Value {
+    let address = node.address.map(|address| address.to_string());
     if let Some(machine) = &node.machine {
         return json!({
             "node": node.node.0,
             "state": node.state.to_string(),
             "machine": machine,
-            "address": node.address.map(|address| address.to_string()),
+            "address": address,
         });
     }
+
     json!({
         "node": node.node.0,
         "state": node.state.to_string(),
@@ -107,43 +114,67 @@ pub(super) fn json(node: &NodeStatus) -> Value {
         "requests": node.requests,
         "lags": node.stale_records,
         "socket": node.socket,
-        "address": node.address.map(|address| address.to_string()),
+        "address": address,
     })
 }
 
-/// Adds a table with a line for each node.
+/// Appends a table with a row for each node. The columns for the machine and the TCP address appear only if
+/// some node is on another machine, or has an address.
 pub(super) fn table(text: Text, cluster: &ClusterStatus) -> Text {
-    let is_spread = cluster.nodes.iter().any(|node| node.machine.is_some());
+    let has_machine_column = cluster.nodes.iter().any(|node| node.machine.is_some());
+    let has_address_column = cluster.nodes.iter().any(|node| node.address.is_some());
+
     let mut columns = vec![Fixed("node"), Fixed("state"), Wrapped("faults")];
-    columns.extend(is_spread.then_some(Label("machine")));
-    let has_addresses = cluster.nodes.iter().any(|node| node.address.is_some());
-    columns.extend(has_addresses.then_some(Fixed("address")));
+    if has_machine_column {
+        columns.push(Label("machine"));
+    }
+    if has_address_column {
+        columns.push(Fixed("address"));
+    }
     columns.extend(["connections", "requests", "revision", "socket"].map(Optional));
-    let row = |node: &NodeStatus| {
-        let mut cells = vec![node.node.0.to_string(), node.state.to_string(), faults(node)];
-        cells.extend(is_spread.then(|| node.machine.clone().unwrap_or_else(|| "this one".to_owned())));
-        cells.extend(
-            has_addresses.then(|| node.address.map(|address| address.to_string()).unwrap_or_default()),
-        );
-        // Only its own machine knows the figures of a node.
-        let figure = |number: u64| if node.machine.is_none() { number.to_string() } else { String::new() };
-        cells.extend([node.connections, node.requests, node.revision].map(figure));
-        cells.push(match node.machine {
-            Some(_) => String::new(),
-            // All are in one folder of the home directory, and their whole paths would make the table too wide.
-            None => node.socket.file_name().unwrap_or_default().display().to_string(),
-        });
-        Row::from_cells(cells).highlighted(!faults(node).is_empty())
-    };
-    text.table(&columns, cluster.nodes.iter().map(row))
+
+    text.table(&columns, cluster.nodes.iter().map(|node| row(node, has_machine_column, has_address_column)))
 }
 
-/// Returns what is wrong with a node, in words that continue "it". They are empty if nothing is.
+fn row(node: &NodeStatus, has_machine_column: bool, has_address_column: bool) -> Row {
+    let faults = faults(node);
+    let has_faults = !faults.is_empty();
+
+    let mut cells = vec![node.node.0.to_string(), node.state.to_string(), faults];
+    if has_machine_column {
+        cells.push(node.machine.clone().unwrap_or_else(|| "this one".to_owned()));
+    }
+    if has_address_column {
+        cells.push(node.address.map(|address| address.to_string()).unwrap_or_default());
+    }
+    cells.extend(local_cells(node));
+
+    Row::from_cells(cells).highlighted(has_faults)
+}
+
+/// Returns the cells with a node's statistics and its socket. They are empty for a node on another machine,
+/// because only that machine's daemon knows the values.
+fn local_cells(node: &NodeStatus) -> [String; 4] {
+    if node.machine.is_some() {
+        return Default::default();
+    }
+
+    // All sockets are in the same directory, and their full paths would make the table too wide.
+    let socket = node.socket.file_name().unwrap_or_default().display().to_string();
+    [node.connections.to_string(), node.requests.to_string(), node.revision.to_string(), socket]
+}
+
+/// Describes what is wrong with a node, in a phrase without a subject such as "is stopped". Returns the empty
+/// string for a healthy node.
 pub(super) fn faults(node: &NodeStatus) -> String {
-    match (node.faults.as_slice(), node.state) {
-        // Another machine doesn't tell the faults of its nodes.
-        ([], NodeState::Stopped | NodeState::Disconnected) => "doesn't get the cluster's changes".to_owned(),
-        ([], NodeState::Running) if node.stale_records > 0 => "has outdated users or policies".to_owned(),
-        (faults, _) => faults.join(", "),
+    if !node.faults.is_empty() {
+        return node.faults.join(", ");
+    }
+
+    // Other machines don't report the faults of their nodes, so the state can be the only sign of a problem.
+    match node.state {
+        NodeState::Stopped | NodeState::Disconnected => "doesn't get the cluster's changes".to_owned(),
+        NodeState::Running if node.stale_records > 0 => "has outdated users or policies".to_owned(),
+        _ => String::new(),
     }
 }

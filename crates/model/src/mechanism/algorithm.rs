@@ -5,7 +5,8 @@ use super::algorithm_sizes::{
 };
 use super::{Family, ResultLength};
 
-/// Defines [`Algorithm`]. A row has the name, the [`Family`] and, if the algorithm signs or encrypts, the [`ResultLength`].
+/// Defines [`Algorithm`] from rows of the form `Name: Family, ResultLength;`. Only algorithms that sign or
+/// encrypt have a [`ResultLength`].
 macro_rules! algorithms {
     (@length) => { None };
     (@length $length:expr) => {{
@@ -27,7 +28,8 @@ macro_rules! algorithms {
                 }
             }
 
-            /// Returns the rule for the length of its signatures, MACs or ciphertexts; `None` if it has none of these.
+            /// Returns the rule for the length of the algorithm's signatures, MACs or ciphertexts, or `None`
+            /// if it produces none.
             pub const fn result_length(self) -> Option<ResultLength> {
                 match self {
                     $(Self::$name => algorithms!(@length $($length)?),)*
@@ -48,16 +50,18 @@ algorithms! {
     RsaOaep: Rsa, RsaOaep;
     /// Raw RSA.
     RsaX509: Rsa, RsaBlock { overhead: 0 };
-    /// AES key wrap with padding under a new AES key, which goes before it in RSAES-OAEP.
+    /// AES key wrap with padding under a temporary AES key. The output starts with that key, encrypted with
+    /// RSAES-OAEP.
     RsaAesKeyWrap: Rsa;
     /// Elliptic-curve key-pair generation.
     EcKeyPairGen: Ec;
-    /// ECDSA; signatures are r and s, each of the order's length, one after the other.
+    /// ECDSA. A signature is the concatenation of `r` and `s`, each as long as the curve's order.
     Ecdsa: Ec, TwiceOrder;
-    /// Elliptic-curve Diffie-Hellman, on Montgomery curves too (RFC 7748); with cofactor for `CKM_ECDH1_COFACTOR_DERIVE`
-    /// (short Weierstrass curves here have cofactor 1).
+    /// Elliptic-curve Diffie-Hellman, including Montgomery curves (RFC 7748). It also implements
+    /// `CKM_ECDH1_COFACTOR_DERIVE`, because all supported short Weierstrass curves have cofactor 1.
     Ecdh: Ec;
-    /// AES key wrap with padding under an AES key agreed on with a new key pair, whose public key goes before it.
+    /// AES key wrap with padding under an AES key from ECDH with an ephemeral key pair. The output starts
+    /// with the ephemeral public key.
     EcdhAesKeyWrap: Ec;
     /// Key-pair generation on an Edwards curve.
     EdwardsKeyPairGen: Edwards;
@@ -103,11 +107,11 @@ algorithms! {
     AesKwp: Aes, KeyWrapPad;
     /// AES-CMAC.
     AesCmac: Mac, Mac(AES_BLOCK);
-    /// AES-CMAC of a given length.
+    /// AES-CMAC, truncated to a length that the caller chooses.
     AesCmacGeneral: Mac, MacUpTo(AES_BLOCK);
-    /// AES-CBC-MAC (FIPS 113 with AES), half a block of it.
+    /// AES-CBC-MAC (FIPS 113 with AES), truncated to half a block.
     AesMac: Mac, Mac(AES_BLOCK / 2);
-    /// AES-CBC-MAC of a given length.
+    /// AES-CBC-MAC, truncated to a length that the caller chooses.
     AesMacGeneral: Mac, MacUpTo(AES_BLOCK);
     /// AES-XCBC-MAC (RFC 3566).
     AesXcbcMac: Mac, Mac(AES_BLOCK);
@@ -117,7 +121,7 @@ algorithms! {
     AesGmac: Mac, Gmac;
     /// Generation of a DES key of single, double or triple length, with odd parity.
     DesKeyGen: Des;
-    /// DES-ECB, with keys of any of the three lengths; so with those that follow.
+    /// DES-ECB. Like the other DES algorithms, it covers keys of single, double and triple length.
     DesEcb: Des, Blocks(DES_BLOCK);
     /// DES-CBC.
     DesCbc: Des, Blocks(DES_BLOCK);
@@ -125,25 +129,25 @@ algorithms! {
     DesCbcPad: Des, Padded(DES_BLOCK);
     /// CMAC with triple DES.
     DesCmac: Mac, Mac(DES_BLOCK);
-    /// CMAC with triple DES, of a given length.
+    /// CMAC with triple DES, truncated to a length that the caller chooses.
     DesCmacGeneral: Mac, MacUpTo(DES_BLOCK);
-    /// CBC-MAC with DES (FIPS 113), half a block of it.
+    /// CBC-MAC with DES (FIPS 113), truncated to half a block.
     DesMac: Mac, Mac(DES_BLOCK / 2);
-    /// CBC-MAC with DES of a given length.
+    /// CBC-MAC with DES, truncated to a length that the caller chooses.
     DesMacGeneral: Mac, MacUpTo(DES_BLOCK);
     /// Generation of a key for ChaCha20 or for Poly1305.
     ChaChaKeyGen: ChaCha;
-    /// ChaCha20 (RFC 8439; as first published; with a nonce of 192 bits).
+    /// ChaCha20 with a nonce of 96 bits (RFC 8439), 64 bits (as first published) or 192 bits.
     ChaCha20: ChaCha, ChaCha20;
     /// ChaCha20-Poly1305 (RFC 8439); the tag follows the ciphertext.
     ChaCha20Poly1305: ChaCha, Sealed { tag: POLY1305_TAG };
-    /// Poly1305 (RFC 8439). A key makes one MAC.
+    /// Poly1305 (RFC 8439). A key is meant for a single message.
     Poly1305: Mac, Mac(POLY1305_TAG);
     /// Generation of a generic secret.
     GenericKeyGen: Secrets;
     /// HMAC.
     Hmac: Mac, MacOfHash;
-    /// HMAC of a given length.
+    /// HMAC, truncated to a length that the caller chooses.
     HmacGeneral: Mac, MacUpToHash;
     /// ML-KEM key-pair generation (FIPS 203).
     MlKemKeyPairGen: MlKem;
@@ -151,35 +155,35 @@ algorithms! {
     MlKem: MlKem;
     /// ML-DSA key-pair generation (FIPS 204).
     MlDsaKeyPairGen: MlDsa;
-    /// ML-DSA of a message.
+    /// Pure ML-DSA, which signs the message itself.
     MlDsa: MlDsa, OfSet(ML_DSA_SIGNATURES);
-    /// HashML-DSA, of a message; the mechanism's name has the hash.
+    /// HashML-DSA that hashes the message with the hash in the mechanism's name.
     HashMlDsa: MlDsa, OfSet(ML_DSA_SIGNATURES);
-    /// HashML-DSA, of a digest.
+    /// HashML-DSA over a digest that the caller has computed.
     MlDsaOfDigest: MlDsa, OfSet(ML_DSA_SIGNATURES);
-    /// ML-DSA of mu.
+    /// ML-DSA over the message representative mu, which the caller has computed.
     MlDsaMu: MlDsa, OfSet(ML_DSA_SIGNATURES);
     /// SLH-DSA key-pair generation (FIPS 205).
     SlhDsaKeyPairGen: SlhDsa;
-    /// SLH-DSA of a message.
+    /// Pure SLH-DSA, which signs the message itself.
     SlhDsa: SlhDsa, OfSet(SLH_DSA_SIGNATURES);
-    /// HashSLH-DSA, of a message; the mechanism's name has the hash.
+    /// HashSLH-DSA that hashes the message with the hash in the mechanism's name.
     HashSlhDsa: SlhDsa, OfSet(SLH_DSA_SIGNATURES);
-    /// HashSLH-DSA, of a digest.
+    /// HashSLH-DSA over a digest that the caller has computed.
     SlhDsaOfDigest: SlhDsa, OfSet(SLH_DSA_SIGNATURES);
-    /// HSS (RFC 8554); verification.
+    /// Verification of HSS signatures (RFC 8554).
     Hss: HashBased, Variable;
-    /// XMSS (RFC 8391); verification.
+    /// Verification of XMSS signatures (RFC 8391).
     Xmss: HashBased, Variable;
-    /// XMSS^MT; verification.
+    /// Verification of XMSS^MT signatures (RFC 8391).
     XmssMt: HashBased, Variable;
     /// Generation of domain parameters.
     ParameterGen: Dh;
     /// Diffie-Hellman key-pair generation.
     DhKeyPairGen: Dh;
-    /// Diffie-Hellman by PKCS #3.
+    /// Diffie-Hellman key agreement as in PKCS #3.
     DhDerive: Dh;
-    /// Diffie-Hellman by X9.42.
+    /// Diffie-Hellman key agreement as in ANSI X9.42.
     X942Derive: Dh;
     /// DES in OFB with segments of 64 bits.
     DesOfb64: Des, Bytes;
@@ -191,13 +195,13 @@ algorithms! {
     DesCfb8: Des, Bytes;
     /// RSA with the padding of ANSI X9.31.
     RsaX931: Rsa, Modulus;
-    /// Generation of domain parameters from a seed that proves how they were made (FIPS 186-4 appendix A.1.1.2).
+    /// Verifiable generation of domain parameters from a seed (FIPS 186-4 appendix A.1.1.2).
     SeededParameterGen: Dh;
     /// DSA key-pair generation.
     DsaKeyPairGen: Dsa;
     /// DSA.
     Dsa: Dsa, TwiceSubprime;
-    /// The public key of a private one.
+    /// Derivation of the public key from a private key.
     PublicFromPrivate: None;
     /// NIST SP 800-108, counter mode.
     KbkdfCounter: Kdf;
@@ -205,63 +209,63 @@ algorithms! {
     KbkdfFeedback: Kdf;
     /// NIST SP 800-108, double-pipeline mode.
     KbkdfDoublePipeline: Kdf;
-    /// HKDF; makes a key.
+    /// HKDF whose output becomes a key.
     HkdfDerive: Kdf;
-    /// HKDF; makes a data object.
+    /// HKDF whose output becomes a data object.
     HkdfData: Kdf;
     /// Generation of a key for HKDF.
     HkdfKeyGen: Kdf;
-    /// PBKDF2; makes a key of any type.
+    /// PBKDF2, which can create a secret key of any type.
     Pbkdf2: Kdf;
-    /// PKCS #12's generation of a key, and for ciphers of an initialisation vector.
+    /// Password-based generation of a key and, for ciphers, an initialization vector (PKCS #12).
     Pkcs12Pbe: Kdf;
-    /// A key and another one after it.
+    /// Derivation by appending another key to the base key.
     ConcatenateKey: Kdf;
-    /// A key and data after it.
+    /// Derivation by appending data to the base key.
     ConcatenateData: Kdf;
-    /// Data and a key after it.
+    /// Derivation by appending the base key to data.
     ConcatenateToData: Kdf;
-    /// A key XORed with data.
+    /// Derivation by XORing the base key with data.
     XorData: Kdf;
-    /// Bits of a key.
+    /// Derivation by extracting a range of bits from the base key.
     ExtractBits: Kdf;
-    /// The ciphertext of data, in ECB or CBC mode.
+    /// Derivation by encrypting data with the base key, in ECB or CBC mode.
     EncryptData: Kdf;
-    /// The hash of a key.
+    /// Derivation by hashing the base key.
     HashDerive: Kdf;
-    /// SHAKE128 of a key.
+    /// Derivation by applying SHAKE128 to the base key.
     Shake128Derive: Kdf;
-    /// SHAKE256 of a key.
+    /// Derivation by applying SHAKE256 to the base key.
     Shake256Derive: Kdf;
-    /// Generation of a premaster secret for RSA.
+    /// Generation of a premaster secret for an RSA key exchange.
     TlsPreMasterGen: Kdf;
-    /// Master secret of SSL 3.0, from a premaster secret for RSA.
+    /// The SSL 3.0 master secret, from the premaster secret of an RSA key exchange.
     Ssl3Master: Kdf;
-    /// The same, from one of Diffie-Hellman.
+    /// The SSL 3.0 master secret, from the premaster secret of a Diffie-Hellman key exchange.
     Ssl3MasterDh: Kdf;
-    /// Keys of a connection of SSL 3.0.
+    /// The keys and initialization vectors of an SSL 3.0 connection.
     Ssl3KeyAndMac: Kdf;
-    /// The MAC of SSL 3.0's records, of a length that is asked for.
+    /// The MAC of SSL 3.0 records, truncated to a length that the caller chooses.
     Ssl3Mac: Kdf, MacUpToHash;
-    /// Master secret of TLS 1.0 and 1.1, from a premaster secret for RSA.
+    /// The TLS 1.0 and 1.1 master secret, from the premaster secret of an RSA key exchange.
     TlsMaster: Kdf;
-    /// The same, from one of Diffie-Hellman.
+    /// The TLS 1.0 and 1.1 master secret, from the premaster secret of a Diffie-Hellman key exchange.
     TlsMasterDh: Kdf;
-    /// Keys of a connection of TLS 1.0 and 1.1.
+    /// The keys and initialization vectors of a TLS 1.0 or 1.1 connection.
     TlsKeyAndMac: Kdf;
-    /// The PRF of TLS 1.0 and 1.1, whose output the caller gets.
+    /// The PRF of TLS 1.0 and 1.1, whose output is returned to the caller.
     TlsPrf: Kdf;
-    /// Master secret of TLS 1.2, from a premaster secret for RSA.
+    /// The TLS 1.2 master secret, from the premaster secret of an RSA key exchange.
     Tls12Master: Kdf;
-    /// The same, from one of Diffie-Hellman.
+    /// The TLS 1.2 master secret, from the premaster secret of a Diffie-Hellman key exchange.
     Tls12MasterDh: Kdf;
-    /// Extended master secret (RFC 7627), from a premaster secret for RSA.
+    /// The extended master secret (RFC 7627), from the premaster secret of an RSA key exchange.
     Tls12ExtendedMaster: Kdf;
-    /// The same, from one of Diffie-Hellman.
+    /// The extended master secret (RFC 7627), from the premaster secret of a Diffie-Hellman key exchange.
     Tls12ExtendedMasterDh: Kdf;
-    /// Keys of a connection of TLS 1.2.
+    /// The keys and initialization vectors of a TLS 1.2 connection.
     Tls12KeyAndMac: Kdf;
-    /// The same, without initialisation vectors.
+    /// The keys of a TLS 1.2 connection, without initialization vectors.
     Tls12KeySafe: Kdf;
     /// The verify data of a `Finished` message of TLS.
     TlsMac: Kdf, TlsFinished;
@@ -269,18 +273,18 @@ algorithms! {
     TlsKdf: Kdf;
     /// IKEv2's prf+.
     Ike2PrfPlus: Kdf;
-    /// IKE's first PRF.
+    /// The PRF with which IKE derives SKEYID or SKEYSEED.
     IkePrf: Kdf;
-    /// IKEv1's keys from SKEYID.
+    /// IKEv1's derivation of keys from SKEYID.
     Ike1Prf: Kdf;
-    /// IKEv1's longer keys.
+    /// IKEv1's derivation of keys that are longer than the PRF's output.
     Ike1Extended: Kdf;
-    /// A hash.
+    /// A message digest.
     Digest: None;
 }
 
 impl Algorithm {
-    /// Returns the length of the IV, if that is the whole parameter.
+    /// Returns the length of the IV in bytes, for algorithms whose only parameter is an IV.
     pub const fn iv_len(self) -> Option<usize> {
         use Algorithm::*;
         match self {
@@ -294,7 +298,7 @@ impl Algorithm {
         }
     }
 
-    /// Returns whether it derives from secret keys of any type.
+    /// Returns whether the algorithm is a derivation that accepts a secret key of any type as its base key.
     pub const fn takes_any_secret(self) -> bool {
         matches!(
             self,

@@ -1,5 +1,7 @@
-//! Sizes that the module and the algorithms must agree on, since the module checks parameters and answers queries for a length
-//! without a request.
+//! The sizes that the algorithms define.
+//!
+//! The module and `crates/crypto` must agree on them, because the module validates parameters and responds to
+//! length queries without contacting a node.
 
 use std::ops::RangeInclusive;
 
@@ -11,36 +13,37 @@ pub const DES_BLOCK: usize = 8;
 pub const CHACHA20_BLOCK: usize = 64;
 /// The length of Poly1305's tag in bytes.
 pub const POLY1305_TAG: usize = 16;
-/// The block size of AES key wrap, which is also the length that it adds, in bytes (RFC 3394).
+/// The unit of AES key wrap in bytes (RFC 3394). Wrapping makes the data one semiblock longer.
 pub const SEMIBLOCK: usize = AES_BLOCK / 2;
 /// The largest data unit of AES-XTS in bytes: 2^20 blocks (NIST SP 800-38E).
 pub const MAX_DATA_UNIT: usize = AES_BLOCK << 20;
-/// The length of an initialisation vector that a node generates for AES-GCM, in bytes.
+/// The length of an initialization vector that a node generates for AES-GCM, in bytes.
 pub const GENERATED_IV: usize = 12;
-/// The longest initialisation vector of AES-GCM and AES-GMAC, in bytes.
+/// The longest initialization vector of AES-GCM and AES-GMAC, in bytes.
 pub const MAX_IV: usize = 1024;
 
-/// The smallest RSA modulus of a private key, and of a public key that encrypts, in bits. Smaller public keys can only verify.
+/// The minimum size of an RSA modulus in bits. A smaller key is accepted only as a public key that verifies.
 pub const MIN_RSA_BITS: u32 = 1024;
 /// The shortest padding of PKCS #1 v1.5 in bytes (RFC 8017, section 7.2).
 pub const PKCS1_OVERHEAD: usize = 11;
-/// The steps of the modulus for ANSI X9.31, in bits.
+/// ANSI X9.31 requires that the size of the modulus is a multiple of this number of bits.
 pub const X931_STEP: u32 = 256;
 
 /// The lengths of primes for Diffie-Hellman in bits.
 pub const DH_PRIME_BITS: RangeInclusive<u32> = 1024..=8192;
 /// The lengths of primes for DSA in bits (FIPS 186-4 section 4.2).
 pub const DSA_PRIME_BITS: RangeInclusive<u32> = 1024..=3072;
-/// The longest number of Diffie-Hellman or DSA in bytes, with any leading zeros.
+/// The maximum length of an integer in a Diffie-Hellman or DSA key, in bytes, including leading zeros.
 pub const MAX_DH_NUMBER: usize = 2048;
 /// The lengths of the ciphertexts of ML-KEM-512, ML-KEM-768 and ML-KEM-1024 in bytes (FIPS 203, table 3).
 pub const ML_KEM_CIPHERTEXTS: [usize; 3] = [768, 1088, 1568];
 /// The shortest verify data of a `Finished` message of TLS, in bytes.
 pub const MIN_TLS_FINISHED: u32 = 12;
 
-/// The longest context of a signature in bytes: EdDSA (RFC 8032, section 5), ML-DSA (FIPS 204) and SLH-DSA (FIPS 205).
+/// The longest context of a signature in bytes: EdDSA (RFC 8032, section 5), ML-DSA (FIPS 204) and SLH-DSA
+/// (FIPS 205).
 pub const MAX_CONTEXT: usize = 255;
-/// The length of ML-DSA's mu, which represents the message, in bytes (FIPS 204, algorithm 7).
+/// The length of ML-DSA's message representative mu, in bytes (FIPS 204, algorithm 7).
 pub const MU: usize = 64;
 /// The lengths of the signatures of ML-DSA-44, ML-DSA-65 and ML-DSA-87 in bytes (FIPS 204, table 2).
 pub const ML_DSA_SIGNATURES: &[usize] = &[2420, 3309, 4627];

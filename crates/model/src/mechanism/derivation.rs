@@ -5,17 +5,17 @@ use serde::{Deserialize, Serialize};
 use super::{Hash, Params};
 use crate::{Attributes, Blob, Handle, at_most, ck, limits};
 
-/// A pseudo-random function of a derivation.
+/// The pseudorandom function (PRF) of a key derivation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Prf {
-    /// HMAC.
+    /// HMAC with this hash.
     Hmac(Hash),
-    /// AES-CMAC; takes AES keys' lengths only.
+    /// AES-CMAC. The key must have one of the lengths of AES keys.
     Cmac,
 }
 
 impl Prf {
-    /// Returns the length of its output in bytes.
+    /// Returns the length of the PRF's output in bytes.
     #[expect(clippy::len_without_is_empty, reason = "its output is never empty")]
     pub const fn len(self) -> usize {
         match self {
@@ -25,46 +25,47 @@ impl Prf {
     }
 }
 
-/// The encoding of a number in a PRF's data.
+/// The encoding of a counter or a length in the input of a PRF.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NumberFormat {
-    /// Least significant byte first.
+    /// Whether the least significant byte comes first.
     pub little_endian: bool,
-    /// 8 to 64, in steps of 8; a counter has 32 at most.
+    /// The width in bits: a multiple of 8, up to 32 for a counter and up to 64 for a length.
     pub bits: u8,
 }
 
-/// A part of the data that a PRF of SP 800-108 is applied to (`CK_PRF_DATA_PARAM`).
+/// One field of the PRF's input in a derivation of NIST SP 800-108 (`CK_PRF_DATA_PARAM`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KbkdfField {
     /// The iteration variable of the feedback and double-pipeline modes: K(i-1) or A(i).
     Iteration,
-    /// The counter: the iteration variable of the counter mode, optional in others.
+    /// The counter. It's the iteration variable of the counter mode, and optional in the other modes.
     Counter(NumberFormat),
     /// The length of the derived keys in bits.
     Length {
-        /// Whether it's the length of the PRF's output, in place of the keys' length.
+        /// Whether the length counts all blocks that the PRF outputs, instead of only the derived keys.
         of_segments: bool,
-        /// The encoding.
+        /// How the length is encoded.
         format: NumberFormat,
     },
-    /// Bytes.
+    /// Fixed bytes, such as a label or a context.
     Bytes(Blob),
     /// The value of another key.
     Key(Handle),
 }
 
-/// Parameters of the mechanisms of NIST SP 800-108 (`CK_SP800_108_KDF_PARAMS`, `CK_SP800_108_FEEDBACK_KDF_PARAMS`).
+/// Parameters of the mechanisms of NIST SP 800-108 (`CK_SP800_108_KDF_PARAMS`,
+/// `CK_SP800_108_FEEDBACK_KDF_PARAMS`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kbkdf {
-    /// The PRF.
+    /// The function that computes each block of output.
     pub prf: Prf,
-    /// The fields of its data, in this order.
+    /// The fields that are concatenated to form the PRF's input.
     #[serde(deserialize_with = "at_most::<{ limits::MAX_PRF_FIELDS }, _, _>")]
     pub fields: Vec<KbkdfField>,
-    /// K(0) of the feedback mode.
+    /// The initial value K(0) of the feedback mode.
     pub iv: Blob,
-    /// Templates of further keys.
+    /// The templates of the additional keys to derive.
     #[serde(deserialize_with = "at_most::<{ limits::MAX_FURTHER_KEYS }, _, _>")]
     pub further: Vec<Attributes>,
 }
@@ -72,24 +73,24 @@ pub struct Kbkdf {
 /// Parameters of HKDF (`CK_HKDF_PARAMS`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hkdf {
-    /// Whether to extract.
+    /// Whether to perform the HKDF-Extract step.
     pub extract: bool,
-    /// Whether to expand.
+    /// Whether to perform the HKDF-Expand step.
     pub expand: bool,
-    /// The hash.
+    /// The hash for HMAC in both steps.
     pub hash: Hash,
-    /// The salt of the extraction.
+    /// The salt for HKDF-Extract.
     pub salt: Salt,
-    /// The info of the expansion.
+    /// The context information for HKDF-Expand.
     pub info: Blob,
 }
 
-/// A salt.
+/// The source of HKDF's salt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Salt {
-    /// None: zeros.
+    /// No salt, which HKDF treats as a string of zeros.
     None,
-    /// Bytes.
+    /// Bytes that the caller supplies.
     Data(Blob),
     /// The value of another key.
     Key(Handle),
@@ -98,92 +99,94 @@ pub enum Salt {
 /// Parameters of password-based key generation (`CK_PKCS5_PBKD2_PARAMS2`, `CK_PBE_PARAMS`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PasswordBased {
-    /// Of HMAC, or of PKCS #12's own function.
+    /// The hash for PBKDF2's HMAC, or for the derivation function of PKCS #12.
     pub hash: Hash,
-    /// The password.
+    /// The password from which the key is derived.
     pub password: Blob,
-    /// The salt.
+    /// The salt that is mixed with the password.
     pub salt: Blob,
-    /// At most [`limits::MAX_PBE_ITERATIONS`] for all blocks of the key together.
+    /// The iteration count. The sum over all blocks of the key can't exceed [`limits::MAX_PBE_ITERATIONS`].
     pub iterations: u32,
 }
 
 /// The random data of a TLS handshake (`CK_SSL3_RANDOM_DATA`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Randoms {
-    /// Sent by the client.
+    /// The random value in the `ClientHello`.
     pub client: Blob,
-    /// Sent by the server.
+    /// The random value in the `ServerHello`.
     pub server: Blob,
 }
 
-/// The sizes of the keys and initialisation vectors of a TLS connection (`CK_SSL3_KEY_MAT_PARAMS`, `CK_TLS12_KEY_MAT_PARAMS`), in bytes.
+/// The sizes of a TLS connection's keys and initialization vectors, in bytes (`CK_SSL3_KEY_MAT_PARAMS`,
+/// `CK_TLS12_KEY_MAT_PARAMS`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectionSizes {
-    /// A MAC key; 0 for none.
+    /// The size of each MAC key, or 0 if the connection needs none.
     pub mac: u32,
-    /// A cipher's key.
+    /// The size of each encryption key.
     pub key: u32,
-    /// An initialisation vector; 0 for none.
+    /// The size of each initialization vector, or 0 if the connection needs none.
     pub iv: u32,
 }
 
-/// Parameters of the mechanisms of TLS and SSL 3.0. The hash is that of TLS 1.2's PRF; `None` stands for the PRF of
-/// TLS 1.0 and 1.1, and for what SSL 3.0 has in its place.
+/// Parameters of the mechanisms of TLS and SSL 3.0.
+///
+/// A `hash` of `None` selects the PRF of TLS 1.0 and 1.1, or its equivalent in SSL 3.0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Tls {
-    /// `CK_VERSION`: major and minor, at the start of a premaster secret.
+    /// `CK_VERSION`: the major and minor protocol version with which a premaster secret starts.
     Version([u8; 2]),
     /// `CK_SSL3_MASTER_KEY_DERIVE_PARAMS`, `CK_TLS12_MASTER_KEY_DERIVE_PARAMS`.
     Master {
-        /// Of the PRF.
+        /// The hash of the TLS 1.2 PRF, or `None` for earlier versions.
         hash: Option<Hash>,
-        /// The randoms.
+        /// The random values of the handshake.
         randoms: Randoms,
     },
     /// `CK_TLS12_EXTENDED_MASTER_KEY_DERIVE_PARAMS` (RFC 7627).
     ExtendedMaster {
-        /// Of the PRF.
+        /// The hash of the TLS 1.2 PRF, or `None` for earlier versions.
         hash: Option<Hash>,
-        /// The hash of the handshake.
+        /// The digest of the handshake messages.
         session_hash: Blob,
     },
     /// `CK_SSL3_KEY_MAT_PARAMS`, `CK_TLS12_KEY_MAT_PARAMS`.
     Connection {
-        /// Of the PRF.
+        /// The hash of the TLS 1.2 PRF, or `None` for earlier versions.
         hash: Option<Hash>,
-        /// The randoms.
+        /// The random values of the handshake.
         randoms: Randoms,
-        /// The sizes.
+        /// The sizes of the keys and initialization vectors to derive.
         sizes: ConnectionSizes,
     },
-    /// `CK_TLS_PRF_PARAMS`: the PRF's output is given to the caller.
+    /// `CK_TLS_PRF_PARAMS`. The PRF's output is returned to the caller.
     Prf {
-        /// The label.
+        /// The `label` argument of the PRF.
         label: Blob,
-        /// The seed.
+        /// The `seed` argument of the PRF.
         seed: Blob,
         /// The length of the output in bytes.
         len: u32,
     },
     /// `CK_TLS_KDF_PARAMS` (RFC 5705).
     Exporter {
-        /// Of the PRF.
+        /// The hash of the TLS 1.2 PRF, or `None` for earlier versions.
         hash: Option<Hash>,
-        /// The label.
+        /// The label that identifies the purpose of the exported key.
         label: Blob,
-        /// The randoms.
+        /// The random values of the handshake.
         randoms: Randoms,
-        /// The context, where there is one.
+        /// The application's optional context value.
         context: Option<Blob>,
     },
     /// `CK_TLS_MAC_PARAMS`: the verify data of a `Finished` message.
     Finished {
-        /// Of the PRF.
+        /// The hash of the TLS 1.2 PRF, or `None` for earlier versions.
         hash: Option<Hash>,
-        /// Bytes, at least 12.
+        /// The length of the verify data in bytes, at least 12.
         len: u32,
-        /// Whether it's the server's.
+        /// True for the server's `Finished` message, and false for the client's.
         server: bool,
     },
 }
@@ -193,44 +196,44 @@ pub enum Tls {
 pub enum Ike {
     /// `CK_IKE2_PRF_PLUS_DERIVE_PARAMS`.
     PrfPlus {
-        /// The PRF.
+        /// The function that prf+ iterates.
         prf: Prf,
-        /// A key in front of the seed.
+        /// An optional key whose value is prepended to the seed.
         seed_key: Option<Handle>,
-        /// The seed.
+        /// The seed data of prf+.
         seed: Blob,
     },
     /// `CK_IKE_PRF_DERIVE_PARAMS`.
     Prf {
-        /// The PRF.
+        /// The PRF that the peers have negotiated.
         prf: Prf,
-        /// Whether the nonces are the PRF's key, and the base key its data.
+        /// Whether the nonces serve as the PRF's key, and the base key as its data.
         data_as_key: bool,
-        /// The new shared secret, when keys are renewed.
+        /// The new shared secret, if the derivation is for rekeying.
         new_key: Option<Handle>,
-        /// The nonces, one after the other.
+        /// The concatenated nonces of the initiator and the responder.
         nonces: Blob,
     },
     /// `CK_IKE1_PRF_DERIVE_PARAMS`.
     Ike1Prf {
-        /// The PRF.
+        /// The PRF that the peers have negotiated.
         prf: Prf,
-        /// The shared secret.
+        /// The Diffie-Hellman shared secret g^xy.
         gxy: Handle,
-        /// The key that was derived before.
+        /// The key from the previous step of the derivation, if any.
         previous: Option<Handle>,
-        /// The cookies, one after the other.
+        /// The concatenated cookies of the initiator and the responder.
         cookies: Blob,
-        /// The number of the key.
+        /// The byte that ends the PRF's input, and selects which key is derived.
         number: u8,
     },
     /// `CK_IKE1_EXTENDED_DERIVE_PARAMS`.
     Ike1Extended {
-        /// The PRF.
+        /// The PRF that the peers have negotiated.
         prf: Prf,
-        /// The shared secret.
+        /// The Diffie-Hellman shared secret g^xy, if the derivation uses it.
         gxy: Option<Handle>,
-        /// More data.
+        /// Additional input for the PRF.
         extra: Blob,
     },
 }
@@ -238,16 +241,18 @@ pub enum Ike {
 /// The key derivation functions that agreement mechanisms apply to the shared secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AgreementKdf {
-    /// ANSI X9.63, and X9.42 by concatenation: Z, counter, shared data (`CKD_*_KDF`).
+    /// ANSI X9.63, or the concatenation form of X9.42 (`CKD_*_KDF`). It hashes the secret, a counter and the
+    /// shared data, in that order.
     X963(Hash),
-    /// NIST SP 800-56A section 5.8.2.1: counter, Z, shared data (`CKD_*_KDF_SP800`).
+    /// NIST SP 800-56A section 5.8.2.1 (`CKD_*_KDF_SP800`). It hashes a counter, the secret and the shared
+    /// data, in that order.
     Sp800(Hash),
     /// ANSI X9.42 with DER-encoded shared data, which holds the counter (RFC 2631; `CKD_SHA1_KDF_ASN1`).
     X942Asn1,
 }
 
 impl AgreementKdf {
-    /// Converts a `CKD_*` of elliptic curves; `None` for `CKD_NULL`.
+    /// Converts a `CKD_*` constant for ECDH. Returns `None` for `CKD_NULL` and for unsupported functions.
     pub fn from_ck(kdf: u64) -> Option<Self> {
         let sp800 = match kdf {
             ck::CKD_SHA1_KDF_SP800 => Hash::Sha1,
@@ -266,14 +271,14 @@ impl AgreementKdf {
 }
 
 impl From<Hash> for AgreementKdf {
-    /// Returns the usual function, ANSI X9.63.
+    /// Returns the default function, ANSI X9.63, with this hash.
     fn from(hash: Hash) -> Self {
         Self::X963(hash)
     }
 }
 
 impl Params {
-    /// Returns the keys that the parameters name, in the order of their use.
+    /// Returns the handles of the keys that the parameters refer to, in the order of their use.
     pub fn keys(&self) -> Vec<Handle> {
         match self {
             Self::Key(handle) => vec![*handle],
@@ -295,7 +300,7 @@ impl Params {
         }
     }
 
-    /// Returns the same keys, to replace their handles.
+    /// Returns the handles of [`Self::keys`] as mutable references, so that the caller can replace them.
     pub fn keys_mut(&mut self) -> Vec<&mut Handle> {
         match self {
             Self::Key(handle) | Self::Hkdf(Hkdf { salt: Salt::Key(handle), .. }) => vec![handle],

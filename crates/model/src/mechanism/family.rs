@@ -1,40 +1,40 @@
-//! The families of algorithms.
+//! The families of algorithms, by which `crates/crypto` dispatches an operation to its implementation.
 
 /// A group of algorithms that one module of `crates/crypto` implements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Family {
-    /// RSA.
+    /// RSA key generation, signatures and encryption.
     Rsa,
-    /// Short Weierstrass curves, and Diffie-Hellman on all curves.
+    /// Key generation and ECDSA on short Weierstrass curves, and ECDH on all curves.
     Ec,
-    /// Edwards curves.
+    /// Key generation and EdDSA on Edwards curves.
     Edwards,
-    /// Generation of keys on Montgomery curves.
+    /// Key generation on Montgomery curves.
     Montgomery,
-    /// The ciphers and keys of AES.
+    /// AES key generation, cipher modes and key wrap.
     Aes,
-    /// The ciphers and keys of DES.
+    /// DES key generation and cipher modes.
     Des,
-    /// ChaCha20, and the keys of Poly1305.
+    /// ChaCha20, ChaCha20-Poly1305, and key generation for ChaCha20 and Poly1305.
     ChaCha,
     /// MACs, except those of SSL and TLS.
     Mac,
-    /// ML-KEM.
+    /// ML-KEM (FIPS 203).
     MlKem,
-    /// ML-DSA.
+    /// ML-DSA (FIPS 204).
     MlDsa,
-    /// SLH-DSA.
+    /// SLH-DSA (FIPS 205).
     SlhDsa,
-    /// HSS, XMSS and XMSS^MT.
+    /// The stateful hash-based signatures: HSS, XMSS and XMSS^MT.
     HashBased,
-    /// Diffie-Hellman in finite fields, and all domain parameters.
+    /// Finite-field Diffie-Hellman, and the generation of all domain parameters.
     Dh,
-    /// DSA.
+    /// DSA key generation and signatures.
     Dsa,
     /// Derivation from secret keys and passwords, and the MACs of SSL and TLS.
     Kdf,
     /// Generation of generic secrets.
     Secrets,
-    /// No family: digests, which need no key, and derivations from keys of all families.
+    /// No family. Digests need no key, and the derivation of a public key applies to several families.
     None,
 }

@@ -1,4 +1,4 @@
-//! Hash functions.
+//! The supported hash functions, and the PKCS#11 constants that refer to them.
 
 use serde::{Deserialize, Serialize};
 
@@ -64,7 +64,7 @@ impl Hash {
         }
     }
 
-    /// Returns the type of keys for this hash's HMAC, as `CKK_*`.
+    /// Returns the key type (`CKK_*_HMAC`) for HMAC with this hash.
     pub const fn hmac_key_type(self) -> u64 {
         match self {
             Self::Md5 => ck::CKK_MD5_HMAC,
@@ -82,15 +82,17 @@ impl Hash {
         }
     }
 
-    /// Returns the hash whose HMAC a type of keys (`CKK_*`) is for.
+    /// Returns the hash of an HMAC key type such as `CKK_SHA256_HMAC`.
     pub const fn from_hmac_key_type(key_type: u64) -> Option<Self> {
-        let mut at = 0;
-        while at < Self::ALL.len() {
-            if Self::ALL[at].hmac_key_type() == key_type {
-                return Some(Self::ALL[at]);
+        // A `const fn` can't use iterators.
+        let mut index = 0;
+        while index < Self::ALL.len() {
+            if Self::ALL[index].hmac_key_type() == key_type {
+                return Some(Self::ALL[index]);
             }
-            at += 1;
+            index += 1;
         }
+
         None
     }
 

@@ -29,7 +29,8 @@ pub use result_length::ResultLength;
 pub use signing::{Hedge, SignContext};
 pub use table::MECHANISMS;
 
-/// Returns [`MECHANISMS`], and then CloudHSM's own numbers for some of them.
+/// Returns the rows of [`MECHANISMS`], followed by the vendor-defined aliases that CloudHSM has for some of
+/// those mechanisms.
 pub fn mechanisms_and_aliases() -> impl Iterator<Item = &'static MechanismSpec> {
     MECHANISMS.iter().chain(table::CLOUDHSM_ALIASES)
 }
@@ -38,42 +39,43 @@ pub fn mechanisms_and_aliases() -> impl Iterator<Item = &'static MechanismSpec> 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MechanismType(pub u64);
 
-/// A mechanism with its parameters, parsed.
+/// A mechanism with its parsed parameters (`CK_MECHANISM`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mechanism {
-    /// Its type.
+    /// The mechanism's number.
     pub kind: MechanismType,
-    /// Its parameters.
+    /// The parameters, or [`Params::None`] if the caller passed none.
     pub params: Params,
 }
 
-/// The purposes that a mechanism has (`CKF_*` of `CK_MECHANISM_INFO`).
+/// The operations that a mechanism supports, as the `CKF_*` flags of `CK_MECHANISM_INFO`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Purposes(pub u64);
 
 /// One row of the mechanism table.
 #[derive(Debug)]
 pub struct MechanismSpec {
-    /// Its type.
+    /// The mechanism's number.
     pub kind: MechanismType,
-    /// The standard's name.
+    /// The name of the mechanism's constant, such as `CKM_AES_GCM`.
     pub name: &'static str,
-    /// The algorithm.
+    /// The algorithm that implements the mechanism.
     pub algorithm: Algorithm,
-    /// The hash that is part of the mechanism.
+    /// The hash that the mechanism implies, such as SHA-256 for `CKM_ECDSA_SHA256`.
     pub hash: Option<Hash>,
-    /// The type of its keys; `None` for digests.
+    /// The type of the mechanism's keys, or `None` if it isn't tied to one, like a digest.
     pub key_type: Option<KeyType>,
-    /// The smallest key: bits for RSA and EC, bytes for secret keys, bytes of the public key for ML-KEM, ML-DSA and SLH-DSA.
+    /// The minimum key size. The unit is bits for RSA and EC, bytes for secret keys, and bytes of the public
+    /// key for ML-KEM, ML-DSA and SLH-DSA.
     pub min_key: u64,
-    /// The largest key, in the same unit.
+    /// The maximum key size, in the unit of `min_key`.
     pub max_key: u64,
-    /// The operations that can use it.
+    /// The operations that the mechanism supports.
     pub purposes: Purposes,
 }
 
 impl MechanismSpec {
-    /// Returns whether it accepts keys of a type. A key for one HMAC works only with that one.
+    /// Returns whether the mechanism accepts keys of this type.
     pub fn takes(&self, key_type: KeyType) -> bool {
         if self.algorithm.takes_any_secret() {
             return key_type.is_secret();
@@ -81,12 +83,20 @@ impl MechanismSpec {
         if self.algorithm == Algorithm::PublicFromPrivate {
             return !key_type.is_secret();
         }
-        let agrees = self.algorithm == Algorithm::Ecdh || self.kind == MechanismType::ECDH_AES_KEY_WRAP;
-        if agrees && key_type == KeyType::EcMontgomery {
+
+        let is_ecdh = self.algorithm == Algorithm::Ecdh || self.kind == MechanismType::ECDH_AES_KEY_WRAP;
+        if is_ecdh && key_type == KeyType::EcMontgomery {
             return true;
         }
-        self.key_type.is_some_and(|wanted| key_type.serves(wanted))
-            && !matches!(key_type, KeyType::Hmac(hash) if self.hash != Some(hash))
+
+        // A key with a type such as `CKK_SHA256_HMAC` works only with that hash.
+        if let KeyType::Hmac(hash) = key_type
+            && self.hash != Some(hash)
+        {
+            return false;
+        }
+
+        self.key_type.is_some_and(|required| key_type.serves(required))
     }
 }
 

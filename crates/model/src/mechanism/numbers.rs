@@ -8,7 +8,7 @@ pub(super) use crate::ck::*;
 /// NIST SP 800-108 in counter mode, with CloudHSM's structures.
 pub(super) const CKM_CLOUDHSM_SP800_108_COUNTER_KDF: u64 = CKM_VENDOR_DEFINED | 1;
 
-/// AES-GCM with an initialisation vector that the HSM generates and puts before the ciphertext.
+/// AES-GCM with an initialization vector that the HSM generates and prepends to the ciphertext.
 pub(super) const CKM_CLOUDHSM_AES_GCM: u64 = CKM_VENDOR_DEFINED | 0x1087;
 /// AES key wrap without padding (RFC 3394).
 pub(super) const CKM_CLOUDHSM_AES_KEY_WRAP_NO_PAD: u64 = CKM_VENDOR_DEFINED | 0x2109;
@@ -17,16 +17,16 @@ pub(super) const CKM_CLOUDHSM_AES_KEY_WRAP_PKCS5_PAD: u64 = CKM_VENDOR_DEFINED |
 /// AES key wrap with zero padding (RFC 5649).
 pub(super) const CKM_CLOUDHSM_AES_KEY_WRAP_ZERO_PAD: u64 = CKM_VENDOR_DEFINED | 0x216f;
 
-/// Ed25519, and with `CK_EDDSA_PARAMS` Ed25519ph.
+/// Ed25519, or Ed25519ph if the caller passes `CK_EDDSA_PARAMS`.
 pub(super) const CKM_CLOUDHSM_EDDSA: u64 = CKM_VENDOR_DEFINED | 0x1057;
 /// Generates an ML-DSA key pair.
 pub(super) const CKM_CLOUDHSM_ML_DSA_KEY_PAIR_GEN: u64 = CKM_VENDOR_DEFINED | 0x1c;
-/// Pure ML-DSA. Real clusters list this number and the next for signatures; the standard has 0x1d for this
-/// one.
+/// Pure ML-DSA. Real clusters list the vendor-defined numbers 0x1d and 0x1e for signatures, and 0x1d is the
+/// standard's number for pure ML-DSA.
 pub(super) const CKM_CLOUDHSM_ML_DSA: u64 = CKM_VENDOR_DEFINED | 0x1d;
-/// ML-DSA of mu.
+/// ML-DSA over the message representative mu, which the caller computes.
 pub(super) const CKM_CLOUDHSM_EXT_MU_ML_DSA: u64 = CKM_VENDOR_DEFINED | 0x1e;
 
-/// ML-DSA of mu, 64 bytes that the caller computes (FIPS 204 algorithm 7, line 6). The standard has no
-/// mechanism for it.
+/// ML-DSA over the message representative mu, 64 bytes that the caller computes (FIPS 204 algorithm 7, line
+/// 6). PKCS#11 has no mechanism for this.
 pub(super) const CKM_STRONGROOM_ML_DSA_EXTERNAL_MU: u64 = CKM_VENDOR_DEFINED | 0x5352_0001;

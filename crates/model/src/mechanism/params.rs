@@ -1,96 +1,98 @@
-//! The parameters of mechanisms.
+//! The parameters of mechanisms, parsed from their C structures.
 
 use serde::{Deserialize, Serialize};
 
 use super::{AgreementKdf, Hash, Hkdf, Ike, Kbkdf, PasswordBased, SignContext, Tls};
 use crate::{Blob, Handle};
 
-/// The parameters of a mechanism. Which variant a mechanism takes follows from its [`Algorithm`](super::Algorithm).
+/// The parameters of a mechanism. The mechanism's [`Algorithm`](super::Algorithm) determines the variant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Params {
-    /// None.
+    /// No parameters.
     None,
-    /// An initialisation vector: a block for CBC, CTS, OFB and CFB, and for XTS, where it's the number of the data unit;
-    /// 8 bytes for AES-KW and 4 for AES-KWP, where it may be left out (then `None`).
+    /// An initialization vector.
+    ///
+    /// CBC, CTS, OFB and CFB take one block. So does XTS, where the block is the number of the data unit.
+    /// AES-KW takes 8 bytes and AES-KWP takes 4, and both also accept [`Self::None`].
     Iv(Blob),
     /// `CK_MAC_GENERAL_PARAMS`: the length of the MAC in bytes.
     MacLen(u32),
     /// `CK_AES_CTR_PARAMS`.
     Ctr {
-        /// How many low bits of the block count (1 to 128).
+        /// The number of low bits of the block that form the counter, from 1 to 128.
         bits: u8,
         /// The first counter block.
         block: [u8; 16],
     },
-    /// `CK_GCM_PARAMS`; of GMAC too, which has no additional data.
+    /// `CK_GCM_PARAMS`. GMAC uses these parameters too, without additional data.
     Gcm {
-        /// 1 to 1,024 bytes. If it's empty, the node generates 12 bytes and puts them before the ciphertext, where it also reads
-        /// them to decrypt.
+        /// The IV, of 1 to 1,024 bytes. If it's empty, the node generates 12 bytes and prepends them to the
+        /// ciphertext, and reads them from there to decrypt.
         iv: Blob,
         /// Additional authenticated data.
         aad: Blob,
-        /// 8 to 128, in steps of 8.
+        /// The length of the tag in bits: a multiple of 8, from 8 to 128.
         tag_bits: u8,
     },
     /// `CK_CCM_PARAMS`.
     Ccm {
-        /// Length of the data without the MAC, in bytes. Ignored when wrapping and unwrapping.
+        /// The length of the data without the MAC, in bytes. Wrapping and unwrapping ignore it.
         data_len: u64,
-        /// 7 to 13 bytes.
+        /// The nonce, of 7 to 13 bytes.
         nonce: Blob,
         /// Additional authenticated data.
         aad: Blob,
-        /// 4 to 16, in steps of 2.
+        /// The length of the MAC in bytes: an even number from 4 to 16.
         mac_len: u8,
     },
     /// `CK_CHACHA20_PARAMS`.
     ChaCha20 {
-        /// Number of the first block.
+        /// The initial value of the block counter.
         counter: u64,
-        /// 12 bytes with a counter of 32 bits; 8 or 24 with one of 64.
+        /// The nonce: 12 bytes with a 32-bit counter, or 8 or 24 bytes with a 64-bit counter.
         nonce: Blob,
     },
     /// `CK_SALSA20_CHACHA20_POLY1305_PARAMS`.
     ChaCha20Poly1305 {
-        /// 12 or 24 bytes.
+        /// The nonce, of 12 or 24 bytes.
         nonce: Blob,
         /// Additional authenticated data.
         aad: Blob,
     },
     /// `CK_RSA_PKCS_PSS_PARAMS`.
     Pss {
-        /// Of the message.
+        /// The hash that is applied to the message.
         hash: Hash,
-        /// Of the mask generation function.
+        /// The hash of the mask generation function MGF1.
         mgf: Hash,
-        /// Length of the salt in bytes.
+        /// The length of the salt in bytes.
         salt: u32,
     },
     /// `CK_RSA_PKCS_OAEP_PARAMS`.
     Oaep {
-        /// Of the label.
+        /// The hash that is applied to the label.
         hash: Hash,
-        /// Of the mask generation function.
+        /// The hash of the mask generation function MGF1.
         mgf: Hash,
-        /// The label.
+        /// The OAEP label, which may be empty.
         label: Blob,
     },
     /// `CK_RSA_AES_KEY_WRAP_PARAMS`.
     RsaAesWrap {
-        /// Length of the new AES key in bytes: 16, 24 or 32.
+        /// The length of the temporary AES key in bytes: 16, 24 or 32.
         key_len: u8,
-        /// Of the label.
+        /// The hash that OAEP applies to the label.
         hash: Hash,
-        /// Of the mask generation function.
+        /// The hash of OAEP's mask generation function MGF1.
         mgf: Hash,
-        /// The label.
+        /// The OAEP label, which may be empty.
         label: Blob,
     },
     /// `CK_ECDH_AES_KEY_WRAP_PARAMS`.
     EcdhAesWrap {
-        /// Length of the AES key in bytes: 16, 24 or 32.
+        /// The length of the temporary AES key in bytes: 16, 24 or 32.
         key_len: u8,
-        /// `None` is `CKD_NULL`.
+        /// The KDF that is applied to the shared secret, or `None` for `CKD_NULL`.
         kdf: Option<AgreementKdf>,
         /// Shared data for the KDF.
         shared: Blob,
@@ -99,59 +101,60 @@ pub enum Params {
     Eddsa {
         /// Whether the message is hashed first (Ed25519ph, Ed448ph).
         prehash: bool,
-        /// Up to 255 bytes.
+        /// The context string, of up to 255 bytes.
         context: Blob,
     },
     /// `CK_ECDH1_DERIVE_PARAMS`.
     Ecdh {
-        /// `None` is `CKD_NULL`.
+        /// The KDF that is applied to the shared secret, or `None` for `CKD_NULL`.
         kdf: Option<AgreementKdf>,
         /// Shared data for the KDF.
         shared: Blob,
-        /// The other side's public point: SEC 1 uncompressed or compressed, raw or in a DER OCTET STRING; for Montgomery
-        /// curves RFC 7748's bytes.
+        /// The peer's public point. It's an uncompressed or compressed SEC 1 point, either raw or in a DER
+        /// OCTET STRING. Montgomery curves use the encoding of RFC 7748.
         public: Blob,
     },
-    /// Bytes that are concatenated or XORed with a key, or encrypted with it (`CK_KEY_DERIVATION_STRING_DATA`), or the other
-    /// side's public value in Diffie-Hellman.
+    /// The data that a derivation concatenates or XORs with the base key, or encrypts with it
+    /// (`CK_KEY_DERIVATION_STRING_DATA`). For Diffie-Hellman, this is the peer's public value.
     Data(Blob),
-    /// As [`Self::Data`], with an initialisation vector (`CK_AES_CBC_ENCRYPT_DATA_PARAMS`).
+    /// The data that a derivation encrypts in CBC mode (`CK_AES_CBC_ENCRYPT_DATA_PARAMS`).
     IvAndData {
-        /// A block.
+        /// The initialization vector, one block long.
         iv: Blob,
-        /// Whole blocks.
+        /// The data to encrypt, in whole blocks.
         data: Blob,
     },
-    /// The first bit, counted from the most significant of the first byte (`CK_EXTRACT_PARAMS`).
+    /// `CK_EXTRACT_PARAMS`: the position of the first bit to extract, counted from the most significant bit
+    /// of the first byte.
     Position(u64),
-    /// Another key.
+    /// The key that a derivation concatenates with the base key.
     Key(Handle),
-    /// NIST SP 800-108.
+    /// The parameters of a derivation of NIST SP 800-108.
     Kbkdf(Kbkdf),
-    /// HKDF.
+    /// `CK_HKDF_PARAMS`.
     Hkdf(Hkdf),
     /// A password, a salt and a number of iterations.
     PasswordBased(PasswordBased),
     /// `CK_X9_42_DH1_DERIVE_PARAMS`.
     X942 {
-        /// `None` is `CKD_NULL`.
+        /// The KDF that is applied to the shared secret, or `None` for `CKD_NULL`.
         kdf: Option<AgreementKdf>,
-        /// `OtherInfo`.
+        /// The `OtherInfo` input of the KDF.
         shared: Blob,
-        /// The other side's public value.
+        /// The peer's public value.
         public: Blob,
     },
-    /// TLS and SSL 3.0.
+    /// The parameters of a mechanism of TLS or SSL 3.0.
     Tls(Tls),
-    /// IKE.
+    /// The parameters of a mechanism of IKE.
     Ike(Ike),
-    /// A context, and whether to hedge (`CK_SIGN_ADDITIONAL_CONTEXT`).
+    /// The context string and hedging of an ML-DSA or SLH-DSA signature (`CK_SIGN_ADDITIONAL_CONTEXT`).
     Context(SignContext),
     /// `CK_DSA_PARAMETER_GEN_PARAM`.
     ParameterSeed {
         /// The hash that generates numbers from the seed.
         hash: Hash,
-        /// Length of the seed in bytes.
+        /// The length of the seed in bytes.
         len: u8,
     },
 }

@@ -3,7 +3,7 @@
 use super::algorithm_sizes::AES_BLOCK;
 use super::{Hash, MechanismSpec, Params, Tls};
 
-/// How the length of an algorithm's result follows from key, parameters and data.
+/// How the length of an algorithm's output follows from the key, the parameters and the input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResultLength {
     /// A signature as long as the RSA modulus.
@@ -12,16 +12,16 @@ pub enum ResultLength {
     TwiceOrder,
     /// A signature of two numbers, each as long as the subprime.
     TwiceSubprime,
-    /// A signature of a point and a scalar, each with the curve's bits and one more (RFC 8032).
+    /// An EdDSA signature: a point and a scalar, each one bit longer than the curve's size (RFC 8032).
     PointAndScalar,
-    /// A signature with the length of the key's parameter set. The first length is that of set 1.
+    /// A signature whose length depends on the key's parameter set. The list starts with parameter set 1.
     OfSet(&'static [usize]),
     /// A signature whose length doesn't follow from the size of the key.
     Variable,
 
     /// A MAC of this length.
     Mac(usize),
-    /// A MAC whose length the caller chooses, up to this one.
+    /// A MAC whose length the caller chooses, up to this maximum.
     MacUpTo(usize),
     /// A MAC as long as the mechanism's hash.
     MacOfHash,
@@ -34,7 +34,8 @@ pub enum ResultLength {
 
     /// A signature or ciphertext as long as the RSA modulus.
     RsaBlock {
-        /// The shortest padding: the data must be so much shorter than the modulus.
+        /// The minimum length of the padding. The data must be shorter than the modulus by at least this
+        /// amount.
         overhead: usize,
     },
     /// A ciphertext as long as the RSA modulus. The hash in the parameters determines the padding.
@@ -45,50 +46,56 @@ pub enum ResultLength {
     Padded(usize),
     /// A ciphertext as long as the data.
     Bytes,
-    /// A ciphertext as long as the data, which the counter in the parameters of AES-CTR limits.
+    /// A ciphertext as long as the data. The size of AES-CTR's counter limits the length.
     Ctr,
-    /// A ciphertext as long as the data, which the counter in the parameters of ChaCha20 limits.
+    /// A ciphertext as long as the data. The size of ChaCha20's counter limits the length.
     ChaCha20,
-    /// A ciphertext as long as the data, which has at least one block of AES.
+    /// A ciphertext as long as the data, which must fill at least one AES block (ciphertext stealing).
     Stealing {
-        /// The cipher keeps at least so many bytes until more data comes.
+        /// The minimum number of bytes that a multi-part operation holds back until more data arrives.
         held: usize,
     },
-    /// A ciphertext and the tag in the parameters of GCM.
+    /// A ciphertext followed by a tag, whose length is in the GCM parameters.
     Gcm,
-    /// A ciphertext and the MAC in the parameters of CCM, which also have the length of the data.
+    /// A ciphertext followed by a MAC. The CCM parameters state the lengths of both.
     Ccm,
-    /// A ciphertext and a tag. All output comes after the last part.
+    /// A ciphertext followed by a tag. A multi-part operation returns all output with its last part.
     Sealed {
         /// The length of the tag.
         tag: usize,
     },
-    /// A ciphertext of RFC 3394.
+    /// The output of AES key wrap (RFC 3394).
     KeyWrap,
-    /// A ciphertext of RFC 3394, after PKCS#7 padding.
+    /// The output of AES key wrap (RFC 3394) for data with PKCS#7 padding.
     KeyWrapPkcs7,
-    /// A ciphertext of RFC 5649.
+    /// The output of AES key wrap with padding (RFC 5649).
     KeyWrapPad,
 }
 
 impl MechanismSpec {
-    /// Returns the length of a MAC, or `None` for other mechanisms. If the parameters select the length and are missing, returns
-    /// the longest.
+    /// Returns the length of the mechanism's MAC, or `None` if it doesn't produce one. If the caller can
+    /// choose the length but `params` has none, the result is the maximum.
     pub fn mac_len(&self, params: &Params) -> Option<usize> {
-        match (self.algorithm.result_length(), params) {
-            (_, Params::MacLen(len))
-            | (Some(ResultLength::TlsFinished), Params::Tls(Tls::Finished { len, .. })) => {
-                usize::try_from(*len).ok()
-            }
-            (Some(ResultLength::Mac(len) | ResultLength::MacUpTo(len)), _) => Some(len),
-            (Some(ResultLength::MacOfHash | ResultLength::MacUpToHash), _) => self.hash.map(Hash::len),
-            (Some(ResultLength::Gmac), Params::Gcm { tag_bits, .. }) => Some(usize::from(*tag_bits) / 8),
-            (Some(ResultLength::Gmac), _) => Some(AES_BLOCK),
+        if let Params::MacLen(len) = params {
+            return usize::try_from(*len).ok();
+        }
+
+        match self.algorithm.result_length()? {
+            ResultLength::Mac(len) | ResultLength::MacUpTo(len) => Some(len),
+            ResultLength::MacOfHash | ResultLength::MacUpToHash => self.hash.map(Hash::len),
+            ResultLength::Gmac => match params {
+                Params::Gcm { tag_bits, .. } => Some(usize::from(*tag_bits) / 8),
+                _ => Some(AES_BLOCK),
+            },
+            ResultLength::TlsFinished => match params {
+                Params::Tls(Tls::Finished { len, .. }) => usize::try_from(*len).ok(),
+                _ => None,
+            },
             _ => None,
         }
     }
 
-    /// Returns whether the caller chooses the length of the MAC, by `CK_MAC_GENERAL_PARAMS`.
+    /// Returns whether the caller chooses the length of the MAC with `CK_MAC_GENERAL_PARAMS`.
     pub fn takes_mac_len(&self) -> bool {
         matches!(self.algorithm.result_length(), Some(ResultLength::MacUpTo(_) | ResultLength::MacUpToHash))
     }

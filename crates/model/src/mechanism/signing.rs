@@ -5,25 +5,27 @@ use serde::{Deserialize, Serialize};
 use super::Hash;
 use crate::Blob;
 
-/// Whether a signature is hedged: computed with new random data, so that faults and side channels reveal less.
+/// Whether a signature is hedged. Hedging mixes fresh random data into the signature, so that fault attacks
+/// and side channels reveal less.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Hedge {
-    /// `CKH_HEDGE_PREFERRED`: it's hedged.
+    /// `CKH_HEDGE_PREFERRED`: the token decides. Strongroom hedges the signature.
     #[default]
     Preferred,
-    /// `CKH_HEDGE_REQUIRED`: it must be hedged.
+    /// `CKH_HEDGE_REQUIRED`: the signature must be hedged.
     Required,
-    /// `CKH_DETERMINISTIC_REQUIRED`: it must not be hedged.
+    /// `CKH_DETERMINISTIC_REQUIRED`: the signature must not be hedged.
     Deterministic,
 }
 
-/// `CK_SIGN_ADDITIONAL_CONTEXT` and `CK_HASH_SIGN_ADDITIONAL_CONTEXT`.
+/// The parameters of ML-DSA and SLH-DSA (`CK_SIGN_ADDITIONAL_CONTEXT`, `CK_HASH_SIGN_ADDITIONAL_CONTEXT`).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignContext {
-    /// For signatures; ignored when verifying.
+    /// Whether to hedge the signature. Verification ignores this field.
     pub hedge: Hedge,
-    /// At most 255 bytes.
+    /// The context string, of at most 255 bytes.
     pub context: Blob,
-    /// The hash of the digest, for mechanisms that accept a digest of any hash; else `None`.
+    /// The hash that produced the input, for mechanisms that sign a digest of any hash. It's `None` for the
+    /// other mechanisms.
     pub hash: Option<Hash>,
 }

@@ -1,31 +1,32 @@
-//! Answers that are correct but rare, which a fault plan can ask for.
+//! Results that are correct but rare. A fault plan can force them, to expose callers that don't expect them.
 
 use serde::{Deserialize, Serialize};
 
 use crate::function::Operation;
 use crate::{Algorithm, AwsService, Blob, Function, MechanismType};
 
-/// One signature of 512 has the wanted bytes, so the chance that this many all lack them is below 2^-56.
-const MAX_SIGNATURES: usize = 20_000;
+/// The maximum number of attempts at an unusual signature. One in 512 qualifies, so the chance that all
+/// attempts fail is below 2^-56.
+const MAX_SIGNING_ATTEMPTS: usize = 20_000;
 
-/// An answer that the standards allow, and that tests hardly ever meet.
+/// A result that the standards allow, but that tests hardly ever encounter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UnusualAnswer {
     /// An ECDSA signature whose `r` is a byte shorter in DER than usual.
     LeadingZeroR,
-    /// The same for `s`.
+    /// An ECDSA signature whose `s` is a byte shorter in DER than usual.
     LeadingZeroS,
-    /// A list or a search returns one item, although more were asked for.
+    /// A list or a search returns one item, although the caller requested more.
     ShortPage,
-    /// Slots that a program can't use come first in the list.
+    /// An empty slot and an uninitialized token come first in the slot list.
     OtherSlot,
 }
 
 impl UnusualAnswer {
-    /// All answers.
+    /// All unusual answers.
     pub const ALL: [Self; 4] = [Self::LeadingZeroR, Self::LeadingZeroS, Self::ShortPage, Self::OtherSlot];
 
-    /// Returns its name in fault plans.
+    /// Returns the name that fault plans use for this answer.
     pub const fn name(self) -> &'static str {
         match self {
             Self::LeadingZeroR => "leading-zero",
@@ -35,49 +36,64 @@ impl UnusualAnswer {
         }
     }
 
-    /// Reports whether a function of PKCS#11 or AWS can give it.
+    /// Returns whether a PKCS#11 function or an AWS operation can return this answer.
     pub fn suits_function(self, name: &str) -> bool {
-        match (self, Function::named(name)) {
-            (Self::LeadingZeroR | Self::LeadingZeroS, Some(function)) => {
-                function.operation() == Some(Operation::Sign) && function.gives_result()
-            }
-            (Self::LeadingZeroR | Self::LeadingZeroS, None) => name == "kms:Sign",
-            (Self::ShortPage, Some(function)) => function == Function::C_FindObjects,
-            (Self::ShortPage, None) => {
-                AwsService::of(name).is_some_and(|service| service.paged.contains(&name))
-            }
-            (Self::OtherSlot, function) => function == Some(Function::C_GetSlotList),
+        match Function::named(name) {
+            Some(function) => self.suits_pkcs11_function(function),
+            None => self.suits_aws_operation(name),
         }
     }
 
-    /// Reports whether a call with this mechanism can give it.
+    fn suits_pkcs11_function(self, function: Function) -> bool {
+        match self {
+            Self::LeadingZeroR | Self::LeadingZeroS => {
+                function.operation() == Some(Operation::Sign) && function.gives_result()
+            }
+            Self::ShortPage => function == Function::C_FindObjects,
+            Self::OtherSlot => function == Function::C_GetSlotList,
+        }
+    }
+
+    fn suits_aws_operation(self, name: &str) -> bool {
+        match self {
+            Self::LeadingZeroR | Self::LeadingZeroS => name == "kms:Sign",
+            Self::ShortPage => AwsService::of(name).is_some_and(|service| service.paged.contains(&name)),
+            Self::OtherSlot => false,
+        }
+    }
+
+    /// Returns whether a call with `mechanism` can return this answer. Unusual signatures need ECDSA.
     pub fn suits_mechanism(self, mechanism: Option<MechanismType>) -> bool {
         let algorithm = mechanism.and_then(MechanismType::spec).map(|spec| spec.algorithm);
         !self.is_signature() || algorithm == Some(Algorithm::Ecdsa)
     }
 
-    /// Reports whether it's a signature. Whoever signs gives those, and the module the other answers.
+    /// Returns whether the answer is a signature. The signer produces unusual signatures, whereas the module
+    /// produces the other answers.
     pub const fn is_signature(self) -> bool {
         matches!(self, Self::LeadingZeroR | Self::LeadingZeroS)
     }
 
-    /// Signs until the signature is the wanted answer. `sign` returns it as PKCS#11 does: `r`, then `s`.
+    /// Calls `sign` repeatedly until the signature has the unusual form `answer`.
+    ///
+    /// Signs only once if `answer` doesn't apply to `mechanism`. `sign` must return signatures in the format
+    /// of PKCS#11: `r`, followed by `s`.
     ///
     /// # Errors
     ///
-    /// The first of `sign`.
+    /// Returns the first error of `sign`.
     pub fn sign<E>(
-        wanted: Option<Self>,
+        answer: Option<Self>,
         mechanism: MechanismType,
         mut sign: impl FnMut() -> Result<Blob, E>,
     ) -> Result<Blob, E> {
-        if let Some(wanted) = wanted
-            && wanted.is_signature()
-            && wanted.suits_mechanism(Some(mechanism))
+        if let Some(answer) = answer
+            && answer.is_signature()
+            && answer.suits_mechanism(Some(mechanism))
         {
-            for _ in 0..MAX_SIGNATURES {
+            for _ in 0..MAX_SIGNING_ATTEMPTS {
                 let signature = sign()?;
-                if wanted.is_in(&signature) {
+                if answer.matches_signature(&signature) {
                     return Ok(signature);
                 }
             }
@@ -86,10 +102,13 @@ impl UnusualAnswer {
         sign()
     }
 
-    fn is_in(self, signature: &[u8]) -> bool {
+    fn matches_signature(self, signature: &[u8]) -> bool {
         let (r, s) = signature.split_at(signature.len() / 2);
-        // DER keeps the zero before a byte from 0x80 on, which would hide the mistake.
-        matches!(if self == Self::LeadingZeroR { r } else { s }, [0, ..0x80, ..])
+        let integer = if self == Self::LeadingZeroR { r } else { s };
+
+        // DER keeps a leading zero if the next byte is 0x80 or more. The integer would then have its normal
+        // length, and wouldn't expose a caller that mishandles short integers.
+        matches!(integer, [0, ..0x80, ..])
     }
 }
 

@@ -20,7 +20,7 @@ pub enum Shape {
     Ulong,
     /// Bytes of any length.
     Bytes,
-    /// `CK_DATE`: 8 characters, or nothing.
+    /// `CK_DATE`: either 8 characters or empty.
     Date,
     /// A list of `CK_MECHANISM_TYPE`.
     Mechanisms,
@@ -28,6 +28,7 @@ pub enum Shape {
     Template,
 }
 
+/// Defines the constants of [`AttributeType`] from rows of the form `NAME = CKA_NAME: Shape;`.
 macro_rules! attribute_types {
     ($($name:ident = $source:ident: $shape:ident;)*) => {
         impl AttributeType {
@@ -163,14 +164,17 @@ attribute_types! {
 }
 
 impl AttributeType {
-    /// The public key of either key of a pair, encoded as in `CKA_PUBLIC_KEY_INFO`. It isn't an attribute of PKCS#11: nodes return
-    /// it under every profile, also where applications can't read `CKA_PUBLIC_KEY_INFO`.
+    /// A pseudo-attribute with the public key of either half of a key pair, encoded as in
+    /// `CKA_PUBLIC_KEY_INFO`. Nodes return it with every profile, even where applications can't read
+    /// `CKA_PUBLIC_KEY_INFO`.
     pub const PUBLIC_HALF: Self = Self(ck::CKA_VENDOR_DEFINED | 0x5352_0001);
-    /// `CKA_VALUE` for `C_DigestKey`, also of a sensitive key. Only a token in SoftHSM's place has it, and
-    /// the module never gives it to the application.
+
+    /// A pseudo-attribute through which `C_DigestKey` reads `CKA_VALUE`, even of a sensitive key. It exists
+    /// only in SoftHSM mode, and the module never passes it to the application.
     pub const DIGESTED_VALUE: Self = Self(ck::CKA_VENDOR_DEFINED | 0x5352_0002);
 
-    /// Returns whether the attribute can have secret key material. (`VALUE` has it in keys, not in certificates and data.)
+    /// Returns whether the attribute can hold secret key material. `CKA_VALUE` counts, although it isn't
+    /// secret in certificates and data objects.
     pub const fn is_key_material(self) -> bool {
         matches!(
             self,
@@ -217,7 +221,7 @@ pub enum Value {
 }
 
 impl Value {
-    /// Returns whether the value has a layout.
+    /// Returns whether the value is valid for an attribute with this layout.
     pub fn has_shape(&self, shape: Shape) -> bool {
         match (self, shape) {
             (Self::Bool(_), Shape::Bool)
@@ -261,10 +265,11 @@ impl From<Blob> for Value {
     }
 }
 
-/// A set of attributes, at most one of each type, in the order of their types.
+/// A set of attributes, sorted by type, with at most one attribute of each type.
 ///
-/// Decoding fails for sets that aren't in order, for values with another layout than their attribute's, for more than
-/// [`limits::MAX_TEMPLATE`] attributes, and nesting deeper than [`limits::MAX_TEMPLATE_DEPTH`].
+/// Deserialization fails if the attributes aren't sorted, a value doesn't have its attribute's layout, there
+/// are more than [`limits::MAX_TEMPLATE`] attributes, or templates are nested deeper than
+/// [`limits::MAX_TEMPLATE_DEPTH`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct Attributes(Vec<(AttributeType, Value)>);
 
@@ -274,43 +279,43 @@ impl Attributes {
         Self(Vec::new())
     }
 
-    /// Creates an empty set with room for so many attributes.
+    /// Creates an empty set that can hold `capacity` attributes without reallocating.
     pub fn with_capacity(capacity: usize) -> Self {
         Self(Vec::with_capacity(capacity))
     }
 
     /// Returns the value of an attribute.
     pub fn get(&self, attribute: AttributeType) -> Option<&Value> {
-        self.position(attribute).ok().map(|at| &self.0[at].1)
+        self.position(attribute).ok().map(|index| &self.0[index].1)
     }
 
-    /// Adds or replaces an attribute. Returns the old value.
+    /// Adds or replaces an attribute, and returns the previous value.
     pub fn set(&mut self, attribute: AttributeType, value: impl Into<Value>) -> Option<Value> {
         let value = value.into();
         match self.position(attribute) {
-            Ok(at) => Some(std::mem::replace(&mut self.0[at].1, value)),
-            Err(at) => {
-                self.0.insert(at, (attribute, value));
+            Ok(index) => Some(std::mem::replace(&mut self.0[index].1, value)),
+            Err(index) => {
+                self.0.insert(index, (attribute, value));
                 None
             }
         }
     }
 
-    /// Adds an attribute; for building a set in one expression.
+    /// Returns the set with an attribute added or replaced. This is the builder form of [`Self::set`].
     #[must_use]
     pub fn with(mut self, attribute: AttributeType, value: impl Into<Value>) -> Self {
         self.set(attribute, value);
         self
     }
 
-    /// Removes an attribute. Returns its value.
+    /// Removes an attribute, and returns its value.
     pub fn remove(&mut self, attribute: AttributeType) -> Option<Value> {
-        self.position(attribute).ok().map(|at| self.0.remove(at).1)
+        self.position(attribute).ok().map(|index| self.0.remove(index).1)
     }
 
-    /// Removes the attributes that `is_wanted` selects, and returns them.
-    pub fn extract(&mut self, is_wanted: impl Fn(AttributeType) -> bool) -> Self {
-        Self(self.0.extract_if(.., |(attribute, _)| is_wanted(*attribute)).collect())
+    /// Removes the attributes for which `predicate` is true, and returns them as a new set.
+    pub fn extract(&mut self, predicate: impl Fn(AttributeType) -> bool) -> Self {
+        Self(self.0.extract_if(.., |(attribute, _)| predicate(*attribute)).collect())
     }
 
     /// Returns whether the set has an attribute.
@@ -334,7 +339,7 @@ impl Attributes {
         }
     }
 
-    /// Returns the value of an attribute that has bytes.
+    /// Returns the value of a byte-string attribute.
     pub fn bytes(&self, attribute: AttributeType) -> Option<&[u8]> {
         match self.get(attribute) {
             Some(Value::Bytes(value)) => Some(value),
@@ -352,21 +357,22 @@ impl Attributes {
         self.0.len()
     }
 
-    /// Returns whether there are none.
+    /// Returns whether the set has no attributes.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Returns whether the types are strictly ascending and every value has its attribute's layout.
+    /// Returns whether the set is within the size limit and strictly sorted, and every value has its
+    /// attribute's layout.
     fn is_well_formed(&self) -> bool {
-        self.0.len() <= limits::MAX_TEMPLATE
-            && self.0.is_sorted_by(|(a, _), (b, _)| a < b)
-            && self
-                .0
-                .iter()
-                .all(|(attribute, value)| attribute.shape().is_none_or(|shape| value.has_shape(shape)))
+        if self.len() > limits::MAX_TEMPLATE || !self.0.is_sorted_by(|(a, _), (b, _)| a < b) {
+            return false;
+        }
+
+        self.iter().all(|(attribute, value)| attribute.shape().is_none_or(|shape| value.has_shape(shape)))
     }
 
+    /// Returns the index of an attribute, or as the error the index at which it would be inserted.
     fn position(&self, attribute: AttributeType) -> Result<usize, usize> {
         self.0.binary_search_by_key(&attribute, |(attribute, _)| *attribute)
     }
@@ -374,38 +380,42 @@ impl Attributes {
 
 impl<'de> Deserialize<'de> for Attributes {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        // A hostile peer may nest without end; the decoder must not recurse with it.
-        let _level = Level::enter().ok_or_else(|| de::Error::custom("templates nested too deeply"))?;
+        // Without a limit on the depth, a hostile peer could overflow the stack with nested templates.
+        let _depth = DepthGuard::enter().ok_or_else(|| de::Error::custom("templates nested too deeply"))?;
+
         let attributes = Self(at_most::<{ limits::MAX_TEMPLATE }, _, _>(deserializer)?);
-        if attributes.is_well_formed() {
-            Ok(attributes)
-        } else {
-            Err(de::Error::custom("attributes out of order or of the wrong layout"))
+        if !attributes.is_well_formed() {
+            return Err(de::Error::custom("attributes out of order or of the wrong layout"));
         }
+
+        Ok(attributes)
     }
 }
 
 thread_local! {
+    /// The number of nested templates that this thread is currently deserializing.
     static DEPTH: Cell<usize> = const { Cell::new(0) };
 }
 
-/// How deep the decoder is in nested templates on this thread.
-struct Level;
+/// Counts one level of nesting in [`DEPTH`] until it's dropped.
+struct DepthGuard;
 
-impl Level {
+impl DepthGuard {
+    /// Enters the next level, or returns `None` if that would exceed [`limits::MAX_TEMPLATE_DEPTH`].
     fn enter() -> Option<Self> {
-        DEPTH.with(|depth| {
-            (depth.get() <= limits::MAX_TEMPLATE_DEPTH).then(|| {
-                depth.set(depth.get() + 1);
-                Self
-            })
-        })
+        let depth = DEPTH.get();
+        if depth > limits::MAX_TEMPLATE_DEPTH {
+            return None;
+        }
+
+        DEPTH.set(depth + 1);
+        Some(Self)
     }
 }
 
-impl Drop for Level {
+impl Drop for DepthGuard {
     fn drop(&mut self) {
-        DEPTH.with(|depth| depth.set(depth.get() - 1));
+        DEPTH.set(DEPTH.get() - 1);
     }
 }
 
@@ -413,14 +423,16 @@ impl FromIterator<(AttributeType, Value)> for Attributes {
     fn from_iter<I: IntoIterator<Item = (AttributeType, Value)>>(items: I) -> Self {
         let items = items.into_iter();
         let mut attributes = Self(Vec::with_capacity(items.size_hint().0));
+
         for (attribute, value) in items {
-            // Most sets are in order already.
+            // Most input is sorted already, and appending saves the binary search.
             if attributes.0.last().is_none_or(|(last, _)| *last < attribute) {
                 attributes.0.push((attribute, value));
             } else {
                 attributes.set(attribute, value);
             }
         }
+
         attributes
     }
 }

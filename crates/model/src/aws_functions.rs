@@ -1,40 +1,42 @@
-//! The operations of the AWS APIs, as fault plans and recordings name them: `kms:Encrypt`. A test of the
-//! daemon compares the lists with what it serves.
+//! The operations of the AWS APIs, by the names that fault plans and recordings use, such as `kms:Encrypt`.
+//!
+//! A test of the daemon checks that these lists match the operations that it serves.
 
 /// The result of a successful AWS call, in recordings and in the console.
 pub const AWS_OK: &str = "OK";
 /// The result of an AWS call whose connection a fault plan has closed.
 pub const AWS_NO_REPLY: &str = "ConnectionClosed";
-/// The exception with which all APIs refuse too many calls.
+/// The exception with which all three APIs reject calls that exceed a rate limit.
 pub const AWS_THROTTLING: &str = "ThrottlingException";
 /// The only kind of AWS resource that can't be deleted.
 pub const ISSUED_CERTIFICATE: &str = "Private CA certificate";
 
+/// Expands to a list of names of the form `PREFIX:Operation`.
 macro_rules! functions {
     ($prefix:literal: $($operation:ident)*) => { &[$(concat!($prefix, ":", stringify!($operation))),*] };
 }
 
-/// An AWS API whose calls a plan can fail.
+/// An AWS API into whose calls a fault plan can inject failures.
 #[derive(Debug)]
 pub struct AwsService {
-    /// The prefix of its actions in IAM.
+    /// The service prefix of the API's IAM actions, such as `kms`.
     pub prefix: &'static str,
-    /// The functions that change nothing.
+    /// The operations that change nothing.
     pub reading: &'static [&'static str],
-    /// The functions that create, change or delete something.
+    /// The operations that create, change or delete a resource.
     pub changing: &'static [&'static str],
-    /// The functions that return a list in pages.
+    /// The operations that return a paginated list.
     pub paged: &'static [&'static str],
-    /// Its exception with the status 500.
+    /// The name of the exception for an internal error (HTTP status 500).
     pub internal: &'static str,
-    /// Its exception for a caller without permission.
+    /// The name of the exception for a caller without permission.
     pub denied: &'static str,
-    /// Its exception for a resource that doesn't exist.
+    /// The name of the exception for a resource that doesn't exist.
     pub not_found: &'static str,
 }
 
 impl AwsService {
-    /// KMS.
+    /// AWS Key Management Service.
     pub const KMS: Self = Self {
         prefix: "kms",
         reading: functions! { "kms":
@@ -59,7 +61,8 @@ impl AwsService {
         denied: "AccessDeniedException",
         not_found: "NotFoundException",
     };
-    /// Private CA.
+
+    /// AWS Private Certificate Authority.
     pub const PRIVATE_CA: Self = Self {
         prefix: "acm-pca",
         reading: functions! { "acm-pca":
@@ -84,7 +87,8 @@ impl AwsService {
         denied: "AccessDeniedException",
         not_found: "ResourceNotFoundException",
     };
-    /// The CloudHSM API.
+
+    /// The management API of AWS CloudHSM.
     pub const CLOUDHSM: Self = Self {
         prefix: "cloudhsm",
         reading: functions! { "cloudhsm":
@@ -100,21 +104,22 @@ impl AwsService {
         denied: "CloudHsmAccessDeniedException",
         not_found: "CloudHsmResourceNotFoundException",
     };
-    /// All three.
+
+    /// All services that Strongroom emulates.
     pub const ALL: [&'static Self; 3] = [&Self::KMS, &Self::PRIVATE_CA, &Self::CLOUDHSM];
 
-    /// Returns the service of a function; `None` for a function of PKCS#11.
+    /// Returns the service that a name such as `kms:Encrypt` belongs to, or `None` for a PKCS#11 function.
     pub fn of(function: &str) -> Option<&'static Self> {
         let (prefix, _) = function.split_once(':')?;
         Self::ALL.into_iter().find(|service| service.prefix.eq_ignore_ascii_case(prefix))
     }
 
-    /// Returns the service's functions.
+    /// Returns the names of the service's operations.
     pub fn functions(&self) -> impl Iterator<Item = &'static str> + use<> {
         self.reading.iter().chain(self.changing).copied()
     }
 
-    /// Returns the functions of all services.
+    /// Returns the names of the operations of all services.
     pub fn all_functions() -> impl Iterator<Item = &'static str> {
         Self::ALL.into_iter().flat_map(Self::functions)
     }

@@ -1,4 +1,4 @@
-//! The description of a backup, for the daemon, its commands and the AWS API.
+//! The metadata of backups, shared by the daemon, the command and the CloudHSM API.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,43 +7,44 @@ use serde::{Deserialize, Serialize};
 
 use crate::CloudHsmOptions;
 
-/// A backup.
+/// The metadata of one backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupInfo {
-    /// Its id.
+    /// The backup's unique ID.
     pub id: String,
-    /// Its state.
+    /// Whether the backup can be restored.
     pub state: BackupState,
-    /// The name of its cluster at that time. In a backup of an installation, this is the cluster that commands
-    /// used by default, and empty if there was none. `serial`, `users` and `objects` describe that cluster.
+    /// The name that the cluster had when it was backed up. `serial`, `users` and `objects` describe this
+    /// cluster. In a backup of a whole installation, it's the default cluster, or empty if there was none.
     pub cluster: String,
     /// The cluster's serial number, 16 hex digits.
     pub serial: String,
-    /// When it was made or copied, in seconds since 1970.
+    /// When the backup was created or copied, in seconds since 1970.
     pub created: u64,
-    /// The milliseconds of that time.
+    /// The fractional part of `created`, in milliseconds.
     pub millis: u16,
-    /// The reason for making it.
+    /// The event that triggered the backup.
     pub reason: BackupReason,
-    /// Whether the retention policy ignores it.
+    /// Whether the backup is exempt from the retention policy.
     pub never_expires: bool,
-    /// When it will be deleted, in seconds since 1970, if that is scheduled.
+    /// When the backup will be deleted, in seconds since 1970, if a deletion is scheduled.
     pub delete_at: Option<u64>,
-    /// The backup that it's a copy of.
+    /// The ID of the original backup, if this backup is a copy.
     pub source: Option<String>,
-    /// The size of its image.
+    /// The size of the backup's archive.
     pub bytes: u64,
-    /// The number of officers and crypto users in it.
+    /// The number of officers and crypto users in the cluster.
     pub users: u64,
-    /// The number of token objects in it.
+    /// The number of token objects in the cluster.
     pub objects: u64,
-    /// Its place in the order in which backups were made. A copy by `strongroom backup copy` has its source's number.
+    /// The sequence number, which orders backups by their creation. A copy from `strongroom backup copy` has
+    /// the number of its source.
     pub number: u64,
     /// The HSM type, mode and quirks that the cluster emulated, if it had the profile `cloudhsm`.
     pub cloudhsm_options: Option<CloudHsmOptions>,
-    /// Its origin, if the AWS API copied it.
+    /// The owner and source of the backup, if it's a copy that the CloudHSM API created.
     pub origin: Option<BackupOrigin>,
-    /// What it contains besides that cluster.
+    /// What the backup contains besides `cluster`.
     pub parts: BackupParts,
 }
 
@@ -51,17 +52,18 @@ pub struct BackupInfo {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BackupParts {
-    /// Whether it's a backup of the whole installation.
+    /// Whether the backup covers the whole installation.
     pub is_installation: bool,
-    /// The names of the other clusters.
+    /// The names of the additional clusters.
     pub clusters: Vec<String>,
-    /// The AWS APIs whose records it contains.
+    /// The AWS APIs whose records the backup contains.
     pub apis: Vec<String>,
-    /// The parts that it lacks because the daemon couldn't read them, as phrases such as "cluster hsm".
+    /// The parts that are missing because the daemon couldn't read them, as phrases such as "cluster hsm".
     pub missing: Vec<String>,
-    /// Whether the other clusters or the records have keys, or anything else that users have created.
+    /// Whether the additional clusters or the APIs' records contain keys, or anything else that users
+    /// created.
     pub has_data: bool,
-    /// The serial number of each cluster, by its name. Entries before format 5 have none.
+    /// The serial number of each cluster, by name. The map is empty in entries from before format 5.
     pub serials: BTreeMap<String, String>,
     /// Whether the cluster was deleted after this backup.
     pub is_final: bool,
@@ -76,26 +78,29 @@ impl BackupInfo {
         all.map(String::as_str).filter(|name| !name.is_empty())
     }
 
-    /// Returns whether it has keys, or anything else that users have created.
+    /// Returns whether the backup contains keys, or anything else that users created.
     pub const fn has_data(&self) -> bool {
         self.objects > 0 || self.parts.has_data
     }
 
-    /// Returns whether it has the records of the AWS API with this name.
+    /// Returns whether the backup contains the records of the AWS API `name`.
     pub fn has_api(&self, name: &str) -> bool {
         self.parts.apis.iter().any(|api| api == name)
     }
 
-    /// Returns whether it's ready for a restore, and isn't a copy.
+    /// Returns whether the backup can be restored and isn't a copy.
     pub fn is_ready_original(&self) -> bool {
         self.state == BackupState::Ready && self.source.is_none()
     }
 
-    /// Returns the serial number of a cluster in the backup. Entries before format 5 know only the first's.
+    /// Returns the serial number of a cluster in the backup. Entries from before format 5 record only that of
+    /// [`Self::cluster`].
     pub fn serial_of(&self, cluster: &str) -> Option<&str> {
-        let serial =
-            if cluster == self.cluster { Some(&self.serial) } else { self.parts.serials.get(cluster) };
-        serial.map(String::as_str)
+        if cluster == self.cluster {
+            return Some(&self.serial);
+        }
+
+        self.parts.serials.get(cluster).map(String::as_str)
     }
 }
 
@@ -106,50 +111,51 @@ impl BackupParts {
     }
 }
 
-/// The origin and the owner of a copy that the AWS API made.
+/// The source and the owner of a copy that the CloudHSM API created.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupOrigin {
     /// The account that owns the copy.
     pub account: String,
     /// The region of the copy.
     pub region: String,
-    /// The region it was copied from.
+    /// The region of the original backup.
     pub source_region: String,
     /// The cluster that was backed up.
     pub source_cluster: String,
-    /// When it was copied, in seconds since 1970.
+    /// When the copy was created, in seconds since 1970.
     pub copied: u64,
-    /// The new cluster that the copy is for, if any.
+    /// The ID of the new cluster whose first HSM will be restored from this copy, if any.
     pub seed_of: Option<String>,
 }
 
-/// The state of a backup. A backup that is being made, or is deleted, isn't listed.
+/// The state of a backup. Incomplete and deleted backups aren't listed, so they have no state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum BackupState {
-    /// It can be used.
+    /// The backup can be restored.
     Ready,
-    /// It will be deleted within seven days.
+    /// The backup will be deleted within seven days.
     PendingDeletion,
-    /// Its image is missing or was changed. This state isn't stored, because the image can come back.
+    /// The backup's archive is missing or was modified. This state isn't stored, because the intact archive
+    /// can reappear.
     Damaged,
 }
 
-/// Why a backup was made.
+/// The event that triggered a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum BackupReason {
-    /// A user requested it.
+    /// A user requested the backup.
     Requested,
-    /// The cluster had got its first officer.
+    /// The cluster was activated, and so got its first officer.
     Activated,
     /// A node was about to be added.
     NodeAdded,
     /// A node was about to be removed.
     NodeRemoved,
-    /// The schedule required it.
+    /// A periodic backup was scheduled for this time.
     Scheduled,
-    /// It's a copy of another.
+    /// Another backup was copied.
     Copied,
 }
 

@@ -1,4 +1,4 @@
-//! Bytes that may be secret.
+//! A byte buffer for secrets, which wipes itself and can't be printed.
 
 use std::fmt;
 use std::ops::{Deref, DerefMut};
@@ -8,13 +8,15 @@ use zeroize::{Zeroize, ZeroizeOnDrop};
 
 /// Bytes that are wiped when dropped and whose content is never printed.
 ///
-/// All key material, passwords and plaintexts are in a `Blob`, so that no code has to decide which bytes are secret.
+/// All key material, passwords and plaintexts are in a `Blob`, so that no code has to decide which bytes are
+/// secret.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Blob(Vec<u8>);
 
-/// Overwrites bytes with zeros, which the compiler can't optimise away.
+/// Overwrites bytes with zeros, in a way that the compiler can't optimize away.
 ///
-/// `zeroize` writes one volatile byte at a time, which for a mebibyte takes longer than encrypting it.
+/// The `zeroize` crate would write one volatile byte at a time, which for a mebibyte takes longer than
+/// encrypting it.
 pub fn wipe(bytes: &mut [u8]) {
     bytes.fill(0);
     zeroize::optimization_barrier(bytes);
@@ -22,7 +24,7 @@ pub fn wipe(bytes: &mut [u8]) {
 
 impl Zeroize for Blob {
     fn zeroize(&mut self) {
-        // The blob may have been longer, so the unused capacity can have secret bytes.
+        // The blob may once have been longer, so its spare capacity can hold secret bytes, too.
         self.0.resize(self.0.capacity(), 0);
         wipe(&mut self.0);
         self.0.clear();
@@ -53,12 +55,12 @@ impl Blob {
         &self.0
     }
 
-    /// Returns how many bytes can be appended without a new buffer.
+    /// Returns how many bytes can be appended without reallocating.
     pub const fn spare_capacity(&self) -> usize {
         self.0.capacity() - self.0.len()
     }
 
-    /// Appends bytes. Wipes the old buffer if it has to grow.
+    /// Appends bytes. If the blob has to grow, its old buffer is wiped before it's freed.
     pub fn extend(&mut self, bytes: &[u8]) {
         let needed = self.0.len() + bytes.len();
         if needed > self.0.capacity() {
@@ -67,6 +69,7 @@ impl Blob {
             wipe(&mut self.0);
             self.0 = grown;
         }
+
         self.0.extend_from_slice(bytes);
     }
 

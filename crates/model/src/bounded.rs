@@ -1,18 +1,21 @@
-//! Decodes lists of bounded length. An element can have one byte in a message and 50 in memory, and anybody can send messages.
+//! Deserializes lists of bounded length.
+//!
+//! An element can take one byte in a message but 50 in memory, and unauthenticated peers can send messages.
+//! Without a bound, a peer could exhaust the receiver's memory.
 
 use std::fmt;
 use std::marker::PhantomData;
 
 use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 
-/// The number of elements for which memory is allocated before they're read.
-const AT_ONCE: usize = 16;
+/// The most elements for which memory is reserved in advance, whatever length the message declares.
+const MAX_PREALLOCATED: usize = 16;
 
 /// Reads a list of at most `N` elements, for `#[serde(deserialize_with)]`.
 ///
 /// # Errors
 ///
-/// Fails for a longer list, before it uses more memory, and for elements that can't be decoded.
+/// Fails if an element can't be decoded, or as soon as the list turns out to have more than `N` elements.
 pub fn at_most<'de, const N: usize, T, D>(deserializer: D) -> Result<Vec<T>, D::Error>
 where
     T: Deserialize<'de>,
@@ -28,17 +31,19 @@ where
         }
 
         fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Vec<T>, A::Error> {
-            let announced = elements.size_hint().unwrap_or(0);
-            if announced > N {
-                return Err(A::Error::invalid_length(announced, &self));
+            let declared_len = elements.size_hint().unwrap_or(0);
+            if declared_len > N {
+                return Err(A::Error::invalid_length(declared_len, &self));
             }
-            let mut list = Vec::with_capacity(announced.min(AT_ONCE));
+
+            let mut list = Vec::with_capacity(declared_len.min(MAX_PREALLOCATED));
             while let Some(element) = elements.next_element()? {
                 if list.len() == N {
                     return Err(A::Error::invalid_length(N + 1, &self));
                 }
                 list.push(element);
             }
+
             Ok(list)
         }
     }

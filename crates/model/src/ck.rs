@@ -1,12 +1,13 @@
 //! The constants of PKCS#11, with 64 bits on every system.
 //!
-//! `cryptoki-sys` has them as `CK_ULONG`, which has 32 bits on Windows. Messages and stores have 64 bits, so
-//! that clients, daemons and home directories of different systems work together.
+//! `cryptoki-sys` defines the constants as `CK_ULONG`, which has 32 bits on Windows. Messages and stores use
+//! 64 bits, so that clients, daemons and home directories of different systems work together.
 
-/// `CK_UNAVAILABLE_INFORMATION`. It has all bits set, so widening the 32-bit constant would give another
+/// `CK_UNAVAILABLE_INFORMATION`. All its bits are set, so widening the 32-bit constant would give the wrong
 /// value.
 pub const CK_UNAVAILABLE_INFORMATION: u64 = u64::MAX;
 
+/// Defines each named constant of `cryptoki-sys` again as a `u64`.
 macro_rules! widened {
     ($($name:ident)*) => {
         $(

@@ -1,4 +1,4 @@
-//! Errors: a PKCS#11 return code and a message.
+//! The error type that nodes and clients share: a PKCS#11 return code with a message.
 
 use std::fmt;
 
@@ -6,15 +6,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::ck;
 
-/// The message of a call whose session a fault plan has ended for being idle. The module then closes that
-/// session.
+/// The error message for a call whose idle session a fault plan has closed. The module recognizes the
+/// message, and closes the session on its side, too.
 pub const IDLE_SESSION_ENDED: &str = "the HSM has ended the session, because it was idle (fault plan)";
-/// The message of a call that meets a fault plan's `forget = "handles"`. The module then changes the handles
-/// of all token objects.
+/// The error message for a call that a fault with `forget = "handles"` hits. The module recognizes the
+/// message, and changes the handles of all token objects.
 pub const HANDLES_CHANGED: &str =
     "the HSM has changed the handles of this process: search for the object again (fault plan)";
-/// The message of all calls after a fault plan's `forget = "clients"`. The module learns of the restart by
-/// it.
+/// The error message for all calls after a fault with `forget = "clients"`. The module detects the simulated
+/// restart by this message.
 pub const NEEDS_REINITIALIZATION: &str =
     "the HSM has restarted: call C_Finalize and C_Initialize (fault plan)";
 
@@ -22,6 +22,7 @@ pub const NEEDS_REINITIALIZATION: &str =
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ReturnCode(pub u64);
 
+/// Defines the constants of [`ReturnCode`] from rows of the form `NAME = CKR_NAME;`.
 macro_rules! return_codes {
     ($($name:ident = $source:ident;)*) => {
         impl ReturnCode {
@@ -129,7 +130,8 @@ return_codes! {
 }
 
 impl ReturnCode {
-    /// Reports whether the code is an answer that correct applications expect, and no sign of trouble.
+    /// Returns whether correct applications routinely get this code, so that it doesn't indicate a problem.
+    /// `has_reason` is true if the error has a message.
     pub const fn is_expected(self, has_reason: bool) -> bool {
         match self {
             Self::BUFFER_TOO_SMALL
@@ -137,7 +139,8 @@ impl ReturnCode {
             | Self::USER_ALREADY_LOGGED_IN
             | Self::SIGNATURE_INVALID
             | Self::NO_EVENT => true,
-            // Applications probe for attributes and functions. A reason means that a rule has refused.
+            // Applications routinely test whether an attribute or a function is available. But an error with
+            // a message means that a rule rejected the call.
             Self::ATTRIBUTE_TYPE_INVALID | Self::ATTRIBUTE_SENSITIVE | Self::FUNCTION_NOT_SUPPORTED => {
                 !has_reason
             }
@@ -163,19 +166,20 @@ impl fmt::Debug for ReturnCode {
 
 /// An error with a code for programs and a message for people.
 ///
-/// The message says what failed, why, and what to do. It never contains key material, passwords, or anything that the caller can't
-/// see.
+/// The message says what failed, why, and what to do. It never contains key material, passwords, or anything
+/// that the caller isn't allowed to see.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Error {
     /// The return code of the PKCS#11 function.
     pub code: ReturnCode,
-    /// The message; empty if the code says everything.
+    /// The explanation for the user. It's empty if the code needs none.
     pub message: String,
-    /// The message is the text of AWS's cloudhsm-cli. Scripts compare it, so commands print it without any addition.
+    /// Whether the message is the exact text of AWS's cloudhsm-cli. Scripts match on such texts, so commands
+    /// print them unchanged.
     pub is_verbatim: bool,
 }
 
-/// A result with such an error.
+/// A `Result` whose error type defaults to [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 impl Error {
@@ -184,13 +188,17 @@ impl Error {
         Self { code, message: message.into(), is_verbatim: false }
     }
 
-    /// Creates an error with the text that AWS's cloudhsm-cli prints for it.
+    /// Creates the error for a name or value that can't be parsed.
+    pub(crate) fn bad_argument(message: impl Into<String>) -> Self {
+        Self::new(ReturnCode::ARGUMENTS_BAD, message)
+    }
+
+    /// Creates an error whose message is the exact text that AWS's cloudhsm-cli prints.
     pub fn verbatim(code: ReturnCode, message: impl Into<String>) -> Self {
         Self { is_verbatim: true, ..Self::new(code, message) }
     }
 
-    /// Returns whether the error means that the cluster doesn't have an object, or that the user can't see
-    /// it.
+    /// Returns whether the error means that an object doesn't exist, or isn't visible to the user.
     pub fn is_missing_object(&self) -> bool {
         matches!(self.code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::OBJECT_HANDLE_INVALID)
     }

@@ -1,4 +1,4 @@
-//! Object handles.
+//! Object handles, and how a handle encodes the location of its object.
 
 use std::fmt;
 
@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// The handle of an object (`CK_OBJECT_HANDLE`), never zero.
 ///
-/// A token object has the same handle on all nodes. The handle of a session object contains the number of its node, so that the
-/// client sends requests there. No handle is used again, not even after a restart.
+/// A token object has the same handle on all nodes. The handle of a session object contains the ID of its
+/// node, so that the client can route requests there. No handle is ever reused, not even after a restart.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Handle(pub u64);
 
@@ -15,15 +15,17 @@ pub struct Handle(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeId(pub u16);
 
-/// The nodes that have an object.
+/// The nodes on which an object exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ObjectLocation {
-    /// All nodes: it's a token object.
+    /// A token object exists on all nodes.
     Cluster,
-    /// One node: it's a session object.
+    /// A session object exists on one node.
     Node(NodeId),
 }
 
+// The handle of a session object has a flag in bit 62, the node's ID in bits 52 to 61, the node's boot count
+// in bits 32 to 51, and a serial number in bits 0 to 31.
 const SESSION_FLAG: u64 = 1 << 62;
 const NODE_SHIFT: u32 = 52;
 const BOOT_SHIFT: u32 = 32;
@@ -32,28 +34,32 @@ impl Handle {
     /// The highest handle of a token object.
     pub const MAX_TOKEN: u64 = (1 << 61) - 1;
 
-    /// The lowest handle of a built-in object. No cluster creates so many objects.
+    /// The lowest handle of a built-in object. No cluster creates enough token objects to reach this range.
     pub const FIRST_BUILT_IN: u64 = 1 << 60;
 
-    /// The highest number of a node that fits into the handle of a session object.
+    /// The highest node ID that fits into the handle of a session object.
     pub const MAX_NODE_ID: u16 = 1023;
 
     /// The most times a node can start before its session handles run out.
     pub const MAX_BOOTS: u64 = 1 << (NODE_SHIFT - BOOT_SHIFT);
 
-    /// Creates the handle of a session object. `boot` is how often the node has started (below [`Self::MAX_BOOTS`]), `serial` the
-    /// number of the object since then.
+    /// Creates the handle of a session object. `boot` counts the starts of the node, and `serial` the objects
+    /// since the last start.
+    ///
+    /// # Panics
+    ///
+    /// If `node` is above [`Self::MAX_NODE_ID`], or `boot` isn't below [`Self::MAX_BOOTS`].
     pub const fn session(node: NodeId, boot: u64, serial: u32) -> Self {
         assert!(node.0 <= Self::MAX_NODE_ID && boot < Self::MAX_BOOTS);
         Self(SESSION_FLAG | (node.0 as u64) << NODE_SHIFT | boot << BOOT_SHIFT | serial as u64)
     }
 
-    /// Returns the nodes that have the object.
+    /// Returns the nodes on which the object exists.
     pub const fn location(self) -> ObjectLocation {
         if self.0 & SESSION_FLAG == 0 {
             ObjectLocation::Cluster
         } else {
-            ObjectLocation::Node(NodeId((self.0 >> NODE_SHIFT & 0x3ff) as u16))
+            ObjectLocation::Node(NodeId((self.0 >> NODE_SHIFT) as u16 & Self::MAX_NODE_ID))
         }
     }
 

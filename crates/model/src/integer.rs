@@ -1,6 +1,7 @@
-//! Unsigned big-endian integers, as PKCS#11 and DER have them.
+//! Unsigned big-endian integers, as PKCS#11 and DER encode them.
 
-/// Returns an integer without the zero bytes at its beginning. Zero becomes empty.
+/// Strips the leading zero bytes from an integer. The integer zero becomes an empty slice.
 pub fn without_leading_zeros(integer: &[u8]) -> &[u8] {
-    &integer[integer.iter().take_while(|byte| **byte == 0).count()..]
+    let zeros = integer.iter().take_while(|byte| **byte == 0).count();
+    &integer[zeros..]
 }

@@ -1,6 +1,7 @@
-//! The wider limits of a process that takes SoftHSM's place: a token's daemon, or the switched module.
+//! The relaxed limits of SoftHSM mode, which accepts the same keys and values as SoftHSM.
 //!
-//! They apply to the whole process, because such a process never serves or uses a cluster.
+//! The switch is global, because a token's daemon or a module in SoftHSM mode never also serves or uses a
+//! cluster.
 
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,12 +11,14 @@ use crate::{KeyType, MechanismType};
 
 /// SoftHSM's smallest modulus or prime, in bits.
 const MIN_BITS: u32 = 512;
-/// How many times larger attributes, objects and records may be. An object still fits into a message.
+/// The factor by which SoftHSM mode raises the size limits of attributes, objects and records. The largest
+/// object still fits into one message.
 const SIZE_FACTOR: usize = 32;
 
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
 
-/// Accepts the weak keys, needless parameters and large values that SoftHSM does, until the process ends.
+/// Relaxes the limits for the rest of the process's life, so that weak keys, redundant parameters and large
+/// values are accepted.
 pub fn enable() {
     IS_ENABLED.store(true, Ordering::Relaxed);
 }
@@ -25,28 +28,30 @@ pub fn is_enabled() -> bool {
     IS_ENABLED.load(Ordering::Relaxed)
 }
 
-/// Returns the largest attribute, object or record in bytes, given that of a cluster.
-pub fn max_size(usual: usize) -> usize {
-    if is_enabled() { usual * SIZE_FACTOR } else { usual }
+/// Returns the size limit of an attribute, object or record in bytes, given the limit that clusters have.
+pub fn max_size(cluster_limit: usize) -> usize {
+    if is_enabled() { cluster_limit * SIZE_FACTOR } else { cluster_limit }
 }
 
-/// Returns the smallest modulus of an RSA key that does more than verify, in bits.
+/// Returns the minimum size of an RSA modulus in bits. Keys that only verify may be smaller.
 pub fn min_rsa_bits() -> u32 {
     if is_enabled() { MIN_BITS } else { MIN_RSA_BITS }
 }
 
-/// Returns the sizes of the prime of a DSA or Diffie-Hellman key, in bits.
+/// Returns the allowed sizes of the prime of a DSA or Diffie-Hellman key, in bits.
 pub fn prime_bits(key_type: KeyType) -> RangeInclusive<u32> {
-    let usual = if key_type == KeyType::Dsa { DSA_PRIME_BITS } else { DH_PRIME_BITS };
-    if is_enabled() { MIN_BITS..=*usual.end() } else { usual }
+    let default = if key_type == KeyType::Dsa { DSA_PRIME_BITS } else { DH_PRIME_BITS };
+    if is_enabled() { MIN_BITS..=*default.end() } else { default }
 }
 
-/// Returns the shortest tag of AES-GCM, in bits. Without a tag, no decryption succeeds.
+/// Returns the minimum length of an AES-GCM tag in bits. SoftHSM mode accepts a length of 0, although no
+/// decryption succeeds without a tag.
 pub fn min_gcm_tag_bits() -> u8 {
     if is_enabled() { 0 } else { 8 }
 }
 
-/// Returns whether a mechanism can encrypt although `CKA_ALLOWED_MECHANISMS` or `slots.mechanisms` lacks it.
+/// Returns whether a mechanism may encrypt even if `CKA_ALLOWED_MECHANISMS` or the setting `slots.mechanisms`
+/// doesn't list it. SoftHSM mode allows this for RSA.
 pub fn encrypts_unlisted(mechanism: MechanismType) -> bool {
     is_enabled() && mechanism.spec().is_some_and(|spec| spec.key_type == Some(KeyType::Rsa))
 }

@@ -1,5 +1,7 @@
-//! The types that all crates of Strongroom share: attributes, mechanisms, objects, users, limits and errors. The crate does no I/O.
-//! The numbers of PKCS#11 come from the standard's headers (crate `cryptoki-sys`); [`ck`] has them as `u64`.
+//! The types that all crates of Strongroom share: attributes, mechanisms, objects, users, limits and errors.
+//!
+//! The crate does no I/O. The constants of PKCS#11 come from the standard's headers through `cryptoki-sys`,
+//! and [`ck`] provides them as `u64`.
 
 #![forbid(unsafe_code)]
 

@@ -1,136 +1,172 @@
-//! The limits of PKCS#11 and the profiles that several files need. Exceeding one gives an error.
+//! The limits of PKCS#11 and of the profiles that several files need.
+//!
+//! `docs/reference/limits.md` describes them for users.
 
 use std::ops::RangeInclusive;
 
 use crate::{HsmType, Profile, ProfileSettings};
 
-/// The TCP port of a node, unless the configuration names another: that of AWS CloudHSM.
+/// The default TCP port of a node, which is the port that AWS CloudHSM uses.
 pub const DEFAULT_PORT: u16 = 2223;
-/// The largest message in bytes, without its header: [`MAX_DATA`] of data and the other fields.
+
+// Messages
+
+/// The maximum size of a message in bytes, excluding its header. It allows for [`MAX_DATA`] plus the other
+/// fields.
 pub const MAX_FRAME: usize = MAX_DATA + 64 * 1024;
-/// The most data in one message to a node, in bytes. The module sends longer data in parts.
+/// The maximum data in one message to a node, in bytes. The module splits longer data into several messages.
 pub const MAX_DATA: usize = 16 * 1024 * 1024;
-/// The most random bytes in one message. The module sends several requests for more.
+/// The maximum number of random bytes in one response. The module sends several requests to get more.
 pub const MAX_RANDOM: usize = 1024 * 1024;
-/// The most attributes in one template.
-pub const MAX_TEMPLATE: usize = 128;
-/// The deepest nesting of templates.
-pub const MAX_TEMPLATE_DEPTH: usize = 4;
-/// The largest value of an attribute in bytes. The store limits the size of records.
-pub const MAX_ATTRIBUTE: usize = 256 * 1024;
-/// The largest object in bytes, with all its attributes.
-pub const MAX_OBJECT: usize = 400 * 1024;
-/// The most mechanism types in the value of an attribute: as many as fit into [`MAX_ATTRIBUTE`] bytes in C.
-pub const MAX_MECHANISMS: usize = MAX_ATTRIBUTE / 8;
-/// The most attributes that a message can ask for. A node returns at most [`MAX_TEMPLATE`].
+/// The maximum number of attribute types that one request can list. A node returns at most [`MAX_TEMPLATE`]
+/// attributes.
 pub const MAX_ASKED: usize = 4096;
-/// The most approvals in a message. No operation needs more than 8.
-pub const MAX_APPROVALS_SENT: usize = 64;
-/// The most signatures of one approval that a node verifies, and of one request that the audit log names. No operation needs
-/// more than 8, so the log names all that count.
-pub const MAX_SIGNATURES: usize = 64;
-/// The most signatures of one approval in a message. A node verifies at most [`MAX_SIGNATURES`].
-pub const MAX_SIGNATURES_SENT: usize = 128;
-/// The most signed challenges in a message: several for each node.
-pub const MAX_CHALLENGES_SENT: usize = 4 * MAX_NODES;
-/// The time in which a clone of the cluster can insert a masked object or user, in seconds.
-pub const MASKED_SECONDS: u64 = 600;
-/// The longest serial number of a cluster in a request, in bytes. Real ones have 16.
+/// The maximum number of handles in one response to a search. The module requests the rest separately.
+pub const MAX_FOUND: usize = 4096;
+/// The maximum length of a cluster's serial number in a request, in bytes. Real serial numbers have 16.
 pub const MAX_SERIAL: usize = 64;
-/// The most nodes in a cluster (AWS CloudHSM User Guide, "AWS CloudHSM Quotas": <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
-pub const MAX_NODES: usize = 28;
-/// The most users in a cluster ("AWS CloudHSM Quotas", as above).
-pub const MAX_USERS: usize = 1024;
-/// The most authorities of client certificates in a cluster (AWS CloudHSM User Guide, "Register a trust anchor with CloudHSM CLI":
-/// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-cluster-mtls-register-trust-anchor.html>).
-pub const MAX_TRUST_ANCHORS: usize = 2;
-/// The most quorum tokens in a cluster (AWS CloudHSM User Guide, "Using CloudHSM CLI to manage quorum authentication":
+
+// Attributes and objects
+
+/// The maximum number of attributes in one template.
+pub const MAX_TEMPLATE: usize = 128;
+/// The maximum depth of nested templates.
+pub const MAX_TEMPLATE_DEPTH: usize = 4;
+/// The maximum size of an attribute's value in bytes, which follows from the store's limit on records.
+pub const MAX_ATTRIBUTE: usize = 256 * 1024;
+/// The maximum size of an object with all its attributes, in bytes.
+pub const MAX_OBJECT: usize = 400 * 1024;
+/// The maximum number of mechanism types in an attribute's value, so that the C array fits into
+/// [`MAX_ATTRIBUTE`] bytes.
+pub const MAX_MECHANISMS: usize = MAX_ATTRIBUTE / 8;
+
+// Quorums
+
+/// The maximum number of approvals in one message. No operation needs more than 8.
+pub const MAX_APPROVALS_SENT: usize = 64;
+/// The maximum number of signatures that a node verifies for one approval, and that the audit log lists for
+/// one request. No operation needs more than 8, so the log lists every signature that matters.
+pub const MAX_SIGNATURES: usize = 64;
+/// The maximum number of signatures that a message can carry for one approval. A node verifies at most
+/// [`MAX_SIGNATURES`].
+pub const MAX_SIGNATURES_SENT: usize = 128;
+/// The maximum number of signed challenges in one message. It allows for several from each node.
+pub const MAX_CHALLENGES_SENT: usize = 4 * MAX_NODES;
+/// The maximum number of quorum tokens in a cluster (AWS CloudHSM User Guide, "Using CloudHSM CLI to manage
+/// quorum authentication":
 /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/quorum-auth-chsm-cli.html>).
 pub const MAX_QUORUM_TOKENS: usize = 1024;
-/// The most token objects in a cluster.
+
+// Clusters
+
+/// The maximum number of nodes in a cluster (AWS CloudHSM User Guide, "AWS CloudHSM Quotas":
+/// <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
+pub const MAX_NODES: usize = 28;
+/// The maximum number of users in a cluster (AWS CloudHSM User Guide, "AWS CloudHSM Quotas").
+pub const MAX_USERS: usize = 1024;
+/// The maximum number of CAs for client certificates in a cluster (AWS CloudHSM User Guide, "Register a trust
+/// anchor with CloudHSM CLI":
+/// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-cluster-mtls-register-trust-anchor.html>).
+pub const MAX_TRUST_ANCHORS: usize = 2;
+/// The maximum number of token objects in a cluster.
 pub const MAX_TOKEN_OBJECTS: usize = 1_000_000;
-/// The most token objects without an owner. Anybody can connect, and unauthenticated clients create such objects.
+/// The maximum number of token objects without an owner. The limit is low because any client can create such
+/// objects without logging in.
 pub const MAX_UNOWNED: usize = MAX_TOKEN_OBJECTS / 100;
-/// The most bytes in token objects without an owner.
+/// The maximum total size of the token objects without an owner, in bytes.
 pub const MAX_UNOWNED_BYTES: usize = 64 * 1024 * 1024;
-/// The most session objects of a process and its forks on one node.
+/// The maximum number of keys with the `standard` and `strict` profiles. The cluster's token keys and the
+/// session keys of one node count together.
+pub const MAX_KEYS: usize = 2_000_000;
+/// How long a masked object or user stays valid for insertion into a clone of the cluster, in seconds.
+pub const MASKED_SECONDS: u64 = 600;
+
+// Clients and connections
+
+/// The maximum number of session objects that a process and its forked children have on one node.
 pub const MAX_SESSION_OBJECTS: usize = 100_000;
-/// The most multi-part operations of a process and its forks on one node.
+/// The maximum number of multi-part operations that a process and its forked children have on one node.
 pub const MAX_OPERATIONS: usize = 4096;
-/// The memory that clients can use on one node between their calls, in bytes: for session objects, and for operations that need
-/// all their data at once. Unauthenticated clients get memory only while less than half of it is used.
+/// The maximum memory that a node holds for its clients between their calls, in bytes. Session objects count,
+/// and so do operations that must buffer all their data. Unauthenticated clients can use only the first half.
 pub const MAX_HELD: usize = 1024 * 1024 * 1024;
-/// The most PKCS#11 sessions of a process.
+/// The maximum number of PKCS#11 sessions in one process.
 pub const MAX_SESSIONS: usize = 65_536;
-/// The most connections to one node.
+/// The maximum number of connections to one node.
 pub const MAX_CONNECTIONS: usize = 4096;
-/// The most connections of a daemon that share memory with their clients, at most 128 KiB each. Further ones use only their
-/// socket.
+/// The maximum number of a daemon's connections that use shared memory, at most 128 KiB each. Further
+/// connections use only their sockets.
 pub const MAX_MAILBOXES: usize = 1024;
-/// The shared memory for long data that those connections can have in addition, all together, in bytes.
+/// The maximum total size of a daemon's data areas, the additional shared memory for large payloads, in
+/// bytes.
 pub const MAX_DATA_AREAS: usize = 256 * 1024 * 1024;
-/// The most concurrent TLS handshakes with one node. A new one ends the oldest.
+/// The maximum number of concurrent TLS handshakes with one node. A further handshake aborts the oldest.
 pub const MAX_HANDSHAKES: usize = 128;
-/// The memory of a daemon for messages, in bytes. Buffers of up to [`FREE_BUFFERS`] don't count.
+/// The maximum total size of a daemon's message buffers, in bytes. Buffers of up to [`FREE_BUFFERS`] bytes
+/// don't count.
 pub const MAX_BUFFERS: usize = 512 * 1024 * 1024;
-/// The size of buffers that each connection can always have, in bytes.
+/// The buffer size that every connection can use regardless of [`MAX_BUFFERS`], in bytes.
 pub const FREE_BUFFERS: usize = 64 * 1024;
-/// The largest buffer that a connection keeps for its next message, in bytes. It frees a larger one after use.
+/// The largest buffer that a connection keeps for its next message, in bytes. Larger buffers are freed after
+/// use.
 pub const MAX_KEPT_BUFFER: usize = 2 * 1024 * 1024;
-/// The most handles in the answer to a search. The module asks for the rest.
-pub const MAX_FOUND: usize = 4096;
-/// The shortest password under `standard` and `strict`, in bytes.
+
+// Logins
+
+/// The minimum length of a password with the `standard` and `strict` profiles, in bytes.
 pub const MIN_PASSWORD: usize = 4;
-/// The longest password under `standard` and `strict`, in bytes.
+/// The maximum length of a password with the `standard` and `strict` profiles, in bytes.
 pub const MAX_PASSWORD: usize = 255;
-/// The number of consecutive wrong passwords that locks a user under `standard` and `strict`.
+/// The number of consecutive wrong passwords that locks a user with the `standard` and `strict` profiles.
 pub const MAX_LOGIN_FAILURES: u32 = 10;
-/// The lifetime of a login's ticket in seconds: 30 days. A client that is in use renews it after half of that.
+/// The lifetime of a login ticket in seconds (30 days). An active client renews its ticket halfway through.
 pub const TICKET_SECONDS: u64 = 30 * 24 * 3600;
 
-/// The most fields in the data of a PRF, in one derivation (NIST SP 800-108).
+// Secret keys and their derivation
+
+/// The maximum number of fields in the PRF input of one derivation (NIST SP 800-108).
 pub const MAX_PRF_FIELDS: usize = 64;
-/// The most keys that one derivation creates in addition to the first.
+/// The maximum number of additional keys that one derivation creates besides its first key.
 pub const MAX_FURTHER_KEYS: usize = 32;
-/// The most iterations of a password-based key generation, for all blocks of the key together. They take some seconds.
+/// The maximum number of iterations in a password-based key generation, summed over all blocks of the key.
+/// The maximum takes a few seconds.
 pub const MAX_PBE_ITERATIONS: u32 = 4_000_000;
-/// The shortest key in bytes that can be extracted from another one: the 112 bits of NIST SP 800-131A. A shorter one could be
-/// guessed (docs/reference/attacks.md, A13).
+/// The minimum length of a key that is extracted from another key, in bytes: the 112 bits of NIST SP
+/// 800-131A. A shorter key could be found by brute force (docs/reference/attacks.md, A13).
 pub const MIN_CUT_KEY: usize = 14;
-/// The longest secret key in bytes.
+/// The maximum length of a secret key in bytes.
 pub const MAX_SECRET: usize = 4096;
 
-/// The most keys under `standard` and `strict`: those of the cluster together with the session keys of one node.
-pub const MAX_KEYS: usize = 2_000_000;
+// The `cloudhsm` profile
 
 /// The lengths of CloudHSM's RSA moduli in bits.
 pub const CLOUDHSM_RSA_BITS: RangeInclusive<u64> = 2048..=4096;
 /// The lengths of CloudHSM's generic secrets in bytes.
 pub const CLOUDHSM_SECRET_LENGTHS: RangeInclusive<u64> = 1..=800;
-
-/// The most characters in one of CloudHSM's labels.
+/// The maximum number of characters in a label on CloudHSM.
 pub const CLOUDHSM_LABEL: usize = 127;
-
-/// The most keys on `hsm1.medium` ("AWS CloudHSM Quotas", as above).
+/// The maximum number of keys on `hsm1.medium` (AWS CloudHSM User Guide, "AWS CloudHSM Quotas").
 pub const HSM1_KEYS: usize = 3_300;
-/// The most users on `hsm1.medium`, according to newer versions of that page.
+/// The maximum number of users on `hsm1.medium` (newer versions of "AWS CloudHSM Quotas" in the User Guide).
 pub const HSM1_USERS: usize = 250;
-/// The most certificates in a cluster under `cloudhsm` (AWS CloudHSM User Guide, "Certificate storage limits":
+/// The maximum number of certificates in a cluster with the `cloudhsm` profile (AWS CloudHSM User Guide,
+/// "Certificate storage limits":
 /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/pkcs11-certificate-storage-limits.html>).
 pub const MAX_STORED_CERTIFICATES: usize = 60;
 
-/// The limits of a cluster's profile.
+/// The limits that depend on a cluster's profile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The most PKCS#11 sessions of a process.
+    /// The maximum number of PKCS#11 sessions in one process.
     pub sessions: usize,
-    /// The most processes that are connected to a node at the same time. CloudHSM allows 900 clients with one connection each.
+    /// The maximum number of processes that are connected to a node at the same time. CloudHSM allows 900
+    /// clients with one connection each.
     pub clients: usize,
-    /// The most keys of the cluster, together with the session keys of one node.
+    /// The maximum number of keys. The cluster's token keys and the session keys of one node count together.
     pub keys: usize,
-    /// The most public and private keys among them. A key pair counts as two.
+    /// How many of the keys can be public or private keys. A key pair counts as two.
     pub asymmetric_keys: usize,
-    /// The most users of all roles.
+    /// The maximum number of users of all roles.
     pub users: usize,
 }
 
@@ -151,14 +187,17 @@ impl Limits {
         }
     }
 
-    /// Returns the limits of a profile and, under `cloudhsm`, of its HSM type. `hsm1.medium` has fewer keys and users.
-    pub const fn under(profile_settings: ProfileSettings) -> Self {
-        let limits = Self::of(profile_settings.profile);
-        match (profile_settings.profile, profile_settings.cloudhsm_options.hsm) {
-            (Profile::CloudHsm, HsmType::Hsm1) => {
-                Self { keys: HSM1_KEYS, asymmetric_keys: HSM1_KEYS, users: HSM1_USERS, ..limits }
-            }
-            _ => limits,
+    /// Returns the limits of a profile, taking the HSM type into account: with the `cloudhsm` profile,
+    /// `hsm1.medium` allows fewer keys and users.
+    pub const fn under(settings: ProfileSettings) -> Self {
+        let limits = Self::of(settings.profile);
+
+        if let Profile::CloudHsm = settings.profile
+            && let HsmType::Hsm1 = settings.cloudhsm_options.hsm
+        {
+            return Self { keys: HSM1_KEYS, asymmetric_keys: HSM1_KEYS, users: HSM1_USERS, ..limits };
         }
+
+        limits
     }
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AttributeType, Handle, ck};
+use crate::{AttributeType, Handle, Hash, ck};
 
 /// The class of an object (`CK_OBJECT_CLASS`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -47,7 +47,7 @@ impl ObjectClass {
         Self::Validation,
     ];
 
-    /// Converts a `CKO_*`; `None` for unknown classes.
+    /// Converts a `CKO_*` constant. Returns `None` for unknown classes.
     pub const fn from_ck(class: u64) -> Option<Self> {
         match class {
             ck::CKO_DATA => Some(Self::Data),
@@ -87,7 +87,7 @@ impl ObjectClass {
         matches!(self, Self::HwFeature | Self::Mechanism | Self::Profile | Self::Validation)
     }
 
-    /// Returns whether it's a class of keys.
+    /// Returns whether objects of this class are keys.
     pub const fn is_key(self) -> bool {
         matches!(self, Self::PublicKey | Self::PrivateKey | Self::SecretKey)
     }
@@ -140,14 +140,13 @@ pub enum KeyType {
     Poly1305,
     /// `CKK_HKDF`.
     Hkdf,
-    /// `CKK_SHA_1_HMAC` and the like: a generic secret for one HMAC only.
-    Hmac(crate::Hash),
+    /// `CKK_SHA_1_HMAC` and the like: a generic secret that works only for HMAC with this hash.
+    Hmac(Hash),
 }
 
 impl KeyType {
-    /// Converts a `CKK_*`; `None` for unknown types.
+    /// Converts a `CKK_*` constant. Returns `None` for unknown types.
     pub const fn from_ck(key_type: u64) -> Option<Self> {
-        use crate::Hash;
         match key_type {
             ck::CKK_RSA => Some(Self::Rsa),
             ck::CKK_EC => Some(Self::Ec),
@@ -207,7 +206,7 @@ impl KeyType {
         }
     }
 
-    /// Returns whether it's a type of secret keys.
+    /// Returns whether keys of this type are secret (symmetric) keys.
     pub const fn is_secret(self) -> bool {
         matches!(
             self,
@@ -235,15 +234,16 @@ impl KeyType {
         }
     }
 
-    /// Returns whether mechanisms for keys of type `wanted` accept a key of this type. An HMAC key is also a generic secret, and a
-    /// double-length DES key can be used as a triple-length one.
-    pub fn serves(self, wanted: Self) -> bool {
-        self == wanted
-            || matches!((self, wanted), (Self::Hmac(_), Self::GenericSecret) | (Self::Des2, Self::Des3))
+    /// Returns whether a key of this type can be used with a mechanism that requires the type `required`.
+    ///
+    /// An HMAC key is also a generic secret, and a double-length DES key can serve as a triple-length key.
+    pub fn serves(self, required: Self) -> bool {
+        self == required
+            || matches!((self, required), (Self::Hmac(_), Self::GenericSecret) | (Self::Des2, Self::Des3))
     }
 }
 
-/// The usages of a key.
+/// The operations that a key permits, as a bit set of its usage attributes, such as `CKA_SIGN`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage(u16);
 
@@ -263,12 +263,12 @@ impl Usage {
         AttributeType::DECAPSULATE,
     ];
 
-    /// Returns whether the usage of an attribute such as `CKA_SIGN` is allowed.
+    /// Returns whether a usage attribute such as `CKA_SIGN` is true.
     pub fn allows(self, attribute: AttributeType) -> bool {
         Self::bit(attribute).is_some_and(|bit| self.0 & bit != 0)
     }
 
-    /// Allows the usage of an attribute.
+    /// Sets a usage attribute to true.
     ///
     /// # Panics
     ///
@@ -278,24 +278,32 @@ impl Usage {
     }
 
     fn bit(attribute: AttributeType) -> Option<u16> {
-        Self::ATTRIBUTES.iter().position(|known| *known == attribute).map(|at| 1 << at)
+        let index = Self::ATTRIBUTES.iter().position(|usage| *usage == attribute)?;
+        Some(1 << index)
     }
 }
 
-/// The properties of an object that clients cache, to answer `C_SignInit` and length queries without a request. The node checks
-/// everything again.
+/// The properties of an object that clients cache, so that `C_SignInit` and length queries need no request.
+///
+/// The node doesn't rely on the client's checks, and repeats all of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObjectInfo {
     /// The object's handle.
     pub handle: Handle,
-    /// Its class.
+    /// `CKA_CLASS`.
     pub class: ObjectClass,
-    /// Its key type; `None` for other objects.
+    /// `CKA_KEY_TYPE`, or `None` for an object that has none.
     pub key_type: Option<KeyType>,
-    /// Size of the key: bits of the modulus (RSA), of the prime (DSA, DH) or of the field's order (EC), bytes of a secret key; the
-    /// number of the parameter set (`CKA_PARAMETER_SET`) for keys that have one; else 0.
+    /// The size of the key, in a unit that depends on its type:
+    ///
+    /// - RSA: the bits of the modulus.
+    /// - DSA and Diffie-Hellman: the bits of the prime.
+    /// - Elliptic curves: the bits of the field's order.
+    /// - Secret keys: the length in bytes.
+    /// - Keys with a `CKA_PARAMETER_SET`: the number of the set.
+    /// - Other objects: 0.
     pub size: u32,
-    /// Its usages.
+    /// The operations that the key permits.
     pub usage: Usage,
     /// `CKA_TOKEN`.
     pub token: bool,
@@ -305,6 +313,6 @@ pub struct ObjectInfo {
     pub always_authenticate: bool,
     /// `CKA_ALLOWED_MECHANISMS`; empty if all are allowed.
     pub allowed_mechanisms: Vec<u64>,
-    /// Bits of the subprime of a DSA key; 0 for others.
+    /// The size of a DSA key's subprime in bits, or 0 for other objects.
     pub subprime_bits: u16,
 }

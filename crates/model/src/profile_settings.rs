@@ -1,4 +1,4 @@
-//! A cluster's profile and, under `cloudhsm`, its HSM type, mode and quirks.
+//! A cluster's profile, and the HSM type, mode and quirks that go with the `cloudhsm` profile.
 
 use std::ffi::c_ulong;
 use std::fmt;
@@ -8,25 +8,27 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Error, Profile, Quirk, Quirks, Result, ReturnCode};
 
-/// The label of the token of AWS's PKCS#11 library.
+/// The token label that AWS's PKCS#11 library reports.
 pub const CLOUDHSM_TOKEN_LABEL: &str = "hsm1";
-/// The ID of the slot of AWS's PKCS#11 library.
+/// The ID of the first slot in AWS's PKCS#11 library.
 const FIRST_CLOUDHSM_SLOT: u64 = 0x2000_0000_0000_0001;
-/// Its alias. It's neither 0 nor the truncated ID, so applications that assume those still fail.
+/// The 32-bit alias of [`FIRST_CLOUDHSM_SLOT`]. It's neither 0 nor the truncated ID, so that an application
+/// that assumes slot 0 or truncates the ID still fails.
 const FIRST_SLOT_ALIAS: u64 = 0x2000_0001;
 
 /// The profile of a cluster and its options.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ProfileSettings {
-    /// The profile.
+    /// The set of rules that the cluster enforces.
     pub profile: Profile,
-    /// The options, which only `cloudhsm` has.
+    /// The options that apply if the profile is `cloudhsm`.
     pub cloudhsm_options: CloudHsmOptions,
-    /// The library whose rules apply to a request. It's no setting of the cluster.
+    /// The client library whose rules apply to the current request. This isn't a setting of the cluster.
     pub library: Library,
 }
 
-/// One of AWS's client libraries. They offer different mechanisms of the same HSMs, so under `cloudhsm` each has its rules.
+/// One of AWS's client libraries. Each exposes different mechanisms of the same HSMs, so the `cloudhsm`
+/// profile has separate rules for each library.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Library {
     /// The PKCS#11 library. Its rules also apply to the command and to OpenSSL.
@@ -40,18 +42,20 @@ pub enum Library {
     Pkcs11WithCertificates,
 }
 
-/// The options of a cluster under `cloudhsm`: by default an `hsm2m.medium` in FIPS mode, with AWS CloudHSM's known behavior.
+/// The options of a cluster with the `cloudhsm` profile. The default is an `hsm2m.medium` in FIPS mode, with
+/// the known behavior of AWS CloudHSM.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct CloudHsmOptions {
     /// The type of the HSMs.
     pub hsm: HsmType,
-    /// The mode of the cluster.
+    /// Whether the cluster is in FIPS mode.
     pub mode: Mode,
     /// The quirks that are on.
     pub quirks: Quirks,
 }
 
-/// The type of a cluster's HSMs (`HsmType` in <https://docs.aws.amazon.com/goto/WebAPI/cloudhsmv2-2017-04-28/Cluster>).
+/// The type of a cluster's HSMs
+/// (`HsmType` in <https://docs.aws.amazon.com/goto/WebAPI/cloudhsmv2-2017-04-28/Cluster>).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum HsmType {
     /// `hsm1.medium`.
@@ -72,12 +76,12 @@ pub enum Mode {
 }
 
 impl ProfileSettings {
-    /// Returns a profile with its default options.
+    /// Returns the settings of a profile with its default options.
     pub const fn of(profile: Profile) -> Self {
         Self::new(profile, CloudHsmOptions::of(HsmType::Hsm2m, Mode::Fips))
     }
 
-    /// Returns a profile with options.
+    /// Returns the settings of a profile with the given options, for the PKCS#11 library.
     pub const fn new(profile: Profile, cloudhsm_options: CloudHsmOptions) -> Self {
         Self { profile, cloudhsm_options, library: Library::Pkcs11 }
     }
@@ -92,26 +96,29 @@ impl ProfileSettings {
         self.profile == Profile::CloudHsm && self.cloudhsm_options.mode == Mode::Fips
     }
 
-    /// Returns whether refusals have the codes of AWS's PKCS#11 library.
+    /// Returns whether errors have the return codes of AWS's PKCS#11 library instead of the standard's.
     pub fn has_vendor_codes(self) -> bool {
         self.has(Quirk::VendorCodes) && self.library != Library::Jce
     }
 
-    /// Gives a refusal the code that AWS's PKCS#11 library has for it, if that applies.
+    /// Replaces an error's code with `vendor_code` if [`Self::has_vendor_codes`] is true. The new message
+    /// names the original code.
     #[must_use]
     pub fn recode(self, error: Error, vendor_code: ReturnCode) -> Error {
         if !self.has_vendor_codes() || error.code == vendor_code {
             return error;
         }
+
         let message = format!("{} (`--quirk vendor-codes=off` makes it {})", error.message, error.code);
         Error::new(vendor_code, message.trim_start())
     }
 
-    /// Returns the ID of the slot at a position in the client's configuration. AWS's IDs don't fit where
-    /// `CK_ULONG` has 32 bits, as on Windows.
+    /// Returns the ID of the slot at position `index` in the client's configuration.
     pub fn slot_id(self, index: usize) -> u64 {
-        let is_large = self.has(Quirk::VendorSlotIds) && size_of::<c_ulong>() == size_of::<u64>();
-        index as u64 + if is_large { FIRST_CLOUDHSM_SLOT } else { 0 }
+        // AWS's slot IDs don't fit into a 32-bit `CK_ULONG`, as on Windows.
+        let has_vendor_ids = self.has(Quirk::VendorSlotIds) && size_of::<c_ulong>() == size_of::<u64>();
+        let first_id = if has_vendor_ids { FIRST_CLOUDHSM_SLOT } else { 0 };
+        first_id + index as u64
     }
 
     /// Returns whether the profile is `strict`.
@@ -120,19 +127,21 @@ impl ProfileSettings {
     }
 }
 
-/// Returns a number for a slot that fits into Java's `int`, and that the module accepts in place of its ID.
+/// Returns an alias for a slot ID that fits into Java's `int`. The module accepts the alias in place of the
+/// ID.
 pub fn slot_alias(id: u64) -> u64 {
     id.checked_sub(FIRST_CLOUDHSM_SLOT).map_or(id, |index| FIRST_SLOT_ALIAS + index)
 }
 
 impl CloudHsmOptions {
-    /// Returns the options of a new cluster. Only `hsm1.medium` is known to need unique IDs.
+    /// Returns the default options for an HSM type and mode. Only `hsm1.medium` is known to require unique
+    /// key IDs.
     pub const fn of(hsm: HsmType, mode: Mode) -> Self {
         Self { hsm, mode, quirks: Quirks::USUAL.with(Quirk::UniqueIds, matches!(hsm, HsmType::Hsm1)) }
     }
 
-    /// Returns the options after a move to other HSMs. A quirk that had the old type's default gets the new
-    /// one's.
+    /// Returns the options after a migration to another HSM type or mode. Quirks that the user has changed
+    /// keep their values, and the others get the defaults of the new type.
     #[must_use]
     pub fn moved_to(self, hsm: HsmType, mode: Mode) -> Self {
         let old_defaults = Self::of(self.hsm, self.mode).quirks;
@@ -143,6 +152,7 @@ impl CloudHsmOptions {
                 moved.quirks = moved.quirks.with(quirk, self.quirks.has(quirk));
             }
         }
+
         moved
     }
 }
@@ -163,7 +173,9 @@ impl FromStr for HsmType {
         match text {
             "hsm1.medium" => Ok(Self::Hsm1),
             "hsm2m.medium" => Ok(Self::Hsm2m),
-            _ => Err(bad(format!("unknown HSM type {text:?}: use hsm1.medium or hsm2m.medium"))),
+            _ => Err(Error::bad_argument(format!(
+                "unknown HSM type {text:?}: use hsm1.medium or hsm2m.medium"
+            ))),
         }
     }
 }
@@ -184,13 +196,9 @@ impl FromStr for Mode {
         match text {
             "FIPS" => Ok(Self::Fips),
             "NON_FIPS" => Ok(Self::NonFips),
-            _ => Err(bad(format!("unknown mode {text:?}: use FIPS or NON_FIPS"))),
+            _ => Err(Error::bad_argument(format!("unknown mode {text:?}: use FIPS or NON_FIPS"))),
         }
     }
-}
-
-fn bad(message: String) -> Error {
-    Error::new(ReturnCode::ARGUMENTS_BAD, message)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The behaviors of AWS CloudHSM that a cluster can have or lack.
+//! Quirks: the behaviors of AWS CloudHSM that a cluster can turn on or off.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,10 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Error, Result, ReturnCode};
 
+/// Defines [`Quirk`] from rows of the form `Variant = "name", default;`.
+///
+/// A row ends in `permits` if the quirk lifts a rule instead of adding one. The doc comment of a row is also
+/// the quirk's description in `docs/reference/quirks.md`.
 macro_rules! quirks {
     ($($(#[doc = $doc:literal])* $name:ident = $word:literal, $default:literal $(, $permits:ident)?;)*) => {
-        /// A behavior of AWS CloudHSM that can be turned on and off, because it isn't known exactly or hinders clients of other
-        /// HSMs.
+        /// A behavior of AWS CloudHSM that can be turned on and off, because it isn't known exactly or
+        /// because it hinders clients that were written for other HSMs.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum Quirk {
             $($(#[doc = $doc])* $name,)*
@@ -20,17 +24,17 @@ macro_rules! quirks {
             /// All quirks.
             pub const ALL: &'static [Self] = &[$(Self::$name,)*];
 
-            /// Returns its name on the command line.
+            /// Returns the quirk's name on the command line.
             pub const fn word(self) -> &'static str {
                 match self { $(Self::$name => $word,)* }
             }
 
-            /// Returns whether it's on by default.
+            /// Returns whether the quirk is on by default.
             pub const fn is_usual(self) -> bool {
                 match self { $(Self::$name => $default,)* }
             }
 
-            /// Returns whether it lifts a rule. The others add one.
+            /// Returns whether turning the quirk on lifts a rule. All other quirks add a rule.
             const fn permits(self) -> bool {
                 match self { $(Self::$name => !stringify!($($permits)?).is_empty(),)* }
             }
@@ -48,8 +52,8 @@ macro_rules! quirks {
     };
 }
 
-// Protocol 13 knows the first 32 by their positions, so a new one goes to the end. It's off in clusters from
-// before.
+// Add new quirks at the end, because protocol 13 identifies the first 32 by their positions. A new quirk is
+// off in existing clusters.
 quirks! {
     /// Attribute templates must follow AWS's tables of allowed, required and default attributes.
     VendorTemplates = "vendor-templates", true;
@@ -145,26 +149,26 @@ quirks! {
 
 /// A set of quirks.
 ///
-/// It has a bit for each difference from `ON_WITHOUT_BITS`, because released libraries read it so. Its width
-/// is in no format.
+/// A bit is set if its quirk differs from `ON_WITHOUT_BITS`, because released libraries decode the set that
+/// way. No stored or wire format depends on the width of the integer.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Quirks(u64);
 
-/// `NAME=on` or `NAME=off`.
+/// A setting that turns one quirk on or off, written as `NAME=on` or `NAME=off`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub struct QuirkSwitch(pub Quirk, pub bool);
 
-/// The defaults of Strongroom 0.3.
+/// The quirks that are on in a set whose bits are all zero. They are the defaults of Strongroom 0.3.
 const ON_WITHOUT_BITS: u64 = 0b1_1010_1111_1111;
 
 impl Quirk {
-    /// Returns a refusal that says how to get rid of this rule.
-    pub fn refusal(self, code: ReturnCode, why: impl fmt::Display) -> Error {
-        Error::new(code, format!("{why}; {}", self.remedy()))
+    /// Returns the error for a call that this quirk's rule rejects. The message says how to disable the rule.
+    pub fn refusal(self, code: ReturnCode, reason: impl fmt::Display) -> Error {
+        Error::new(code, format!("{reason}; {}", self.remedy()))
     }
 
-    /// Returns the advice for a call that fails because of this quirk, or for lack of it.
+    /// Returns a hint that names the `--quirk` option that disables this quirk's rule.
     pub fn remedy(self) -> String {
         let state = if self.permits() { "on" } else { "off" };
         format!("a cluster with `--quirk {}={state}` doesn't have this rule", self.word())
@@ -172,15 +176,19 @@ impl Quirk {
 }
 
 impl Quirks {
-    /// Returns the set in which only the quirks with these names are on. It ignores unknown names.
-    pub fn from_words<'a>(words: impl Iterator<Item = &'a str> + Clone) -> Self {
-        let is_on = |quirk: Quirk| words.clone().any(|word| word == quirk.word());
-        Quirk::ALL.iter().fold(Self::USUAL, |all, quirk| all.with(*quirk, is_on(*quirk)))
+    /// Returns the set in which exactly the named quirks are on. Unknown names are ignored.
+    pub fn from_words<'a>(names: impl Iterator<Item = &'a str> + Clone) -> Self {
+        let mut quirks = Self::USUAL;
+        for &quirk in Quirk::ALL {
+            let is_on = names.clone().any(|name| name == quirk.word());
+            quirks = quirks.with(quirk, is_on);
+        }
+        quirks
     }
 
     /// Returns the names of the quirks that are on.
     pub fn words(self) -> Vec<&'static str> {
-        Quirk::ALL.iter().filter(|quirk| self.has(**quirk)).map(|quirk| quirk.word()).collect()
+        self.enabled().map(Quirk::word).collect()
     }
 
     /// Returns whether a quirk is on.
@@ -194,16 +202,20 @@ impl Quirks {
         if self.has(quirk) == on { self } else { Self(self.0 ^ Self::bit(quirk)) }
     }
 
-    /// Returns the set after some switches, in their order.
+    /// Returns the set after applying the switches in order.
     #[must_use]
     pub fn switched(self, switches: &[QuirkSwitch]) -> Self {
-        switches.iter().fold(self, |all, QuirkSwitch(quirk, on)| all.with(*quirk, *on))
+        switches.iter().fold(self, |quirks, &QuirkSwitch(quirk, on)| quirks.with(quirk, on))
     }
 
-    /// Returns the set without the quirks beyond the 32 bits that released programs can decode.
+    /// Returns the set restricted to the first 32 quirks, because released programs decode only 32 bits.
     #[must_use]
     pub const fn in_32_bits(self) -> Self {
         Self(self.0 & u32::MAX as u64)
+    }
+
+    fn enabled(self) -> impl Iterator<Item = Quirk> {
+        Quirk::ALL.iter().copied().filter(move |quirk| self.has(*quirk))
     }
 
     const fn bit(quirk: Quirk) -> u64 {
@@ -219,7 +231,7 @@ impl Default for Quirks {
 
 impl fmt::Debug for Quirks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(Quirk::ALL.iter().filter(|quirk| self.has(**quirk))).finish()
+        f.debug_set().entries(self.enabled()).finish()
     }
 }
 
@@ -228,9 +240,8 @@ impl FromStr for Quirk {
 
     fn from_str(text: &str) -> Result<Self> {
         Self::ALL.iter().copied().find(|quirk| quirk.word() == text).ok_or_else(|| {
-            let words: Vec<_> = Self::ALL.iter().map(|quirk| quirk.word()).collect();
-            let message = format!("unknown quirk {text:?}: use one of {}", words.join(", "));
-            Error::new(ReturnCode::ARGUMENTS_BAD, message)
+            let names: Vec<_> = Self::ALL.iter().map(|quirk| quirk.word()).collect();
+            Error::bad_argument(format!("unknown quirk {text:?}: use one of {}", names.join(", ")))
         })
     }
 }
@@ -239,18 +250,21 @@ impl FromStr for QuirkSwitch {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        let bad = |what: &str| Error::new(ReturnCode::ARGUMENTS_BAD, what);
-        let (name, value) =
-            text.split_once('=').ok_or_else(|| bad("write a quirk as NAME=on or NAME=off"))?;
-        match value {
-            "on" => Ok(Self(name.parse()?, true)),
-            "off" => Ok(Self(name.parse()?, false)),
-            _ => Err(bad("a quirk is on or off")),
-        }
+        let Some((name, state)) = text.split_once('=') else {
+            return Err(Error::bad_argument("write a quirk as NAME=on or NAME=off"));
+        };
+        let is_on = match state {
+            "on" => true,
+            "off" => false,
+            _ => return Err(Error::bad_argument("a quirk is on or off")),
+        };
+
+        Ok(Self(name.parse()?, is_on))
     }
 }
 
-/// For files of settings, whose errors repeat no value.
+/// Parses a switch in a configuration file. The error is a fixed text, because errors about such files never
+/// quote a value.
 impl TryFrom<String> for QuirkSwitch {
     type Error = &'static str;
 
@@ -262,7 +276,8 @@ impl TryFrom<String> for QuirkSwitch {
 
 impl fmt::Display for QuirkSwitch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}={}", self.0.word(), if self.1 { "on" } else { "off" })
+        let Self(quirk, is_on) = *self;
+        write!(f, "{}={}", quirk.word(), if is_on { "on" } else { "off" })
     }
 }
 

@@ -1,14 +1,15 @@
-//! Quorum approval (M of N): its services, and the quorum values of keys.
+//! Quorum approval (M of N) and related access controls: the services, the enforcement of mutual TLS, and the
+//! ACLs of keys.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, Result, ReturnCode, Role, UserName, at_most, limits};
+use crate::{Error, Result, Role, UserName, at_most, limits};
 
-/// The operations that a quorum token can approve (AWS CloudHSM User Guide, "Supported AWS CloudHSM service names and types for
-/// quorum authentication with CloudHSM CLI":
+/// A group of operations that a quorum token can approve (AWS CloudHSM User Guide, "Supported AWS CloudHSM
+/// service names and types for quorum authentication with CloudHSM CLI":
 /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/quorum-auth-chsm-cli-service-names.html>).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Service {
@@ -25,14 +26,16 @@ pub enum Service {
 }
 
 impl Service {
-    /// How CloudHSM's message begins for a token with too few signatures.
+    /// The start of CloudHSM's error message for a quorum token with too few signatures.
     pub const TOO_FEW_APPROVALS: &str = "Too few quorum approvals";
-    /// The refusal of AWS's cloudhsm-cli for a wrong signature, and for a token that the caller can't use.
+    /// The error message of AWS's cloudhsm-cli for a wrong signature, and for a quorum token that the caller
+    /// can't use.
     pub const INVALID_PAIR: &str = "Invalid username-signature pair for quorum authorization";
     /// All services.
     pub const ALL: [Self; 5] = [Self::User, Self::Quorum, Self::Cluster, Self::KeyManagement, Self::KeyUsage];
 
-    /// Returns the number in `approval_data`. Those of `user` and `quorum` are CloudHSM's, the others are Strongroom's.
+    /// Returns the number that identifies the service in a token's `approval_data`. The numbers of `user` and
+    /// `quorum` match CloudHSM's, and the others are Strongroom's own.
     pub const fn number(self) -> u16 {
         match self {
             Self::User => 3,
@@ -43,7 +46,7 @@ impl Service {
         }
     }
 
-    /// Returns CloudHSM's message for a request that lacks an approval.
+    /// Returns CloudHSM's error message for a request whose approval is missing.
     pub const fn refusal(self) -> &'static str {
         match self {
             Self::KeyUsage => "Quorum Failed",
@@ -56,7 +59,7 @@ impl Service {
         if self.is_for_a_key() { Role::CryptoUser } else { Role::Admin }
     }
 
-    /// Returns whether a token is for one key. The key then has its own quorum values.
+    /// Returns whether the service's tokens apply to one key. The key then defines the quorum value.
     pub const fn is_for_a_key(self) -> bool {
         matches!(self, Self::KeyManagement | Self::KeyUsage)
     }
@@ -79,10 +82,9 @@ impl FromStr for Service {
 
     fn from_str(text: &str) -> Result<Self> {
         Self::ALL.into_iter().find(|service| service.to_string() == text).ok_or_else(|| {
-            Error::new(
-                ReturnCode::ARGUMENTS_BAD,
-                format!("unknown service {text:?}: use user, quorum, cluster, key-management or key-usage"),
-            )
+            Error::bad_argument(format!(
+                "unknown service {text:?}: use user, quorum, cluster, key-management or key-usage"
+            ))
         })
     }
 }
@@ -90,10 +92,10 @@ impl FromStr for Service {
 /// Whether clients must have a certificate that the customer's CA issued.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MtlsEnforcement {
-    /// `none`: they can connect without one.
+    /// `none`: clients can connect without a certificate.
     #[default]
     None,
-    /// `cluster`: they need one.
+    /// `cluster`: every client needs a certificate.
     Cluster,
 }
 
@@ -113,30 +115,36 @@ impl FromStr for MtlsEnforcement {
         match text {
             "none" => Ok(Self::None),
             "cluster" => Ok(Self::Cluster),
-            _ => {
-                let message = format!("unknown level of enforcement {text:?}: use none or cluster");
-                Err(Error::new(ReturnCode::ARGUMENTS_BAD, message))
-            }
+            _ => Err(Error::bad_argument(format!(
+                "unknown level of enforcement {text:?}: use none or cluster"
+            ))),
         }
     }
 }
 
-/// The users and quorum values of a key. The quorum values can't change after the key is created.
+/// The access control list of a key: the users that share it, and its quorum values. The quorum values can't
+/// change after the key is created.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyTerms {
-    /// The crypto users whom it's shared with.
+    /// The crypto users that the key is shared with.
     #[serde(deserialize_with = "at_most::<{ limits::MAX_USERS }, _, _>")]
     pub share_with: Vec<UserName>,
-    /// The approvals needed to manage it: 2 to 8, or 0 or 1 for none.
+    /// The number of approvals needed to manage the key, from 2 to 8. With 0 or 1, it needs no approval.
     pub manage_quorum: u8,
-    /// The approvals needed for each use of it, likewise.
+    /// The number of approvals needed for each use of the key, from 2 to 8. With 0 or 1, it needs no
+    /// approval.
     pub use_quorum: u8,
 }
 
 impl KeyTerms {
-    /// Returns the service and the number of approvals for wrapping the key, and for wrapping or unwrapping
-    /// with it. That's at least as many as for using it, because a wrapped key can be used elsewhere without
-    /// approvals (docs/reference/attacks.md, A32).
+    /// The error message of AWS's cloudhsm-cli for a quorum value of 0 or 1.
+    pub const QUORUM_TOO_LOW: &str =
+        "The manage key and use key quorum values must be set to a value greater than 1";
+
+    /// Returns the service and the number of approvals needed to wrap the key, or to wrap or unwrap with it.
+    ///
+    /// Wrapping needs at least as many approvals as using the key, because a wrapped key can be used
+    /// elsewhere without approvals (docs/reference/attacks.md, A32).
     pub fn wrap_quorum(&self) -> (Service, u8) {
         if self.manage_quorum > 1 {
             (Service::KeyManagement, self.manage_quorum.max(self.use_quorum))
@@ -144,10 +152,6 @@ impl KeyTerms {
             (Service::KeyUsage, self.use_quorum)
         }
     }
-
-    /// The refusal of AWS's cloudhsm-cli for a quorum value of 0 or 1.
-    pub const QUORUM_TOO_LOW: &str =
-        "The manage key and use key quorum values must be set to a value greater than 1";
 
     /// Returns whether the key is neither shared nor quorum-protected.
     pub fn is_empty(&self) -> bool {

@@ -2,34 +2,35 @@
 
 use time::{Date, Month, OffsetDateTime, Time};
 
-/// The seconds of a day.
+/// The number of seconds in a day.
 pub const SECONDS_PER_DAY: u64 = 24 * 3600;
 
 /// A date and a time of day in the Gregorian calendar, in UTC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DateTime {
-    /// 1970 to 9999.
+    /// The year, from 1970 to 9999.
     pub year: u16,
-    /// 1 to 12.
+    /// The month, from 1 to 12.
     pub month: u8,
-    /// 1 to 31.
+    /// The day of the month, from 1 to 31.
     pub day: u8,
-    /// 0 to 23.
+    /// The hour, from 0 to 23.
     pub hour: u8,
-    /// 0 to 59.
+    /// The minute, from 0 to 59.
     pub minute: u8,
-    /// 0 to 59, or 60 for a leap second.
+    /// The second, from 0 to 59, or 60 for a leap second.
     pub second: u8,
 }
 
 impl DateTime {
-    /// The last second that a year of four digits can express.
-    const LAST: i64 = 253_402_300_799;
+    /// The Unix time of 9999-12-31 23:59:59, the last second that a four-digit year can express.
+    const MAX_UNIX_TIME: i64 = 253_402_300_799;
 
-    /// Converts seconds since 1970. Later times than the year 9999 become its last second.
+    /// Converts seconds since 1970. Times after the year 9999 are clamped to the last second of that year.
     pub fn from_unix(seconds: u64) -> Self {
-        let seconds = i64::try_from(seconds).unwrap_or(i64::MAX).min(Self::LAST);
+        let seconds = i64::try_from(seconds).unwrap_or(i64::MAX).min(Self::MAX_UNIX_TIME);
         let time = OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(OffsetDateTime::UNIX_EPOCH);
+
         Self {
             year: time.year().unsigned_abs() as u16,
             month: time.month().into(),
@@ -40,13 +41,16 @@ impl DateTime {
         }
     }
 
-    /// Converts to seconds since 1970; 0 for earlier years. Returns `None` for a date or time that doesn't exist.
+    /// Converts to seconds since 1970, clamping earlier times to 0. Returns `None` for a date or time that
+    /// doesn't exist.
     pub fn to_unix(self) -> Option<u64> {
-        // A leap second has the number of the second that follows it.
+        // In Unix time, a leap second has the same number as the second that follows it.
         let leap = u8::from(self.second == 60);
+
         let month = Month::try_from(self.month).ok()?;
         let date = Date::from_calendar_date(self.year.into(), month, self.day).ok()?;
         let time = Time::from_hms(self.hour, self.minute, self.second - leap).ok()?;
+
         let seconds = date.with_time(time).assume_utc().unix_timestamp() + i64::from(leap);
         Some(u64::try_from(seconds).unwrap_or(0))
     }

@@ -1,15 +1,15 @@
-//! Users, roles, passwords and profiles.
+//! User names, roles and profiles.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, Result, ReturnCode};
+use crate::{Error, Result};
 
-/// The crypto officer that every cluster begins with, and that `CKU_SO` logs in as.
+/// The name of the officer that every new cluster has, and that `CKU_SO` logs in as.
 pub const FIRST_OFFICER: &str = "admin";
-/// The name of a crypto user who is created without one.
+/// The default name of a new crypto user.
 pub const FIRST_USER: &str = "app";
 
 /// The role of a user (AWS CloudHSM User Guide, "Managing HSM users with CloudHSM CLI":
@@ -20,14 +20,16 @@ pub enum Role {
     Admin,
     /// Crypto user, `crypto-user`: owns and uses keys.
     CryptoUser,
-    /// The `admin` before the cluster is activated. Setting its password makes it an officer.
+    /// The user `admin` before the cluster is activated. Setting the password turns this user into an
+    /// officer.
     UnactivatedAdmin,
-    /// Appliance user, `app_user`: CloudHSM's nodes copy state as this user. Nobody can log in as it.
+    /// Appliance user, `app_user`: CloudHSM's nodes copy state as this user. Clients can't log in with this
+    /// role.
     Appliance,
 }
 
 impl Role {
-    /// Returns the name that cloudhsm-cli has for it.
+    /// Returns the name that AWS's cloudhsm-cli uses for the role.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Admin => "admin",
@@ -51,30 +53,28 @@ impl FromStr for Role {
         match text {
             "admin" => Ok(Self::Admin),
             "crypto-user" => Ok(Self::CryptoUser),
-            _ => Err(Error::new(
-                ReturnCode::ARGUMENTS_BAD,
-                format!("unknown role {text:?}: use admin or crypto-user"),
-            )),
+            _ => Err(Error::bad_argument(format!("unknown role {text:?}: use admin or crypto-user"))),
         }
     }
 }
 
-/// The name of a user: 1 to 31 letters, digits and `_`, `-`, `.`, in lower case. It has no colon, because that separates the name
-/// from the password in a PIN.
+/// The name of a user: 1 to 31 letters, digits and the characters `_`, `-` and `.`, stored in lowercase.
+///
+/// A name can't contain a colon, because a colon separates the name from the password in a PIN.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct UserName(String);
 
 impl UserName {
-    /// The length of the longest name.
+    /// The maximum length of a name in bytes.
     pub const MAX_LEN: usize = 31;
 
-    /// Returns the name of the officer that every cluster begins with.
+    /// Returns the name of the officer that every new cluster has.
     pub fn first_officer() -> Self {
         Self(FIRST_OFFICER.to_owned())
     }
 
-    /// Returns the name of a crypto user who is created without one.
+    /// Returns the default name of a new crypto user.
     pub fn first_user() -> Self {
         Self(FIRST_USER.to_owned())
     }
@@ -89,16 +89,15 @@ impl FromStr for UserName {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        let valid = (1..=Self::MAX_LEN).contains(&text.len())
+        let is_valid = (1..=Self::MAX_LEN).contains(&text.len())
             && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte));
-        if valid {
-            Ok(Self(text.to_ascii_lowercase()))
-        } else {
-            Err(Error::new(
-                ReturnCode::ARGUMENTS_BAD,
+        if !is_valid {
+            return Err(Error::bad_argument(
                 "a user name must have 1 to 31 letters, digits or the characters _ - .",
-            ))
+            ));
         }
+
+        Ok(Self(text.to_ascii_lowercase()))
     }
 }
 
@@ -122,7 +121,7 @@ impl fmt::Display for UserName {
     }
 }
 
-/// The profile of a cluster, which decides what it allows.
+/// The set of rules that decides what a cluster allows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
@@ -131,7 +130,7 @@ pub enum Profile {
     Standard,
     /// Allows what AWS CloudHSM's Client SDK 5 allows.
     CloudHsm,
-    /// As `standard`, without operations that known attacks use.
+    /// Allows what `standard` allows, except for operations that known attacks use.
     Strict,
 }
 
@@ -153,10 +152,9 @@ impl FromStr for Profile {
             "standard" => Ok(Self::Standard),
             "cloudhsm" => Ok(Self::CloudHsm),
             "strict" => Ok(Self::Strict),
-            _ => Err(Error::new(
-                ReturnCode::ARGUMENTS_BAD,
-                format!("unknown profile {text:?}: use standard, cloudhsm or strict"),
-            )),
+            _ => Err(Error::bad_argument(format!(
+                "unknown profile {text:?}: use standard, cloudhsm or strict"
+            ))),
         }
     }
 }

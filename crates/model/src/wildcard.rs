@@ -1,17 +1,23 @@
-//! Patterns with `*`, for fault plans and `explore`.
+//! Matches names against patterns with `*` wildcards, for fault plans and `explore`.
 
-/// Reports whether a pattern matches a function, in any case.
+/// Returns whether the name of a function matches a pattern, ignoring ASCII case.
 pub fn matches_function(pattern: &str, function: &str) -> bool {
     matches(&pattern.to_ascii_lowercase(), &function.to_ascii_lowercase())
 }
 
-/// Reports whether a name matches a pattern, in which `*` stands for any text.
+/// Returns whether a name matches a pattern, in which `*` stands for any text.
 pub fn matches(pattern: &str, name: &str) -> bool {
-    let mut parts = pattern.split('*');
-    let Some(rest) = parts.next().and_then(|first| name.strip_prefix(first)) else { return false };
-    let Some(last) = parts.next_back() else { return rest.is_empty() };
-    let rest = parts.try_fold(rest, |rest, part| rest.split_once(part).map(|(_, after)| after));
-    rest.is_some_and(|rest| rest.ends_with(last))
+    let Some((prefix, after_prefix)) = pattern.split_once('*') else { return pattern == name };
+    let Some(mut rest) = name.strip_prefix(prefix) else { return false };
+
+    // Each literal between two stars matches as early as possible, which leaves the most text for the others.
+    let (middle, suffix) = after_prefix.rsplit_once('*').unwrap_or(("", after_prefix));
+    for literal in middle.split('*') {
+        let Some((_, after_literal)) = rest.split_once(literal) else { return false };
+        rest = after_literal;
+    }
+
+    rest.ends_with(suffix)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
-//! The functions of PKCS#11 3.2, and what each does.
+//! The functions of PKCS#11 3.2 and their properties. `table.rs` has a row for each function.
 //!
-//! Messages, plans and recordings have a function's name, since theirs can also be that of an AWS call.
+//! Messages, fault plans and recordings identify a function by a string instead of a [`Function`], because
+//! they can also refer to AWS operations.
 
 mod operation;
 mod table;
@@ -10,7 +11,8 @@ use std::fmt;
 
 pub use self::operation::Operation;
 
-macro_rules! define {
+/// Defines [`Function`] and [`ROWS`] from the rows of the table.
+macro_rules! define_functions {
     ($($name:ident: $row:expr;)*) => {
         /// A function of PKCS#11. Functions are ordered by name.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -19,6 +21,7 @@ macro_rules! define {
             $($name,)*
         }
 
+        /// The properties of each function, indexed by the discriminant of [`Function`].
         const ROWS: &[Row] = {
             use self::{Function::*, Operation::*, Stage::*};
             &[$($row,)*]
@@ -36,7 +39,7 @@ macro_rules! define {
                 }
             }
 
-            /// Returns its name, such as `C_Sign`.
+            /// Returns the function's name, such as `C_Sign`.
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Self::$name => stringify!($name),)*
@@ -46,85 +49,94 @@ macro_rules! define {
     };
 }
 
-crate::functions!(define);
+crate::functions!(define_functions);
 
 impl Function {
-    /// Returns what its first argument names.
+    /// Returns whether the function applies to the module, a slot or a session.
     pub const fn scope(self) -> Scope {
         self.row().scope
     }
 
-    /// Returns its use of a mechanism. A dual function has that of its cipher, which runs first.
+    /// Returns the cryptographic operation that the function belongs to. A dual function, such as
+    /// `C_DigestEncryptUpdate`, belongs to its cipher operation, which runs first.
     pub const fn operation(self) -> Option<Operation> {
         self.row().operation
     }
 
-    /// Returns its part in an operation or a search.
+    /// Returns which step of an operation or a search the function performs.
     pub const fn stage(self) -> Stage {
         self.row().stage
     }
 
-    /// Returns the `Init` functions of the operations that it continues. A dual function has two.
+    /// Returns the `Init` functions of the operations that this function continues. A dual function, such as
+    /// `C_DigestEncryptUpdate`, continues two.
     pub const fn continues(self) -> &'static [Self] {
         self.row().continues
     }
 
-    /// Reports whether no daemon is asked about it, so that no plan can make it fail.
+    /// Returns whether the module handles the function without notifying the daemon, so that no fault plan
+    /// can fail it.
     pub const fn is_local(self) -> bool {
-        self.has(LOCAL)
+        self.has_any_flag(LOCAL)
     }
 
-    /// Reports whether it only looks something up.
+    /// Returns whether the function only reads information.
     pub const fn reads(self) -> bool {
-        self.has(READS)
+        self.has_any_flag(READS)
     }
 
-    /// Reports whether it creates an object.
+    /// Returns whether the function creates an object.
     pub const fn creates(self) -> bool {
-        self.has(CREATES)
+        self.has_any_flag(CREATES)
     }
 
-    /// Reports whether it creates, changes or destroys something.
+    /// Returns whether the function creates, modifies or destroys an object, a PIN or a token.
     pub const fn changes(self) -> bool {
-        self.has(CREATES | CHANGES)
+        self.has_any_flag(CREATES | CHANGES)
     }
 
-    /// Reports whether it ends something, so that a program can ignore its errors.
+    /// Returns whether the function releases a resource, such as a session. Programs can ignore the errors of
+    /// such cleanup.
     pub const fn closes(self) -> bool {
-        self.has(CLOSES)
+        self.has_any_flag(CLOSES)
     }
 
-    /// Reports whether it can complete work that a program needs. Other functions only prepare that.
+    /// Returns whether the function can deliver a result that a program needs, such as a signature or a new
+    /// key. Other functions only prepare such results.
     pub const fn gives_result(self) -> bool {
-        self.has(CREATES | RESULT)
+        self.has_any_flag(CREATES | RESULT)
     }
 
-    /// Reports whether it checks or sets a PIN.
+    /// Returns whether the function verifies or sets a PIN.
     pub const fn takes_pin(self) -> bool {
-        self.has(PIN)
+        self.has_any_flag(PIN)
     }
 
-    /// Reports whether it logs a user in.
+    /// Returns whether the function logs a user in.
     pub const fn logs_in(self) -> bool {
         self.takes_pin() && !self.changes()
     }
 
-    /// Reports whether it names an object without using it as a key. The code for an unknown handle differs.
+    /// Returns whether the function takes an object's handle without using the object as a key. For an
+    /// unknown handle, such a function returns `CKR_OBJECT_HANDLE_INVALID` instead of
+    /// `CKR_KEY_HANDLE_INVALID`.
     pub const fn manages_object(self) -> bool {
-        self.has(OBJECT)
+        self.has_any_flag(OBJECT)
     }
 
-    /// Reports whether it uses a key that exists already: its own, or that of its operation.
+    /// Returns whether the function uses an existing key, which is either an argument or the key of the
+    /// operation that it continues.
     pub fn uses_key(self) -> bool {
-        self.has(KEY) || self.operation().is_some_and(Operation::uses_key)
+        self.has_any_flag(KEY) || self.operation().is_some_and(Operation::uses_key)
     }
 
-    /// Reports whether it's message-based (PKCS#11 3.0), so that ciphers have other parameter structures.
+    /// Returns whether the function is message-based (PKCS#11 3.0). Ciphers take different parameter
+    /// structures in such functions.
     pub const fn is_for_messages(self) -> bool {
-        self.has(MESSAGE)
+        self.has_any_flag(MESSAGE)
     }
 
-    const fn has(self, flags: u16) -> bool {
+    const fn has_any_flag(self, flags: u16) -> bool {
         self.row().flags & flags != 0
     }
 
@@ -151,7 +163,7 @@ impl PartialOrd for Function {
     }
 }
 
-/// What a function's first argument names.
+/// What a function's first argument identifies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     /// Neither a slot nor a session.
@@ -162,23 +174,24 @@ pub enum Scope {
     Session,
 }
 
-/// A function's part in an operation.
+/// The step of an operation that a function performs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// It needs no other call.
+    /// A call that needs no other call, such as `C_WrapKey`.
     Complete,
-    /// It begins the operation.
+    /// The start of an operation, such as `C_SignInit`.
     Init,
-    /// It takes all data at once.
+    /// A call that takes all data at once, such as `C_Sign`.
     Single,
-    /// It begins a message that comes in parts.
+    /// The start of a multi-part message, such as `C_SignMessageBegin`.
     Begin,
-    /// It takes or returns a part.
+    /// A call that takes or returns one part, such as `C_SignUpdate`.
     Update,
-    /// It ends the operation.
+    /// The end of an operation, such as `C_SignFinal`.
     Final,
 }
 
+/// The properties of one function.
 struct Row {
     scope: Scope,
     operation: Option<Operation>,
@@ -188,11 +201,13 @@ struct Row {
 }
 
 impl Row {
+    /// Returns the row with additional flags.
     const fn with(self, flags: u16) -> Self {
         Self { flags: self.flags | flags, ..self }
     }
 }
 
+// The bits of `Row::flags`. Their meanings are documented on the methods of `Function` that test them.
 const LOCAL: u16 = 1 << 0;
 const READS: u16 = 1 << 1;
 const CREATES: u16 = 1 << 2;
@@ -204,23 +219,28 @@ const OBJECT: u16 = 1 << 7;
 const KEY: u16 = 1 << 8;
 const MESSAGE: u16 = 1 << 9;
 
+// The table builds its rows from the following constants and constructors.
 const MODULE: Row =
     Row { scope: Scope::Module, operation: None, stage: Stage::Complete, continues: &[], flags: 0 };
 const SLOT: Row = Row { scope: Scope::Slot, ..MODULE };
 const SESSION: Row = Row { scope: Scope::Session, ..MODULE };
 
+/// Returns the row for a step of an object search.
 const fn search(stage: Stage) -> Row {
     Row { stage, flags: READS, ..SESSION }
 }
 
+/// Returns the row for a function that performs a whole operation in one call.
 const fn complete(operation: Operation) -> Row {
     step(operation, Stage::Complete, &[])
 }
 
+/// Returns the row for the `Init` function of an operation.
 const fn init(operation: Operation) -> Row {
     step(operation, Stage::Init, &[])
 }
 
+/// Returns the row for a step of the operations that the `Init` functions in `continues` start.
 const fn step(operation: Operation, stage: Stage, continues: &'static [Function]) -> Row {
     Row { operation: Some(operation), stage, continues, ..SESSION }
 }

@@ -1,12 +1,13 @@
-//! The uses of mechanisms.
+//! The cryptographic operations for which a mechanism can be used.
 
 use std::fmt;
 
 use crate::Purposes;
 
+/// Defines [`Operation`] from rows of the form `Variant = "name", FLAG;`.
 macro_rules! operations {
     ($($variant:ident = $name:literal, $flag:ident;)*) => {
-        /// A use of a mechanism.
+        /// A cryptographic operation for which a mechanism can be used.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Operation {
             $(#[doc = concat!("`", $name, "`.")] $variant,)*
@@ -16,7 +17,7 @@ macro_rules! operations {
             /// All operations.
             pub const ALL: &[Self] = &[$(Self::$variant),*];
 
-            /// Returns its flag in `CK_MECHANISM_INFO`.
+            /// Returns the `CKF_*` flag by which `CK_MECHANISM_INFO` advertises the operation.
             pub const fn flag(self) -> u64 {
                 match self { $(Self::$variant => Purposes::$flag,)* }
             }
@@ -46,12 +47,12 @@ operations! {
 }
 
 impl Operation {
-    /// Returns the operation with this name, as a twin's file has it.
+    /// Parses the name that twin files use for an operation, such as `sign-recover`.
     pub fn parse(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|operation| operation.name() == name)
     }
 
-    /// Reports whether it needs a key that exists already.
+    /// Returns whether the operation needs an existing key.
     pub const fn uses_key(self) -> bool {
         !matches!(self, Self::Digest | Self::Generate | Self::GeneratePair)
     }

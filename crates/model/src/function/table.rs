@@ -1,6 +1,10 @@
-//! The table of functions. [`Function`](super::Function) has a method for each column and flag.
+//! The table of PKCS#11's functions.
+//!
+//! A row starts from a function's scope (`MODULE`, `SLOT` or `SESSION`) or from its step in an operation, and
+//! adds flags. `mod.rs` defines these building blocks, and [`Function`](super::Function) has a documented
+//! method for each property.
 
-/// Passes each function of PKCS#11 3.2 to a macro, as `NAME: ROW;`.
+/// Invokes `$macro` with one entry of the form `NAME: ROW;` for each function of PKCS#11 3.2.
 #[macro_export]
 macro_rules! functions {
     ($macro:ident) => {

@@ -100,7 +100,7 @@ impl Prober<'_> {
                 Some(prober.find_templates(&creation, origin, kind))
             });
             for half in &key.1 {
-                self.ask(subject(*half), Question::PLAIN, |_| found.as_ref().map(Answer::of));
+                self.ask(subject(*half), Question::PLAIN, |_| found.as_ref().map(Answer::from_result));
             }
             self.cache.templates.insert(key.clone(), found.and_then(Result::ok));
         }
@@ -124,7 +124,7 @@ impl Prober<'_> {
 
     /// Answers whether the device accepts a recipe.
     pub(crate) fn try_recipe(&mut self, recipe: &Recipe) -> Option<Answer> {
-        self.make(recipe).as_ref().map(Answer::of)
+        self.make(recipe).as_ref().map(Answer::from_result)
     }
 
     /// Creates the objects of a recipe for the rest of the group.

@@ -1,4 +1,4 @@
-//! All answers of one device.
+//! The answers of one device, indexed by subject and question.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use strongroom_model::{AttributeType, Profile, Usage};
 
 use crate::{Answer, Kind, Origin, Question, Setting, Storage, Subject, Word};
 
-/// Joins the parts of a built-in profile's file, which `tests/twin/profiles.rs` writes.
+/// Includes the probed file of a built-in profile, which `tests/twin/profiles.rs` generates in six parts.
 macro_rules! probed {
     ($profile:literal) => {
         concat!(
@@ -21,28 +21,31 @@ macro_rules! probed {
     };
 }
 
-/// The probed file of `standard`. It has its own name, so that the module doesn't link the other two.
+/// The probed file of the `standard` profile. It's a separate item so that the module, which needs only this
+/// file, doesn't link the files of the other profiles.
 pub(crate) static STANDARD: &str = probed!("standard");
 
-/// The content of a twin's file.
+/// The content of a twin file.
 #[derive(Clone, Debug, Default)]
 pub struct Answers {
-    /// Each table is sorted by its questions.
+    /// The table of each subject, sorted by question.
     pub(crate) tables: FxHashMap<Subject, Vec<Entry>>,
-    /// Until the probe has finished, the random number in the labels of its objects.
+    /// The ID of the probe's run, as long as the run hasn't finished. The labels of the run's objects contain
+    /// this random number.
     pub unfinished: Option<u32>,
 }
 
+/// A question with its answer.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
     pub(crate) question: Question,
     pub(crate) answer: Answer,
-    /// The question's line in the file; 0 if it's from none.
+    /// The question's line number in the file, or 0 if the entry wasn't read from a file.
     pub(crate) line: u32,
 }
 
 impl Answers {
-    /// Returns what the probe finds in a cluster with a built-in profile and its default options.
+    /// Returns the answers of a cluster with a built-in profile and its default options.
     pub fn of_profile(profile: Profile) -> Self {
         let text = match profile {
             Profile::Standard => STANDARD,
@@ -52,17 +55,18 @@ impl Answers {
         text.parse().expect("the probe wrote the built-in files")
     }
 
-    /// Returns the answer to a question.
+    /// Returns the answer to exactly this question. [`Self::effective`] also considers more general
+    /// questions.
     pub fn get(&self, subject: Subject, question: impl Into<Question>) -> Option<&Answer> {
         self.entry(subject, question.into()).map(|entry| &entry.answer)
     }
 
-    /// Reports whether the answer is [`Answer::Ok`].
+    /// Returns whether the answer to a question is [`Answer::Ok`].
     pub fn accepts(&self, subject: Subject, question: impl Into<Question>) -> bool {
         self.get(subject, question) == Some(&Answer::Ok)
     }
 
-    /// Reports whether the answer is a return code.
+    /// Returns whether the answer to a question is an error code.
     pub fn refuses(&self, subject: Subject, question: impl Into<Question>) -> bool {
         self.get(subject, question).and_then(Answer::code).is_some()
     }
@@ -70,14 +74,15 @@ impl Answers {
     /// Adds or replaces an answer.
     pub fn insert(&mut self, subject: Subject, question: Question, answer: Answer) {
         debug_assert!(
-            subject.has(question) && subject.allows(question, &answer),
+            subject.supports_question(question) && subject.supports_answer(question, &answer),
             "{subject}: {question} is {answer}"
         );
+
         let table = self.tables.entry(subject).or_default();
         let entry = Entry { question, answer, line: 0 };
         match table.binary_search_by_key(&question, |entry| entry.question) {
-            Ok(at) => table[at] = entry,
-            Err(at) => table.insert(at, entry),
+            Ok(index) => table[index] = entry,
+            Err(index) => table.insert(index, entry),
         }
     }
 
@@ -93,61 +98,72 @@ impl Answers {
         self.tables.values().map(Vec::len).sum()
     }
 
-    /// Returns the permissions that the device grants one by one. The question `all` asks for them at once.
+    /// Returns the permissive settings that the device accepts individually when it creates `kind`. The
+    /// question `all` combines them in one call.
     pub fn permissions(&self, origin: Origin, kind: Kind) -> Vec<Setting> {
-        let usages =
-            Usage::ATTRIBUTES.into_iter().chain([AttributeType::EXTRACTABLE]).map(|usage| (usage, true));
-        let wanted = usages.chain([(AttributeType::SENSITIVE, false), (AttributeType::PRIVATE, false)]);
-        let mut granted = Vec::new();
+        let usages = Usage::ATTRIBUTES.into_iter().map(|usage| (usage, true));
+        let candidates = usages.chain([
+            (AttributeType::EXTRACTABLE, true),
+            (AttributeType::SENSITIVE, false),
+            (AttributeType::PRIVATE, false),
+        ]);
+
+        let mut accepted = Vec::new();
         for half in origin.kinds(kind) {
-            for (attribute, value) in wanted.clone() {
-                if self
-                    .accepts(Subject::Template(Storage::Any, origin, half), Question::Flag(attribute, value))
-                {
+            let subject = Subject::Template(Storage::Any, origin, half);
+            for (attribute, value) in candidates.clone() {
+                if self.accepts(subject, Question::Flag(attribute, value)) {
                     let mut setting = Setting::new(attribute, value);
                     setting.is_public = half != kind;
-                    granted.push(setting);
+                    accepted.push(setting);
                 }
             }
         }
-        granted
+        accepted
     }
 
+    /// Returns the tables in the order in which they are written to a file.
     pub(crate) fn sorted(&self) -> BTreeMap<&Subject, &Vec<Entry>> {
         self.tables.iter().collect()
     }
 
+    /// Returns the entries of a subject, sorted by question.
     pub(crate) fn table(&self, subject: Subject) -> &[Entry] {
         self.tables.get(&subject).map_or(&[], Vec::as_slice)
     }
 
     pub(crate) fn entry(&self, subject: Subject, question: Question) -> Option<&Entry> {
         let table = self.table(subject);
-        table.binary_search_by_key(&question, |entry| entry.question).ok().map(|at| &table[at])
+        let index = table.binary_search_by_key(&question, |entry| entry.question).ok()?;
+        Some(&table[index])
     }
 
-    /// Returns a question's entry, or else the more general one that covers it, with its subject.
+    /// Returns the entry for a question, together with the subject whose table contains it. Falls back to the
+    /// more general question that covers it.
     pub(crate) fn lookup(&self, subject: Subject, question: Question) -> Option<(Subject, &Entry)> {
-        let find = |subject, question| Some((subject, self.entry(subject, question)?));
-        find(subject, question).or_else(|| match subject {
-            Subject::Mechanisms => find(subject, Word::Others.into()),
-            Subject::Token if question == Word::MaxRwSessions.into() => {
-                find(subject, Word::MaxSessions.into())
-            }
-            _ => find(subject.general()?, question),
-        })
+        if let Some(entry) = self.entry(subject, question) {
+            return Some((subject, entry));
+        }
+
+        let (subject, question) = match subject {
+            Subject::Mechanisms => (subject, Word::Others.into()),
+            Subject::Token if question == Word::MaxRwSessions.into() => (subject, Word::MaxSessions.into()),
+            _ => (subject.general()?, question),
+        };
+        Some((subject, self.entry(subject, question)?))
     }
 
-    /// Returns a question's answer, or else that of the more general question that covers it.
+    /// Returns the answer to a question, or else the answer to the more general question that covers it.
     pub fn effective(&self, subject: Subject, question: Question) -> Option<&Answer> {
         self.lookup(subject, question).map(|(_, entry)| &entry.answer)
     }
 
-    /// Reports whether the probe wrote the file, judging by a set of facts that no handwritten one needs.
+    /// Returns whether the file was written by the probe rather than by hand. The probe always records the
+    /// following properties of the token, which a handwritten file has no need to list completely.
     pub(crate) fn is_probed(&self) -> bool {
         [Word::Manufacturer, Word::Model, Word::Firmware, Word::MaxSessions, Word::Rng, Word::DualOperations]
             .into_iter()
-            .all(|fact| self.get(Subject::Token, fact).is_some())
+            .all(|property| self.get(Subject::Token, property).is_some())
     }
 }
 

@@ -16,29 +16,48 @@ pub struct Comparison {
     pub differences: Vec<Difference>,
 }
 
-/// A question with two answers.
+/// A question that the two devices answer differently.
 #[derive(Debug)]
 pub struct Difference {
-    /// How they differ.
+    /// How the answers differ.
     pub kind: DifferenceKind,
-    /// The question's subject.
+    /// The table that contains the question.
     pub subject: Subject,
-    /// The question.
+    /// The question that both devices were asked.
     pub question: Question,
     /// The answers of the first and the second device.
     pub answers: [Answer; 2],
 }
 
 named! {
-    /// The ways in which answers differ, the most important first.
+    /// The ways in which two answers can differ, with the most important first.
     DifferenceKind {
-        OnlyFirstRefuses = "only-first-refuses", OnlySecondRefuses = "only-second-refuses", Values = "values", Codes = "codes",
+        OnlyFirstRefuses = "only-first-refuses",
+        OnlySecondRefuses = "only-second-refuses",
+        Values = "values",
+        Codes = "codes",
     }
 }
 
-/// Compares two devices. Where a handwritten file is silent, it has the answers of `standard`, as its twin
-/// does. Where a probed file is silent, the question couldn't be asked, and isn't compared, unless the other
-/// file refuses it by hand: the probe has no such question, but that twin refuses the call.
+impl DifferenceKind {
+    /// Returns how two answers differ, or `None` if they're equivalent.
+    fn between(first: &Answer, second: &Answer) -> Option<Self> {
+        match (first.code(), second.code()) {
+            (Some(_), None) => Some(Self::OnlyFirstRefuses),
+            (None, Some(_)) => Some(Self::OnlySecondRefuses),
+            (None, None) if first != second => Some(Self::Values),
+            (Some(first_code), Some(second_code)) if first_code != second_code => Some(Self::Codes),
+            _ => None,
+        }
+    }
+}
+
+/// Compares the answers of two devices.
+///
+/// If a handwritten file omits a question, the answer of the `standard` profile applies, as it does in the
+/// file's twin. If a probed file omits a question, the probe couldn't ask it, so it isn't compared. The
+/// exception is a question that the other file rejects by hand, because that file's twin does reject the
+/// call.
 pub fn compare(first: &Answers, second: &Answers) -> Comparison {
     let standard = Answers::of_profile(Profile::Standard);
     let questions: BTreeSet<_> =
@@ -46,37 +65,48 @@ pub fn compare(first: &Answers, second: &Answers) -> Comparison {
 
     let mut comparison = Comparison::default();
     for (subject, question) in questions {
-        let answers = [first, second].map(|file| match stated_answer(file, subject, question) {
-            None if !file.is_probed() => stated_answer(&standard, subject, question),
-            answer => answer,
-        });
-        let is_handwritten_refusal = |file: &Answers| !file.is_probed() && file.refuses(subject, question);
-        let [one, other] = match answers {
-            [Some(one), Some(other)] => [one, other],
-            [Some(one), None] if is_handwritten_refusal(first) => [one, in_general(second, subject)],
-            [None, Some(other)] if is_handwritten_refusal(second) => [in_general(first, subject), other],
-            _ => continue,
+        let Some(answers) = comparable_answers([first, second], &standard, subject, question) else {
+            continue;
         };
 
         comparison.compared += 1;
-        let kind = match (one.code(), other.code()) {
-            (Some(_), None) => DifferenceKind::OnlyFirstRefuses,
-            (None, Some(_)) => DifferenceKind::OnlySecondRefuses,
-            (None, None) if one != other => DifferenceKind::Values,
-            (one, other) if one != other => DifferenceKind::Codes,
-            _ => continue,
-        };
-        comparison.differences.push(Difference { kind, subject, question, answers: [one, other] });
+        if let Some(kind) = DifferenceKind::between(&answers[0], &answers[1]) {
+            comparison.differences.push(Difference { kind, subject, question, answers });
+        }
     }
 
     comparison.differences.sort_by_key(|difference| difference.kind);
     comparison
 }
 
-/// Returns the answer that a file gives to a question, or `None` if the file is silent.
+/// Returns the answers of both files to a question, or `None` if the question can't be compared.
+fn comparable_answers(
+    [first, second]: [&Answers; 2],
+    standard: &Answers,
+    subject: Subject,
+    question: Question,
+) -> Option<[Answer; 2]> {
+    let answers = [first, second].map(|file| match stated_answer(file, subject, question) {
+        None if !file.is_probed() => stated_answer(standard, subject, question),
+        answer => answer,
+    });
+
+    match answers {
+        [Some(first_answer), Some(second_answer)] => Some([first_answer, second_answer]),
+        [Some(answer), None] if is_rejected_by_hand(first, subject, question) => {
+            Some([answer, plain_answer(second, subject)])
+        }
+        [None, Some(answer)] if is_rejected_by_hand(second, subject, question) => {
+            Some([plain_answer(first, subject), answer])
+        }
+        _ => None,
+    }
+}
+
+/// Returns a file's answer to a question, or `None` if the file omits the question.
 fn stated_answer(file: &Answers, subject: Subject, question: Question) -> Option<Answer> {
     match subject {
-        // The probe writes these facts only if they're true.
+        // The probe writes these two flags only if they're true, so a missing flag is false.
         Subject::Token if matches!(question, Question::Word(Word::Removable | Word::PinPad)) => {
             Some(file.get(subject, question).cloned().unwrap_or(Answer::Bool(false)))
         }
@@ -85,7 +115,11 @@ fn stated_answer(file: &Answers, subject: Subject, question: Question) -> Option
     }
 }
 
-/// Returns a device's answer to a subject's simplest call.
-fn in_general(file: &Answers, subject: Subject) -> Answer {
+fn is_rejected_by_hand(file: &Answers, subject: Subject, question: Question) -> bool {
+    !file.is_probed() && file.refuses(subject, question)
+}
+
+/// Returns a device's answer to the simplest call of a subject.
+fn plain_answer(file: &Answers, subject: Subject) -> Answer {
     file.get(subject, Question::PLAIN).cloned().unwrap_or(Answer::Ok)
 }

@@ -1,4 +1,4 @@
-//! The kinds of objects, and the curves, that questions are about.
+//! The kinds of objects and the elliptic curves that questions refer to.
 
 use std::fmt;
 
@@ -6,6 +6,7 @@ use strongroom_model::{KeyType, MechanismType, ObjectClass};
 
 use crate::names::named;
 
+/// The key types that twin files cover, each with its name in a file and the mechanism that generates it.
 const KEY_TYPES: [(KeyType, &str, MechanismType); 12] = [
     (KeyType::Aes, "aes", MechanismType::AES_KEY_GEN),
     (KeyType::Des3, "des3", MechanismType::DES3_KEY_GEN),
@@ -21,22 +22,22 @@ const KEY_TYPES: [(KeyType, &str, MechanismType); 12] = [
     (KeyType::SlhDsa, "slh-dsa", MechanismType::SLH_DSA_KEY_PAIR_GEN),
 ];
 
-/// A class of objects with its key type, such as `ec-private`.
+/// An object class together with its key type, such as `ec-private`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Kind {
-    /// `None` for certificates and data.
+    /// The key type, or `None` for certificates and data objects.
     pub key_type: Option<KeyType>,
-    /// The class.
+    /// The object's `CKA_CLASS`.
     pub class: ObjectClass,
 }
 
 impl Kind {
-    /// Certificates.
+    /// The kind of certificates.
     pub const CERTIFICATE: Self = Self { key_type: None, class: ObjectClass::Certificate };
-    /// Data objects.
+    /// The kind of data objects.
     pub const DATA: Self = Self { key_type: None, class: ObjectClass::Data };
 
-    /// Returns the kind whose answers apply to an object.
+    /// Returns the kind whose answers apply to an object. HMAC keys count as generic secrets.
     pub fn new(class: ObjectClass, key_type: Option<KeyType>) -> Self {
         let key_type = key_type.map(|key_type| match key_type {
             KeyType::Hmac(_) => KeyType::GenericSecret,
@@ -45,57 +46,72 @@ impl Kind {
         Self { key_type, class }
     }
 
-    /// Returns the kind of a type's secret or private keys.
+    /// Returns the kind of the secret keys or, for an asymmetric type, the private keys of `key_type`.
     pub const fn key(key_type: KeyType) -> Self {
         let class = if key_type.is_secret() { ObjectClass::SecretKey } else { ObjectClass::PrivateKey };
         Self { key_type: Some(key_type), class }
     }
 
-    /// Returns all kinds that have a name.
+    /// Returns all kinds that a twin file can name.
     pub fn all() -> impl Iterator<Item = Self> {
         let keys = KEY_TYPES.into_iter().flat_map(|(key_type, ..)| Self::key(key_type).generated());
-        let parameters =
-            [KeyType::Dsa, KeyType::Dh].map(|of| Self::new(ObjectClass::DomainParameters, Some(of)));
+        let parameters = [KeyType::Dsa, KeyType::Dh]
+            .map(|key_type| Self::new(ObjectClass::DomainParameters, Some(key_type)));
         keys.chain(parameters).chain([Self::CERTIFICATE, Self::DATA])
     }
 
-    /// Returns the kinds that are generated in one call with this one: the public and the private key, or
-    /// itself.
+    /// Returns the kinds that are generated together. For either half of a key pair, they are the public and
+    /// the private key, in that order. Any other kind is generated alone.
     pub fn generated(self) -> Vec<Self> {
         let pair = [ObjectClass::PublicKey, ObjectClass::PrivateKey];
         if pair.contains(&self.class) { pair.map(|class| Self { class, ..self }).into() } else { vec![self] }
     }
 
-    /// Returns the usual mechanism that generates keys of this kind.
+    /// Returns the default mechanism for generating keys of this kind, or `None` if the kind isn't a key.
     pub fn generator(self) -> Option<MechanismType> {
-        let row =
-            KEY_TYPES.iter().find(|(key_type, ..)| Some(*key_type) == self.key_type && self.class.is_key());
-        row.map(|(.., generator)| *generator)
+        if !self.class.is_key() {
+            return None;
+        }
+
+        self.key_type_row().map(|(.., generator)| generator)
     }
 
-    /// Reports whether these objects have secret key material.
+    /// Returns whether objects of this kind contain secret key material.
     pub fn has_secret(self) -> bool {
         matches!(self.class, ObjectClass::SecretKey | ObjectClass::PrivateKey)
     }
 
+    /// Parses a kind in the form that [`fmt::Display`] writes.
     pub(crate) fn parse(name: &str) -> Option<Self> {
-        let (key_type, class) = match name.rsplit_once('-') {
-            _ if name == "certificate" => return Some(Self::CERTIFICATE),
-            _ if name == "data" => return Some(Self::DATA),
-            Some((key_type, "public")) => (key_type, ObjectClass::PublicKey),
-            Some((key_type, "private")) => (key_type, ObjectClass::PrivateKey),
-            Some((key_type, "parameters")) => (key_type, ObjectClass::DomainParameters),
+        match name {
+            "certificate" => return Some(Self::CERTIFICATE),
+            "data" => return Some(Self::DATA),
+            _ => {}
+        }
+
+        let (type_name, class) = match name.rsplit_once('-') {
+            Some((type_name, "public")) => (type_name, ObjectClass::PublicKey),
+            Some((type_name, "private")) => (type_name, ObjectClass::PrivateKey),
+            Some((type_name, "parameters")) => (type_name, ObjectClass::DomainParameters),
             _ => (name, ObjectClass::SecretKey),
         };
-        let (key_type, ..) = KEY_TYPES.into_iter().find(|(_, known, _)| *known == key_type)?;
-        (key_type.is_secret() == (class == ObjectClass::SecretKey)).then(|| Self::new(class, Some(key_type)))
+        let (key_type, ..) = KEY_TYPES.into_iter().find(|(_, name, _)| *name == type_name)?;
+
+        // An asymmetric type needs a suffix such as `-public`, and a symmetric type can't have one.
+        if key_type.is_secret() != (class == ObjectClass::SecretKey) {
+            return None;
+        }
+        Some(Self::new(class, Some(key_type)))
+    }
+
+    fn key_type_row(self) -> Option<(KeyType, &'static str, MechanismType)> {
+        KEY_TYPES.into_iter().find(|(key_type, ..)| Some(*key_type) == self.key_type)
     }
 }
 
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let named = KEY_TYPES.iter().find(|(key_type, ..)| Some(*key_type) == self.key_type);
-        let key_type = named.map_or("other", |(_, name, _)| name);
+        let key_type = self.key_type_row().map_or("other", |(_, name, _)| name);
         match self.class {
             ObjectClass::Certificate => f.write_str("certificate"),
             ObjectClass::Data => f.write_str("data"),
@@ -108,7 +124,8 @@ impl fmt::Display for Kind {
 }
 
 named! {
-    /// A value of `CKA_EC_PARAMS`. Devices often accept a curve by only one of its OID and its name.
+    /// A value of `CKA_EC_PARAMS`. Edwards and Montgomery curves have one variant for their OID and one for
+    /// their name, because devices often accept only one of the two.
     Curve {
         P256 = "p256", P384 = "p384", P521 = "p521", P224 = "p224", P192 = "p192", K256 = "k256",
         Bp256 = "bp256", Bp384 = "bp384", Bp512 = "bp512",
@@ -118,15 +135,20 @@ named! {
 }
 
 impl Curve {
-    /// Returns the curve with this name in a standard, in any case.
+    /// Parses the name that a standard uses for a curve, such as `secp256r1` or `P-256`, ignoring case.
     pub(crate) fn from_standard_name(name: &str) -> Option<Self> {
-        let name = name.to_ascii_lowercase().replace('-', "");
-        let other =
+        /// The prefix and suffix around the size in a standard name, and the prefix in a twin file.
+        const SPELLINGS: [(&str, &str, &str); 4] =
             [("secp", "r1", "p"), ("prime", "v1", "p"), ("secp", "k1", "k"), ("brainpoolp", "r1", "bp")];
-        let shortened = other.into_iter().find_map(|(prefix, suffix, short)| {
-            Some(format!("{short}{}", name.strip_prefix(prefix)?.strip_suffix(suffix)?))
-        });
-        Self::parse(&shortened.unwrap_or(name))
+
+        let name = name.to_ascii_lowercase().replace('-', "");
+        for (prefix, suffix, short_prefix) in SPELLINGS {
+            if let Some(bits) = name.strip_prefix(prefix).and_then(|rest| rest.strip_suffix(suffix)) {
+                return Self::parse(&format!("{short_prefix}{bits}"));
+            }
+        }
+
+        Self::parse(&name)
     }
 
     /// Returns the type of the curve's keys.
@@ -138,7 +160,8 @@ impl Curve {
         }
     }
 
-    /// Returns the DER of the OID, or of the name (PKCS#11 3.2, section 6.3).
+    /// Returns the value of `CKA_EC_PARAMS`: the DER encoding of the curve's OID or name (PKCS#11 3.2,
+    /// section 6.3).
     pub fn der(self) -> &'static [u8] {
         match self {
             Self::P192 => b"\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x01",

@@ -1,8 +1,10 @@
-//! The names of PKCS#11's constants in a file. They have no prefix, but the reader accepts one.
+//! The names of PKCS#11 constants in a twin file.
+//!
+//! The writer omits the prefixes `CKA_`, `CKM_` and `CKR_`. The parser accepts names with or without them.
 
 use strongroom_model::{AttributeType, Hash, MECHANISMS, MechanismType, ReturnCode, mechanisms_and_aliases};
 
-/// Defines an enum whose variants have names in the file.
+/// Defines an enum whose variants are parsed from and displayed as the given names.
 macro_rules! named {
     ($(#[$doc:meta])* $type:ident { $($variant:ident = $name:literal,)* }) => {
         $(#[$doc])*
@@ -35,42 +37,54 @@ macro_rules! named {
 }
 pub(crate) use named;
 
-/// The length of `CKA_`, `CKM_` and `CKR_`.
-const PREFIX: usize = 4;
+/// The length of the prefixes `CKA_`, `CKM_` and `CKR_`.
+const PREFIX_LEN: usize = 4;
+
+/// Returns the digest mechanism by which questions and parameters identify a hash, such as `CKM_SHA256`.
+pub fn digest_mechanism(hash: Hash) -> MechanismType {
+    MECHANISMS
+        .iter()
+        .map(|spec| spec.kind)
+        .find(|mechanism| Hash::from_mechanism(*mechanism) == Some(hash))
+        .expect("each hash has a mechanism")
+}
 
 /// Returns the name of an attribute, a mechanism or a return code without its prefix.
-pub(crate) fn short(constant: impl ToString) -> String {
-    constant.to_string().split_off(PREFIX)
+pub(crate) fn short_name(constant: impl ToString) -> String {
+    constant.to_string().split_off(PREFIX_LEN)
 }
 
-pub(crate) fn attribute(name: &str) -> Option<AttributeType> {
+pub(crate) fn parse_attribute(name: &str) -> Option<AttributeType> {
     let name = name.strip_prefix("CKA_").unwrap_or(name);
-    AttributeType::ALL.iter().copied().find(|known| is_named(known.name(), name))
+    AttributeType::ALL.iter().copied().find(|attribute| has_short_name(attribute.name(), name))
 }
 
-pub(crate) fn mechanism(name: &str) -> Option<MechanismType> {
+/// Parses the name of a mechanism, or its number in hexadecimal.
+pub(crate) fn parse_mechanism(name: &str) -> Option<MechanismType> {
     let name = name.strip_prefix("CKM_").unwrap_or(name);
-    let known =
-        || mechanisms_and_aliases().find(|known| is_named(Some(known.name), name)).map(|known| known.kind);
-    hexadecimal(name).map(MechanismType).or_else(known)
+    if let Some(number) = parse_hex_number(name) {
+        return Some(MechanismType(number));
+    }
+
+    mechanisms_and_aliases().find(|spec| has_short_name(Some(spec.name), name)).map(|spec| spec.kind)
 }
 
-/// Returns the mechanism by which questions and parameters name a hash.
-pub fn digest_mechanism(hash: Hash) -> MechanismType {
-    let mut all = MECHANISMS.iter().map(|spec| spec.kind);
-    all.find(|kind| Hash::from_mechanism(*kind) == Some(hash)).expect("each hash has a mechanism")
-}
-
-pub(crate) fn return_code(name: &str) -> Option<ReturnCode> {
+/// Parses the name of a return code, or its number in hexadecimal.
+pub(crate) fn parse_return_code(name: &str) -> Option<ReturnCode> {
     let name = name.strip_prefix("CKR_").unwrap_or(name);
-    let known = || ReturnCode::all().iter().copied().find(|known| is_named(known.name(), name));
-    hexadecimal(name).map(ReturnCode).or_else(known)
+    if let Some(number) = parse_hex_number(name) {
+        return Some(ReturnCode(number));
+    }
+
+    ReturnCode::all().iter().copied().find(|code| has_short_name(code.name(), name))
 }
 
-pub(crate) fn hexadecimal(text: &str) -> Option<u64> {
+/// Parses a number such as `0x1087`.
+pub(crate) fn parse_hex_number(text: &str) -> Option<u64> {
     u64::from_str_radix(text.strip_prefix("0x")?, 16).ok()
 }
 
-fn is_named(full_name: Option<&str>, name: &str) -> bool {
-    full_name.is_some_and(|full_name| full_name.len() == PREFIX + name.len() && full_name.ends_with(name))
+/// Returns whether `full_name` consists of a prefix and `name`.
+fn has_short_name(full_name: Option<&str>, name: &str) -> bool {
+    full_name.is_some_and(|full_name| full_name.len() == PREFIX_LEN + name.len() && full_name.ends_with(name))
 }

@@ -1,30 +1,44 @@
-//! The two forms of `CKA_EC_POINT`: in a DER OCTET STRING, or raw.
+//! The two forms of `CKA_EC_POINT`: wrapped in a DER OCTET STRING, or raw.
 
 use crate::Word;
 
+/// The DER tag of an OCTET STRING.
 const OCTET_STRING: u8 = 4;
-/// The lengths of the points of all curves. None is two more than another, so they tell the two forms apart.
+/// In DER, this byte introduces a length from 128 to 255.
+const LONG_LENGTH: u8 = 0x81;
+
+/// The lengths of the raw points of all supported curves. No two of them differ by two bytes, the size of a
+/// DER header, so a raw point is never mistaken for a wrapped one.
 const POINT_LENGTHS: [usize; 8] = [32, 49, 56, 57, 65, 97, 129, 133];
 
-/// Returns [`Word::DerPoint`] or [`Word::RawPoint`].
+/// Returns the form of a point, which is either [`Word::DerPoint`] or [`Word::RawPoint`].
 pub fn form(point: &[u8]) -> Word {
-    if content(point).is_some() { Word::DerPoint } else { Word::RawPoint }
+    if strip_der(point).is_some() { Word::DerPoint } else { Word::RawPoint }
 }
 
-/// Returns a point in one of these two forms.
+/// Converts a point of either form to `form`, which is [`Word::DerPoint`] or [`Word::RawPoint`].
 pub fn convert(point: &[u8], form: Word) -> Vec<u8> {
-    let raw = content(point).unwrap_or(point);
+    let raw = strip_der(point).unwrap_or(point);
+    if form != Word::DerPoint {
+        return raw.to_vec();
+    }
+
     match u8::try_from(raw.len()) {
-        Ok(length @ ..0x80) if form == Word::DerPoint => [&[OCTET_STRING, length], raw].concat(),
-        Ok(length) if form == Word::DerPoint => [&[OCTET_STRING, 0x81, length], raw].concat(),
-        _ => raw.to_vec(),
+        Ok(length @ ..0x80) => [&[OCTET_STRING, length], raw].concat(),
+        Ok(length) => [&[OCTET_STRING, LONG_LENGTH, length], raw].concat(),
+        // No supported curve has such a long point.
+        Err(_) => raw.to_vec(),
     }
 }
 
-/// Returns the content of a point that is in a DER OCTET STRING.
-fn content(point: &[u8]) -> Option<&[u8]> {
-    let ([OCTET_STRING, 0x81, length, content @ ..] | [OCTET_STRING, length, content @ ..]) = point else {
+/// Returns the raw point inside a DER OCTET STRING, or `None` if `point` isn't wrapped in one.
+fn strip_der(point: &[u8]) -> Option<&[u8]> {
+    let ([OCTET_STRING, LONG_LENGTH, length, raw @ ..] | [OCTET_STRING, length, raw @ ..]) = point else {
         return None;
     };
-    (content.len() == usize::from(*length) && POINT_LENGTHS.contains(&content.len())).then_some(content)
+
+    if raw.len() != usize::from(*length) || !POINT_LENGTHS.contains(&raw.len()) {
+        return None;
+    }
+    Some(raw)
 }

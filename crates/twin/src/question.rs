@@ -1,64 +1,77 @@
-//! The questions: each is one thing that a call can contain.
+//! The questions that the probe asks. Each describes one feature of a call that a twin can recognize.
 
 use std::fmt;
 
 use strongroom_model::{AttributeType, Hash, MechanismType, Shape, Value};
 
-use crate::names::{self, named, short};
+use crate::names::{self, named, short_name};
 use crate::{Curve, Kind};
 
-/// A question about a [`Subject`](crate::Subject).
+/// A question about a [`Subject`](crate::Subject). Each variant shows an example of its spelling in a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Question {
-    /// A situation or a property, such as `multi-part`.
+    /// `multi-part`: a situation or a property that needs no value.
     Word(Word),
-    /// `no LABEL`: a template lacks the attribute.
+    /// `no LABEL`: a template omits the attribute.
     Without(AttributeType),
-    /// `SIGN=true`.
+    /// `SIGN=true`: a template sets a boolean attribute to this value.
     Flag(AttributeType, bool),
     /// `LABEL`: a template has the attribute, or the application reads it.
     Attribute(AttributeType),
-    /// `same ID`: another object of the class has this value already.
+    /// `same ID`: another object of the same class already has the attribute's value.
     Same(AttributeType),
-    /// `public:WRAP=true & DECRYPT=true`. [`Self::both`] puts them in order.
+    /// `public:WRAP=true & DECRYPT=true`: a call has two settings at once. Create this variant with
+    /// [`Self::both`], which sorts the settings.
     Both(Setting, Setting),
     /// `2048`: the bits of a modulus or prime, or the bytes of a secret key.
     Size(u64),
-    /// `p256`.
+    /// `p256`: the curve of a key.
     Curve(Curve),
-    /// `tag=96`.
+    /// `tag=96`: a numeric parameter or a length.
     Number(Measure, u64),
-    /// `hash=SHA256`, in the parameters of OAEP, PSS or a KDF.
+    /// `hash=SHA256`: the hash in the parameters of OAEP, PSS or a KDF.
     Hash(Hash),
-    /// `key=aes`: the key of an HMAC.
+    /// `key=aes`: the kind of the key with which an HMAC is computed.
     Key(Kind),
-    /// `target=ec-private`: the key that is wrapped or unwrapped.
+    /// `target=ec-private`: the kind of the key that is wrapped or unwrapped.
     Target(Kind),
-    /// `AES_GCM`, in the list of mechanisms.
+    /// `AES_GCM`: an entry in the device's list of mechanisms.
     Mechanism(MechanismType),
 }
 
 named! {
-    /// A question without a value. Those of one subject stand together, since the reader checks them by
-    /// range.
+    /// A question that consists of a single keyword. `docs/reference/twin-files.md` explains each.
+    ///
+    /// The keywords of one subject must stay adjacent, because the parser validates them by range.
     Word {
         Plain = "plain", All = "all", Others = "others",
+
+        // Properties of the token
         Cryptoki = "cryptoki", Manufacturer = "manufacturer", Model = "model", Firmware = "firmware",
         MaxSessions = "max-sessions", MaxRwSessions = "max-rw-sessions", Hardware = "hardware",
         Removable = "removable", PinPad = "pin-pad", Rng = "rng", DualOperations = "dual-operations",
-        LoggedOut = "logged-out", ReadOnly = "read-only", Callback = "callback", DuringSearch = "during-search",
-        DuringDigest = "during-digest", NotSerial = "not-serial", Idle = "idle", Twice = "twice", NoObject = "no-object",
+
+        // Situations in which a function is called
+        LoggedOut = "logged-out", ReadOnly = "read-only", Callback = "callback",
+        DuringSearch = "during-search", DuringDigest = "during-digest", NotSerial = "not-serial",
+        Idle = "idle", Twice = "twice", NoObject = "no-object",
+
+        // Templates
         Prohibited = "prohibited", RawPoint = "raw-point", HmacType = "hmac-type",
-        MultiPart = "multi-part", MaxData = "max-data", TooLong = "too-long", OtherMgf = "other-mgf", Label = "label",
-        NoSource = "no-source", NoSalt = "salt=0", ShortSalt = "salt=short", LongSalt = "salt=long", Aad = "aad",
-        ZeroIv = "zero-iv", OwnIv = "own-iv", GeneratesIv = "generates-iv", Parameters = "parameters",
-        Prehash = "prehash", Context = "context", NoKdf = "no-kdf", DerPoint = "der-point", NoUsage = "no-usage",
-        Damaged = "damaged", TooShort = "too-short", Unextractable = "unextractable",
+
+        // Uses of a mechanism
+        MultiPart = "multi-part", MaxData = "max-data", TooLong = "too-long", OtherMgf = "other-mgf",
+        Label = "label", NoSource = "no-source", NoSalt = "salt=0", ShortSalt = "salt=short",
+        LongSalt = "salt=long", Aad = "aad", ZeroIv = "zero-iv", OwnIv = "own-iv",
+        GeneratesIv = "generates-iv", Parameters = "parameters", Prehash = "prehash", Context = "context",
+        NoKdf = "no-kdf", DerPoint = "der-point", NoUsage = "no-usage", Damaged = "damaged",
+        TooShort = "too-short", Unextractable = "unextractable",
     }
 }
 
 named! {
-    /// What a number in a question measures. Tags and counters have bits; the other lengths have bytes.
+    /// What the number in a question measures. Tags and counters are measured in bits, and other lengths in
+    /// bytes.
     Measure {
         Exponent = "exponent", ParameterSet = "parameter-set", Length = "length", KeyLength = "key-length",
         Iv = "iv", Tag = "tag", Counter = "counter",
@@ -68,32 +81,34 @@ named! {
 /// A boolean attribute with its value, in one of a call's templates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Setting {
-    /// True for the public key's template in `C_GenerateKeyPair`.
+    /// Whether the setting is in the public key's template of `C_GenerateKeyPair`.
     pub is_public: bool,
-    /// A file has 10,000 questions, so their size counts.
+    /// The attribute's type. It's narrowed to 32 bits to keep [`Question`] small, because a file has about
+    /// 10,000 questions.
     attribute: u32,
-    /// The value.
+    /// The value that the template gives the attribute.
     pub value: bool,
 }
 
 impl Question {
-    /// The simplest form of a call. A device that refuses it refuses all others.
+    /// The simplest form of a call. A device that rejects this form is assumed to reject all others, too.
     pub const PLAIN: Self = Self::Word(Word::Plain);
 
-    /// Returns the question that an attribute of a template asks.
-    pub fn of(attribute: AttributeType, value: &Value) -> Self {
+    /// Returns the question whether a template can have this attribute. Only a boolean's value is part of the
+    /// question.
+    pub fn for_attribute(attribute: AttributeType, value: &Value) -> Self {
         match value {
             Value::Bool(value) => Self::Flag(attribute, *value),
             _ => Self::Attribute(attribute),
         }
     }
 
-    /// Returns the question about two settings at once.
-    pub fn both(one: Setting, other: Setting) -> Self {
-        Self::Both(one.min(other), one.max(other))
+    /// Returns the question about two settings at once. Their order doesn't matter.
+    pub fn both(first: Setting, second: Setting) -> Self {
+        Self::Both(first.min(second), first.max(second))
     }
 
-    /// Returns the question whether key material with this protection can be read.
+    /// Returns the question whether the value of a key with these protective attributes can be read.
     pub fn protection(sensitive: bool, extractable: bool) -> Self {
         Self::both(
             Setting::new(AttributeType::SENSITIVE, sensitive),
@@ -101,7 +116,7 @@ impl Question {
         )
     }
 
-    /// Returns the first format of the file that has this question.
+    /// Returns the version of the file format that introduced this question.
     pub(crate) fn format(self) -> u32 {
         match self {
             Self::Word(Word::HmacType) => 2,
@@ -110,69 +125,81 @@ impl Question {
         }
     }
 
-    /// Reads a question as [`fmt::Display`] writes it.
+    /// Parses a question in the form that [`fmt::Display`] writes.
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
         if let Some(word) = Word::parse(text) {
             return Some(word.into());
         }
-        if let Some((one, other)) = text.split_once('&') {
-            return Some(Self::both(Setting::parse(one)?, Setting::parse(other)?));
+
+        if let Some((first, second)) = text.split_once('&') {
+            return Some(Self::both(Setting::parse(first)?, Setting::parse(second)?));
         }
         if let Some((name, value)) = text.split_once('=') {
             return Self::parse_assignment(name.trim(), value.trim());
         }
+
         match text.split_once(' ') {
-            Some(("no", name)) => names::attribute(name).map(Self::Without),
-            Some(("same", name)) => names::attribute(name).map(Self::Same),
-            _ => (text.parse().ok().map(Self::Size))
-                .or_else(|| Curve::parse(text).map(Self::Curve))
-                .or_else(|| names::attribute(text).map(Self::Attribute))
-                .or_else(|| names::mechanism(text).map(Self::Mechanism))
-                .or_else(|| Curve::from_standard_name(text).map(Self::Curve)),
+            Some(("no", name)) => names::parse_attribute(name).map(Self::Without),
+            Some(("same", name)) => names::parse_attribute(name).map(Self::Same),
+            _ => Self::parse_bare_value(text),
         }
     }
 
+    /// Parses a key size, or the name of a curve, an attribute or a mechanism.
+    fn parse_bare_value(text: &str) -> Option<Self> {
+        if let Ok(size) = text.parse() {
+            return Some(Self::Size(size));
+        }
+
+        Curve::parse(text)
+            .map(Self::Curve)
+            .or_else(|| names::parse_attribute(text).map(Self::Attribute))
+            .or_else(|| names::parse_mechanism(text).map(Self::Mechanism))
+            .or_else(|| Curve::from_standard_name(text).map(Self::Curve))
+    }
+
+    /// Parses the two sides of a question of the form `NAME=VALUE`.
     fn parse_assignment(name: &str, value: &str) -> Option<Self> {
-        match (name, Measure::parse(name)) {
-            (_, Some(measure)) => Some(Self::Number(measure, value.parse().ok()?)),
-            ("hash", _) => Hash::from_mechanism(names::mechanism(value)?).map(Self::Hash),
-            ("key", _) => Kind::parse(value).map(Self::Key),
-            ("target", _) => Kind::parse(value).map(Self::Target),
-            _ => {
-                let attribute =
-                    names::attribute(name).filter(|attribute| attribute.shape() == Some(Shape::Bool))?;
-                let value = value.strip_prefix("CK_").unwrap_or(value).to_ascii_lowercase();
-                Some(Self::Flag(attribute, value.parse().ok()?))
-            }
+        if let Some(measure) = Measure::parse(name) {
+            return Some(Self::Number(measure, value.parse().ok()?));
+        }
+
+        match name {
+            "hash" => Hash::from_mechanism(names::parse_mechanism(value)?).map(Self::Hash),
+            "key" => Kind::parse(value).map(Self::Key),
+            "target" => Kind::parse(value).map(Self::Target),
+            _ => parse_flag(name, value).map(|(attribute, value)| Self::Flag(attribute, value)),
         }
     }
 }
 
 impl Setting {
-    /// Creates a setting of the only template, or of the private key's.
+    /// Creates a setting of a call's only template or, for a key pair, of the private key's template.
     pub(crate) fn new(attribute: AttributeType, value: bool) -> Self {
         let attribute = attribute.0.try_into().expect("an attribute's type fits in Windows's CK_ULONG");
         Self { is_public: false, attribute, value }
     }
 
-    /// Returns the attribute.
+    /// Returns the type of the attribute.
     pub fn attribute(self) -> AttributeType {
         AttributeType(self.attribute.into())
     }
 
-    /// Returns which of a call's templates has the setting.
-    pub fn position(self, templates: usize) -> usize {
-        if self.is_public { 0 } else { templates - 1 }
+    /// Returns the index of the template that has the setting, in a call with `template_count` templates.
+    pub fn position(self, template_count: usize) -> usize {
+        if self.is_public { 0 } else { template_count - 1 }
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let of_public = text.trim().strip_prefix("public:");
-        let (name, value) = of_public.unwrap_or(text).split_once('=')?;
-        let Question::Flag(attribute, value) = Question::parse_assignment(name.trim(), value.trim())? else {
-            return None;
+        let (is_public, assignment) = match text.trim().strip_prefix("public:") {
+            Some(assignment) => (true, assignment),
+            None => (false, text),
         };
-        Some(Self { is_public: of_public.is_some(), ..Self::new(attribute, value) })
+
+        let (name, value) = assignment.split_once('=')?;
+        let (attribute, value) = parse_flag(name.trim(), value.trim())?;
+        Some(Self { is_public, ..Self::new(attribute, value) })
     }
 }
 
@@ -186,31 +213,35 @@ impl fmt::Display for Question {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Word(word) => word.fmt(f),
-            Self::Without(attribute) => write!(f, "no {}", short(attribute)),
-            Self::Flag(attribute, value) => write!(f, "{}={value}", short(attribute)),
-            Self::Attribute(attribute) => short(attribute).fmt(f),
-            Self::Same(attribute) => write!(f, "same {}", short(attribute)),
-            Self::Both(one, other) => write!(f, "{one} & {other}"),
+            Self::Without(attribute) => write!(f, "no {}", short_name(attribute)),
+            Self::Flag(attribute, value) => write!(f, "{}={value}", short_name(attribute)),
+            Self::Attribute(attribute) => short_name(attribute).fmt(f),
+            Self::Same(attribute) => write!(f, "same {}", short_name(attribute)),
+            Self::Both(first, second) => write!(f, "{first} & {second}"),
             Self::Size(size) => size.fmt(f),
             Self::Curve(curve) => curve.fmt(f),
             Self::Number(measure, number) => write!(f, "{measure}={number}"),
-            Self::Hash(hash) => write!(f, "hash={}", short(names::digest_mechanism(*hash))),
+            Self::Hash(hash) => write!(f, "hash={}", short_name(names::digest_mechanism(*hash))),
             Self::Key(kind) => write!(f, "key={kind}"),
             Self::Target(kind) => write!(f, "target={kind}"),
-            Self::Mechanism(mechanism) => short(mechanism).fmt(f),
+            Self::Mechanism(mechanism) => short_name(mechanism).fmt(f),
         }
     }
 }
 
 impl fmt::Display for Setting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{}{}",
-            if self.is_public { "public:" } else { "" },
-            Question::Flag(self.attribute(), self.value)
-        )
+        let prefix = if self.is_public { "public:" } else { "" };
+        write!(f, "{prefix}{}", Question::Flag(self.attribute(), self.value))
     }
+}
+
+/// Parses a boolean attribute and its value, which may also be spelled `CK_TRUE` or `CK_FALSE`.
+fn parse_flag(name: &str, value: &str) -> Option<(AttributeType, bool)> {
+    let attribute =
+        names::parse_attribute(name).filter(|attribute| attribute.shape() == Some(Shape::Bool))?;
+    let value = value.strip_prefix("CK_").unwrap_or(value).to_ascii_lowercase();
+    Some((attribute, value.parse().ok()?))
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
-//! Reads a twin's file. Each `C_Initialize` does that, so it takes TOML's tokens as they come, and builds no
-//! tree.
+//! Parses a twin file.
+//!
+//! Every `C_Initialize` reads the file, so the parser consumes TOML tokens directly instead of building a
+//! document tree.
 
 use std::borrow::Cow;
 use std::collections::hash_map::Entry::{Occupied, Vacant};
@@ -9,67 +11,42 @@ use std::path::Path;
 use std::str::FromStr;
 
 use rustc_hash::FxHashMap;
-use strongroom_text::{NotText, visible};
 use toml_parser::lexer::{Lexer, Token, TokenKind};
 use toml_parser::{ParseError, Raw, Source};
 
 use crate::answers::Entry;
-use crate::{Answer, Answers, FORMAT, Question, Subject};
+use crate::{Answer, Answers, FORMAT, FileError, LineError, Question, Subject};
 
-/// The most bytes in a file: several times those of a probed one.
+/// The maximum size of a twin file in bytes, which is several times the size of a probed file.
 pub const MAX_FILE: usize = 2 << 20;
-/// The most characters of the file that a message repeats.
-const MAX_QUOTED: usize = 60;
-
-/// The reason why a file can't be used. The message continues "FILE can't be used: ".
-#[derive(Debug, thiserror::Error)]
-pub enum FileError {
-    /// It can't be read.
-    #[error("{0}")]
-    Io(#[from] io::Error),
-    /// It has more than [`MAX_FILE`] bytes.
-    #[error("it's larger than {} MiB, the limit for a twin's file", MAX_FILE >> 20)]
-    TooLarge,
-    /// It isn't text.
-    #[error("it {0}")]
-    NotText(NotText),
-    /// A line has a mistake.
-    #[error("line {0}: {1}")]
-    Line(u32, String),
-    /// It has no answer, so its twin would be `standard`.
-    #[error("it has no answers; `strongroom probe` writes such a file")]
-    Empty,
-    /// The probe didn't reach its end.
-    #[error("it's unfinished; rerun the `strongroom probe` command to continue it")]
-    Unfinished,
-}
 
 impl Answers {
-    /// Reads a file.
+    /// Reads a twin file.
     ///
     /// # Errors
     ///
-    /// [`FileError`], but an empty or unfinished file is none.
+    /// Fails if the file can't be read or parsed. An empty or unfinished file isn't an error here.
     pub fn read(path: &Path) -> Result<Self, FileError> {
-        Self::from_bytes(&content(path)?)
+        Self::from_bytes(&read_file(path)?)
     }
 
-    /// Reads a file only up to the table `token`, which a probed one begins with.
+    /// Reads a twin file only up to the end of its table `token`, which comes first in a probed file.
     ///
     /// # Errors
     ///
-    /// As [`Self::read`].
+    /// Fails if the file can't be read, or if the part that is parsed is invalid.
     pub fn read_token_facts(path: &Path) -> Result<Self, FileError> {
-        Reader::parse(&text(&content(path)?)?, Some(Subject::Token))
+        let content = read_file(path)?;
+        Reader::parse(&decode_file(&content)?, Some(Subject::Token))
     }
 
-    /// Reads the content of a file, in any encoding that editors save.
+    /// Parses the content of a twin file, in any of the encodings that editors commonly save.
     ///
     /// # Errors
     ///
-    /// As [`Self::read`].
+    /// Fails if the content is too large, isn't text, or has an invalid line.
     pub fn from_bytes(content: &[u8]) -> Result<Self, FileError> {
-        text(content)?.parse()
+        decode_file(content)?.parse()
     }
 }
 
@@ -81,139 +58,159 @@ impl FromStr for Answers {
     }
 }
 
+/// A parser with one token of lookahead.
 struct Reader<'t> {
     source: Source<'t>,
     tokens: Lexer<'t>,
-    /// The next token, and its line.
+    /// The next token to consume.
     token: Token,
+    /// The number of the line that `token` is in.
     line: u32,
-    /// The questions by their tokens' texts. A probed file repeats a few hundred.
+    /// A cache of parsed questions, by their source text. A probed file repeats the same few hundred
+    /// questions.
     questions: FxHashMap<&'t str, Question>,
 }
 
 impl<'t> Reader<'t> {
-    fn parse(text: &'t str, last: Option<Subject>) -> Result<Answers, FileError> {
+    /// Parses `text` up to the end of the table `last_table`, or completely if that is `None`.
+    fn parse(text: &'t str, last_table: Option<Subject>) -> Result<Answers, FileError> {
         let source = Source::new(text);
         let mut tokens = source.lex();
         let Some(token) = tokens.next() else { return Ok(Answers::default()) };
+
         let mut reader = Reader { source, tokens, token, line: 1, questions: FxHashMap::default() };
-        let mut answers = reader.file(last).map_err(|message| FileError::Line(reader.line, message))?;
+        let mut answers =
+            reader.parse_file(last_table).map_err(|error| FileError::Line(reader.line, error))?;
+
         for table in answers.tables.values_mut() {
-            table.sort_unstable_by_key(|entry| (entry.question, entry.line));
-            table.dedup_by(|next, first| next.question == first.question && next.answer == first.answer);
-            if let Some([first, next]) = table.windows(2).find(|two| two[0].question == two[1].question) {
-                let message =
-                    format!("\"{}\" has another answer in line {}; remove one", first.question, first.line);
-                return Err(FileError::Line(next.line, message));
-            }
+            sort_table(table)?;
         }
         Ok(answers)
     }
 
-    fn file(&mut self, last: Option<Subject>) -> Result<Answers, String> {
+    fn parse_file(&mut self, last_table: Option<Subject>) -> Result<Answers, LineError> {
         let mut answers = Answers::default();
         while self.has_key() {
-            self.setting(&mut answers)?;
+            self.parse_setting(&mut answers)?;
         }
-        let mut table = Vec::new();
+
+        let mut entries = Vec::new();
         while self.accept(TokenKind::LeftSquareBracket) {
-            let name = self.text("a subject")?;
-            self.expect(
-                TokenKind::RightSquareBracket,
-                "] after a subject in quotes, as in [\"generate aes\"]",
-            )?;
-            let subject = Subject::parse(&name).ok_or_else(|| unknown_subject(&name))?;
+            let subject = self.parse_subject()?;
             while self.has_key() {
-                self.list(subject, &mut table)?;
+                self.parse_answer(subject, &mut entries)?;
             }
-            answers.tables.entry(subject).or_default().append(&mut table);
-            if Some(subject) == last {
+            answers.tables.entry(subject).or_default().append(&mut entries);
+
+            if Some(subject) == last_table {
                 break;
             }
         }
+
         Ok(answers)
     }
 
-    /// Reads a line above the first table.
-    fn setting(&mut self, answers: &mut Answers) -> Result<(), String> {
-        let name = self.text("a subject, such as [\"generate aes\"]")?;
-        if !["format", "unfinished"].contains(&&*name) {
-            return Err(format!("{} needs a subject above it, such as [\"generate aes\"]", quoted(&name)));
+    /// Parses a line above the first table, such as `format = 1`.
+    fn parse_setting(&mut self, answers: &mut Answers) -> Result<(), LineError> {
+        let name = self.string("a subject, such as [\"generate aes\"]")?;
+        if name != "format" && name != "unfinished" {
+            return Err(LineError::MissingSubject(name.into_owned()));
         }
+
         self.expect(TokenKind::Equals, "=")?;
-        let value = self.text("a value")?;
-        match (&*name, value.parse::<u32>(), u32::from_str_radix(&value, 16)) {
-            ("format", Ok(1..=FORMAT), _) => {}
-            ("format", Ok(format), _) if format > FORMAT => {
-                return Err(format!(
-                    "format {format} is newer than format {FORMAT}, which this version reads; upgrade Strongroom"
-                ));
-            }
-            ("unfinished", _, Ok(run)) => answers.unfinished = Some(run),
-            _ => return Err(format!("{} isn't a valid value for {name}", quoted(&value))),
+        let value = self.string("a value")?;
+
+        if name == "format"
+            && let Ok(format @ 1..) = value.parse::<u32>()
+        {
+            return if format <= FORMAT { Ok(()) } else { Err(LineError::NewerFormat(format)) };
         }
-        Ok(())
+        if name == "unfinished"
+            && let Ok(run_id) = u32::from_str_radix(&value, 16)
+        {
+            answers.unfinished = Some(run_id);
+            return Ok(());
+        }
+
+        Err(LineError::InvalidSetting { name: name.into_owned(), value: value.into_owned() })
     }
 
-    /// Reads an answer with its questions.
-    fn list(&mut self, subject: Subject, table: &mut Vec<Entry>) -> Result<(), String> {
-        let name = self.text("an answer")?;
-        let answer = parse_leniently(&name, Answer::parse).ok_or_else(|| unknown("answer", &name))?;
+    /// Parses the header of a table, after its opening bracket.
+    fn parse_subject(&mut self) -> Result<Subject, LineError> {
+        let name = self.string("a subject")?;
+        self.expect(TokenKind::RightSquareBracket, "] after a subject in quotes, as in [\"generate aes\"]")?;
+        Subject::parse(&name).ok_or_else(|| unknown_subject(&name))
+    }
+
+    /// Parses `ANSWER = [QUESTION, ...]`, and adds an entry for each question.
+    fn parse_answer(&mut self, subject: Subject, entries: &mut Vec<Entry>) -> Result<(), LineError> {
+        let name = self.string("an answer")?;
+        let Some(answer) = parse_leniently(&name, Answer::parse) else {
+            return Err(LineError::UnknownAnswer(name.into_owned()));
+        };
         self.expect(TokenKind::Equals, "= after an answer, which needs quotes if it has spaces")?;
         self.expect(TokenKind::LeftSquareBracket, "a list of questions, such as [\"TOKEN=false\"]")?;
+
         while self.peek_past_newlines() != TokenKind::RightSquareBracket {
-            let question = self.question(subject)?;
-            if !subject.has(question) {
-                return Err(format!(
-                    "\"{question}\" isn't a question about \"{subject}\"; docs/reference/twin-files.md lists them"
-                ));
+            let question = self.parse_question(subject)?;
+            if !subject.supports_question(question) {
+                return Err(LineError::MisplacedQuestion { subject, question });
             }
-            if !subject.allows(question, &answer) {
-                return Err(format!("\"{answer}\" isn't an answer to \"{question}\" in \"{subject}\""));
+            if !subject.supports_answer(question, &answer) {
+                return Err(LineError::MisplacedAnswer { subject, question, answer });
             }
-            table.push(Entry { question, answer: answer.clone(), line: self.line });
+            entries.push(Entry { question, answer: answer.clone(), line: self.line });
+
             if self.peek_past_newlines() != TokenKind::RightSquareBracket {
                 self.expect(TokenKind::Comma, "a comma or ] after a question in quotes")?;
             }
         }
+
         self.advance();
         Ok(())
     }
 
-    fn question(&mut self, subject: Subject) -> Result<Question, String> {
-        let raw = self.raw("a question or ]")?;
-        match self.questions.entry(raw.as_str()) {
-            Occupied(known) => Ok(*known.get()),
-            Vacant(new) => {
-                let text = decode(raw)?;
-                let question = parse_leniently(&text, Question::parse);
-                Ok(*new.insert(question.ok_or_else(|| unknown_question(subject, &text))?))
-            }
+    fn parse_question(&mut self, subject: Subject) -> Result<Question, LineError> {
+        let raw = self.raw_string("a question or ]")?;
+        let vacant = match self.questions.entry(raw.as_str()) {
+            Occupied(cached) => return Ok(*cached.get()),
+            Vacant(vacant) => vacant,
+        };
+
+        let text = decode_string(raw)?;
+        match parse_leniently(&text, Question::parse) {
+            Some(question) => Ok(*vacant.insert(question)),
+            None if subject == Subject::Mechanisms => Err(LineError::UnknownMechanism(text.into_owned())),
+            None => Err(LineError::UnknownQuestion(text.into_owned())),
         }
     }
 
-    fn text(&mut self, expected: &str) -> Result<Cow<'t, str>, String> {
-        decode(self.raw(expected)?)
+    /// Consumes a bare or quoted string, and decodes it. `expected` describes the string for the error.
+    fn string(&mut self, expected: &'static str) -> Result<Cow<'t, str>, LineError> {
+        decode_string(self.raw_string(expected)?)
     }
 
-    fn raw(&mut self, expected: &str) -> Result<Raw<'t>, String> {
-        let is_text =
-            matches!(self.peek(), TokenKind::Atom | TokenKind::BasicString | TokenKind::LiteralString);
-        let raw =
-            self.source.get(self.token).filter(|_| is_text).ok_or_else(|| format!("expected {expected}"))?;
+    /// Consumes a bare or quoted string without decoding it.
+    fn raw_string(&mut self, expected: &'static str) -> Result<Raw<'t>, LineError> {
+        if !matches!(self.peek(), TokenKind::Atom | TokenKind::BasicString | TokenKind::LiteralString) {
+            return Err(LineError::Expected(expected));
+        }
+
+        let raw = self.source.get(self.token).ok_or(LineError::Expected(expected))?;
         self.advance();
         Ok(raw)
     }
 
-    /// Reports whether the present table has another line.
+    /// Skips empty lines, and returns whether another key follows before the next table.
     fn has_key(&mut self) -> bool {
         !matches!(self.peek_past_newlines(), TokenKind::LeftSquareBracket | TokenKind::Eof)
     }
 
-    fn expect(&mut self, kind: TokenKind, expected: &str) -> Result<(), String> {
-        if self.accept(kind) { Ok(()) } else { Err(format!("expected {expected}")) }
+    fn expect(&mut self, kind: TokenKind, expected: &'static str) -> Result<(), LineError> {
+        if self.accept(kind) { Ok(()) } else { Err(LineError::Expected(expected)) }
     }
 
+    /// Consumes the next token if it has this kind, and returns whether it did.
     fn accept(&mut self, kind: TokenKind) -> bool {
         let is_next = self.peek() == kind;
         if is_next {
@@ -229,6 +226,7 @@ impl<'t> Reader<'t> {
         self.token.kind()
     }
 
+    /// Skips white space and comments, and returns the kind of the next token.
     fn peek(&mut self) -> TokenKind {
         while matches!(self.token.kind(), TokenKind::Whitespace | TokenKind::Comment) {
             self.advance();
@@ -236,71 +234,79 @@ impl<'t> Reader<'t> {
         self.token.kind()
     }
 
-    /// Takes the next token. The last one is `Eof`, which stays.
+    /// Moves to the next token. At the end of the file, the token stays `Eof`.
     fn advance(&mut self) {
         self.token = self.tokens.next().unwrap_or(self.token);
     }
 }
 
-/// Reads one byte more than the limit allows, at most.
-fn content(path: &Path) -> io::Result<Vec<u8>> {
+/// Sorts a table by question, and drops repeated entries. Fails if a question has two different answers.
+fn sort_table(table: &mut Vec<Entry>) -> Result<(), FileError> {
+    table.sort_unstable_by_key(|entry| (entry.question, entry.line));
+    table.dedup_by(|next, first| next.question == first.question && next.answer == first.answer);
+
+    if let Some([first, next]) = table.windows(2).find(|pair| pair[0].question == pair[1].question) {
+        let error = LineError::ConflictingAnswers { question: first.question, other_line: first.line };
+        return Err(FileError::Line(next.line, error));
+    }
+    Ok(())
+}
+
+/// Reads a file, but at most one byte more than [`MAX_FILE`], which suffices to detect that it's too large.
+fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    // Opening a pipe could block the application forever.
     let metadata = fs::metadata(path)?;
-    // Opening a pipe could block an application forever.
     if !metadata.is_file() {
         return Err(io::Error::other("it isn't a regular file"));
     }
+
     let limit = MAX_FILE as u64 + 1;
     let mut content = Vec::with_capacity(metadata.len().min(limit) as usize);
     File::open(path)?.take(limit).read_to_end(&mut content)?;
     Ok(content)
 }
 
-fn text(content: &[u8]) -> Result<Cow<'_, str>, FileError> {
-    match std::str::from_utf8(content) {
-        _ if content.len() > MAX_FILE => Err(FileError::TooLarge),
-        Ok(text) if text.is_ascii() && !text.contains('\0') => Ok(text.into()),
-        // Lines that were copied from a web page can have no-break spaces.
-        _ => Ok(strongroom_text::decode(content).map_err(FileError::NotText)?.replace('\u{a0}', " ").into()),
+/// Converts the content of a file to text, without a copy if it's plain ASCII.
+fn decode_file(content: &[u8]) -> Result<Cow<'_, str>, FileError> {
+    if content.len() > MAX_FILE {
+        return Err(FileError::TooLarge);
+    }
+
+    if let Ok(text) = str::from_utf8(content)
+        && text.is_ascii()
+        && !text.contains('\0')
+    {
+        return Ok(text.into());
+    }
+
+    // Lines that were copied from a web page can contain no-break spaces.
+    let text = strongroom_text::decode(content).map_err(FileError::NotText)?;
+    Ok(text.replace('\u{a0}', " ").into())
+}
+
+/// Removes the quotes from a TOML string, and resolves its escapes.
+fn decode_string(raw: Raw<'_>) -> Result<Cow<'_, str>, LineError> {
+    let mut text = Cow::Borrowed("");
+    let mut error = None::<ParseError>;
+    raw.decode_key(&mut text, &mut error);
+
+    match error {
+        None => Ok(text),
+        Some(_) => Err(LineError::InvalidString(raw.as_str().to_owned())),
     }
 }
 
-/// Also accepts constants as tools print them, such as `sha256-rsa-pkcs`.
+/// Calls `parse`, and also accepts constants in the spelling of other tools, such as `sha256-rsa-pkcs`.
 fn parse_leniently<T>(text: &str, parse: fn(&str) -> Option<T>) -> Option<T> {
     parse(text).or_else(|| parse(&text.to_ascii_uppercase().replace('-', "_")))
 }
 
-fn decode(raw: Raw<'_>) -> Result<Cow<'_, str>, String> {
-    let mut text = Cow::Borrowed("");
-    let mut error = None::<ParseError>;
-    raw.decode_key(&mut text, &mut error);
-    match error {
-        None => Ok(text),
-        Some(_) => Err(format!(
-            "{} isn't a TOML string; put it in straight quotes, on one line",
-            quoted(raw.as_str())
-        )),
-    }
-}
-
-fn unknown_subject(text: &str) -> String {
-    match Subject::parse(&format!("{text}-private")) {
-        Some(_) => format!("the subject {} needs -public or -private at its end", quoted(text)),
-        None => unknown("subject", text),
-    }
-}
-
-fn unknown_question(subject: Subject, text: &str) -> String {
-    if subject == Subject::Mechanisms {
-        format!("unknown mechanism {}; correct its name, or remove it if Strongroom lacks it", quoted(text))
+/// Returns the error for a subject that can't be parsed. A subject such as `generate ec` gets a specific
+/// hint.
+fn unknown_subject(name: &str) -> LineError {
+    if Subject::parse(&format!("{name}-private")).is_some() {
+        LineError::MissingKeyClass(name.to_owned())
     } else {
-        unknown("question", text)
+        LineError::UnknownSubject(name.to_owned())
     }
-}
-
-fn unknown(what: &str, text: &str) -> String {
-    format!("unknown {what} {}; docs/reference/twin-files.md lists them", quoted(text))
-}
-
-fn quoted(text: &str) -> String {
-    format!("\"{}\"", visible(&text.chars().take(MAX_QUOTED).collect::<String>()))
 }

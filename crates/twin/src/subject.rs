@@ -1,93 +1,94 @@
-//! The subjects of questions. Each is a table in the file.
+//! The subjects of questions. Each subject is one table in a twin file.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 
 use strongroom_model::function::{Operation, Scope};
-use strongroom_model::{AttributeType, Function, MechanismType, Shape};
+use strongroom_model::{AttributeType, Attributes, Function, MechanismType, Shape};
 
-use crate::names::{self, named, short};
+use crate::names::{self, named, short_name};
 use crate::{Answer, Kind, Measure, Question, Word};
 
-/// What a group of questions is about.
+/// What a group of questions is about. Each variant shows an example of its spelling in a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Subject {
-    /// `token`: what the module, the slot and the token say about themselves.
+    /// `token`: the properties that the module, the slot and the token report.
     Token,
-    /// `mechanisms`: their list.
+    /// `mechanisms`: the device's list of mechanisms.
     Mechanisms,
-    /// `C_SeedRandom`: a function.
+    /// `C_SeedRandom`: calls of one function.
     Function(Function),
-    /// `size generate rsa`. A generated pair has the kind of its public key, whose template sets the size.
+    /// `size generate rsa`: the sizes and curves of new keys. A generated pair is identified by the kind of
+    /// its public key, whose template sets the size.
     Size(Origin, Kind),
-    /// `sign ECDSA`.
+    /// `sign ECDSA`: the use of a mechanism for one operation.
     Use(Operation, MechanismType),
     /// `generate ec-private`: the template of a new object.
     Template(Storage, Origin, Kind),
-    /// `together generate ec-private`: attributes that the device accepts one by one.
+    /// `together generate ec-private`: combinations of attributes that the device accepts individually.
     Together(Origin, Kind),
-    /// `default generate ec-private`: the attributes of an object from the smallest template.
+    /// `default generate ec-private`: the attributes of an object that is created from a minimal template.
     Default(Storage, Origin, Kind),
     /// `secret generate aes`: reading key material.
     Secret(Storage, Origin, Kind),
-    /// `set aes`: `C_SetAttributeValue`.
+    /// `set aes`: changing attributes with `C_SetAttributeValue`.
     Set(Kind),
-    /// `copy aes`: `C_CopyObject`.
+    /// `copy aes`: copying an object with `C_CopyObject`.
     Copy(Kind),
 }
 
 /// The objects that a table applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Storage {
-    /// All objects.
+    /// Session objects and token objects.
     Any,
-    /// Token objects. For them, these answers take precedence.
+    /// Only token objects. For them, this table takes precedence over the table for [`Self::Any`].
     Token,
 }
 
 named! {
-    /// The way in which an object comes into being.
+    /// How an object is created.
     Origin { Generate = "generate", Create = "create", Unwrap = "unwrap", Derive = "derive", }
 }
 
 impl Subject {
-    /// Reads a subject as [`fmt::Display`] writes it.
+    /// Parses a subject in the form that [`fmt::Display`] writes.
     pub fn parse(text: &str) -> Option<Self> {
-        let object = |words: &[&str]| match words {
-            [origin, kind] => Some((Storage::Any, Origin::parse(origin)?, Kind::parse(kind)?)),
-            ["token", origin, kind] => Some((Storage::Token, Origin::parse(origin)?, Kind::parse(kind)?)),
-            _ => None,
-        };
-        let with = |new: fn(_, _, _) -> Self, words| {
-            object(words).map(|(storage, origin, kind)| new(storage, origin, kind))
-        };
+        // No subject has more than four words, so a fifth is enough to reject the text.
         let words: Vec<_> = text.split_whitespace().take(5).collect();
+
         match &words[..] {
             ["token"] => Some(Self::Token),
             ["mechanisms"] => Some(Self::Mechanisms),
-            [name] => {
-                let function = Function::named(name)?;
-                // A twin belongs to a slot.
-                let has_slot = function.scope() != Scope::Module || function == Function::C_WaitForSlotEvent;
-                has_slot.then_some(Self::Function(function))
-            }
+            [name] => Function::named(name).filter(|function| involves_slot(*function)).map(Self::Function),
             ["size", "generate", kind] => {
                 let kind = Kind::parse(kind).or_else(|| Kind::parse(&format!("{kind}-public")))?;
                 Some(Self::Size(Origin::Generate, kind.generated()[0]))
             }
             ["size", origin, kind] => Some(Self::Size(Origin::parse(origin)?, Kind::parse(kind)?)),
             ["together", origin, kind] => Some(Self::Together(Origin::parse(origin)?, Kind::parse(kind)?)),
-            ["default", rest @ ..] => with(Self::Default, rest),
-            ["secret", rest @ ..] => with(Self::Secret, rest),
+            ["default", rest @ ..] => Self::parse_object(rest, Self::Default),
+            ["secret", rest @ ..] => Self::parse_object(rest, Self::Secret),
             ["set", kind] => Kind::parse(kind).map(Self::Set),
             ["copy", kind] => Kind::parse(kind).map(Self::Copy),
             [operation, name] if Kind::parse(name).is_none() => {
-                Some(Self::Use(Operation::parse(operation)?, names::mechanism(name)?))
+                Some(Self::Use(Operation::parse(operation)?, names::parse_mechanism(name)?))
             }
-            words => with(Self::Template, words),
+            words => Self::parse_object(words, Self::Template),
         }
     }
 
-    /// Returns the table for all objects, if this is one for token objects.
+    /// Parses `[token] ORIGIN KIND` into the fields of `variant`.
+    fn parse_object(words: &[&str], variant: fn(Storage, Origin, Kind) -> Self) -> Option<Self> {
+        let (storage, origin, kind) = match words {
+            [origin, kind] => (Storage::Any, origin, kind),
+            ["token", origin, kind] => (Storage::Token, origin, kind),
+            _ => return None,
+        };
+        Some(variant(storage, Origin::parse(origin)?, Kind::parse(kind)?))
+    }
+
+    /// Returns the corresponding subject for all objects, if this subject applies only to token objects.
     pub(crate) fn general(self) -> Option<Self> {
         match self {
             Self::Template(Storage::Token, origin, kind) => Some(Self::Template(Storage::Any, origin, kind)),
@@ -97,77 +98,46 @@ impl Subject {
         }
     }
 
-    /// Reports whether a twin understands this question here. A line without an effect would mislead its
-    /// author.
-    pub(crate) fn has(self, question: Question) -> bool {
-        use Question as Q;
-        let among = |first, last| matches!(question, Q::Word(word) if (first..=last).contains(&word));
-        let is_in_template = match question {
-            Q::Attribute(attribute) => attribute.shape() != Some(Shape::Bool),
-            _ => matches!(question, Q::Flag(..) | Q::PLAIN),
-        };
-        let is_size = matches!(
-            question,
-            Q::Size(_) | Q::Curve(_) | Q::Number(Measure::Exponent | Measure::ParameterSet, _)
-        );
+    /// Returns whether a question can appear in this subject's table. The parser rejects other questions,
+    /// because a line without any effect would mislead its author.
+    pub(crate) fn supports_question(self, question: Question) -> bool {
         match self {
-            Self::Token => among(Word::Cryptoki, Word::DualOperations),
-            Self::Mechanisms => matches!(question, Q::Mechanism(_) | Q::Word(Word::Others)),
-            Self::Function(_) => question == Q::PLAIN || among(Word::LoggedOut, Word::NoObject),
-            Self::Size(..) => is_size,
-            Self::Use(..) => {
-                among(Word::MultiPart, Word::Unextractable)
-                    || (!is_size
-                        && matches!(
-                            question,
-                            Q::PLAIN | Q::Number(..) | Q::Hash(_) | Q::Key(_) | Q::Target(_)
-                        ))
+            Self::Token => is_word_in(question, Word::Cryptoki..=Word::DualOperations),
+            Self::Mechanisms => matches!(question, Question::Mechanism(_) | Question::Word(Word::Others)),
+            Self::Function(_) => {
+                question == Question::PLAIN || is_word_in(question, Word::LoggedOut..=Word::NoObject)
             }
-            Self::Template(..) => {
-                is_in_template
-                    || matches!(
-                        question,
-                        Q::Without(_)
-                            | Q::Same(AttributeType::LABEL | AttributeType::ID)
-                            | Q::Word(
-                                Word::LoggedOut
-                                    | Word::ReadOnly
-                                    | Word::DerPoint
-                                    | Word::RawPoint
-                                    | Word::HmacType
-                            )
-                    )
+            Self::Size(..) => is_about_key_size(question),
+            Self::Use(..) => is_about_operation(question),
+            Self::Template(..) => is_about_template(question) || is_about_creation(question),
+            Self::Together(..) => matches!(question, Question::Both(..) | Question::Word(Word::All)),
+            Self::Default(..) => matches!(question, Question::Attribute(_)),
+            Self::Secret(..) => is_about_protection(question),
+            Self::Set(_) | Self::Copy(_) => {
+                is_about_template(question) || question == Word::Prohibited.into()
             }
-            Self::Together(..) => matches!(question, Q::Both(..) | Q::Word(Word::All)),
-            Self::Default(..) => matches!(question, Q::Attribute(_)),
-            Self::Secret(..) => {
-                matches!(question, Q::Both(one, other) if question == Q::protection(one.value, other.value))
-            }
-            Self::Set(_) | Self::Copy(_) => is_in_template || question == Word::Prohibited.into(),
         }
     }
 
-    /// Reports whether one of this subject's questions can have this answer.
-    pub(crate) fn allows(self, question: Question, answer: &Answer) -> bool {
-        use {Answer as A, Question as Q};
-        match (self, question) {
-            (_, Q::Word(Word::Cryptoki | Word::Firmware)) => matches!(answer, A::Version(..)),
-            (_, Q::Word(Word::Manufacturer | Word::Model)) => matches!(answer, A::Text(_)),
-            (_, Q::Word(Word::MaxSessions | Word::MaxRwSessions | Word::MaxData)) => {
-                matches!(answer, A::Number(_))
+    /// Returns whether `answer` has the right type for one of this subject's questions.
+    pub(crate) fn supports_answer(self, question: Question, answer: &Answer) -> bool {
+        match question {
+            Question::Word(Word::Cryptoki | Word::Firmware) => matches!(answer, Answer::Version(..)),
+            Question::Word(Word::Manufacturer | Word::Model) => matches!(answer, Answer::Text(_)),
+            Question::Word(Word::MaxSessions | Word::MaxRwSessions | Word::MaxData) => {
+                matches!(answer, Answer::Number(_))
             }
-            (Self::Token, _) | (_, Q::Word(Word::GeneratesIv)) => matches!(answer, A::Bool(_)),
-            (Self::Default(..), Q::Attribute(attribute)) => match answer {
-                A::Bool(_) => attribute.shape() == Some(Shape::Bool),
-                A::Number(_) => attribute.shape() == Some(Shape::Ulong),
-                A::Der | A::Raw => attribute == AttributeType::EC_POINT,
-                _ => matches!(answer, A::Empty | A::Present | A::Refused(_)),
-            },
+            Question::Word(Word::GeneratesIv) => matches!(answer, Answer::Bool(_)),
+            _ if self == Self::Token => matches!(answer, Answer::Bool(_)),
+            Question::Attribute(attribute) if matches!(self, Self::Default(..)) => {
+                can_describe_default(attribute, answer)
+            }
             _ => match answer {
-                A::Ignored => matches!(question, Q::Flag(..) | Q::Attribute(_)),
-                A::Later(_) => matches!(self, Self::Use(..)),
-                A::Mechanism(_) => matches!(question, Q::Mechanism(_)),
-                _ => matches!(answer, A::Ok | A::Refused(_)),
+                Answer::Ok | Answer::Refused(_) => true,
+                Answer::Ignored => matches!(question, Question::Flag(..) | Question::Attribute(_)),
+                Answer::Later(_) => matches!(self, Self::Use(..)),
+                Answer::Mechanism(_) => matches!(question, Question::Mechanism(_)),
+                _ => false,
             },
         }
     }
@@ -180,9 +150,23 @@ impl Origin {
     }
 }
 
+impl Storage {
+    /// Returns the most specific storage that applies to an object with these attributes.
+    pub(crate) fn from_attributes(attributes: &Attributes) -> Self {
+        if attributes.bool(AttributeType::TOKEN) == Some(true) { Self::Token } else { Self::Any }
+    }
+
+    /// Returns the text that precedes the origin in the name of a subject.
+    fn prefix(self) -> &'static str {
+        match self {
+            Self::Any => "",
+            Self::Token => "token ",
+        }
+    }
+}
+
 impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let token = |storage| if storage == Storage::Token { "token " } else { "" };
         match *self {
             Self::Token => f.write_str("token"),
             Self::Mechanisms => f.write_str("mechanisms"),
@@ -191,13 +175,76 @@ impl fmt::Display for Subject {
                 write!(f, "size generate {}", kind.to_string().trim_end_matches("-public"))
             }
             Self::Size(origin, kind) => write!(f, "size {origin} {kind}"),
-            Self::Use(operation, mechanism) => write!(f, "{operation} {}", short(mechanism)),
-            Self::Template(storage, origin, kind) => write!(f, "{}{origin} {kind}", token(storage)),
+            Self::Use(operation, mechanism) => write!(f, "{operation} {}", short_name(mechanism)),
+            Self::Template(storage, origin, kind) => write!(f, "{}{origin} {kind}", storage.prefix()),
             Self::Together(origin, kind) => write!(f, "together {origin} {kind}"),
-            Self::Default(storage, origin, kind) => write!(f, "default {}{origin} {kind}", token(storage)),
-            Self::Secret(storage, origin, kind) => write!(f, "secret {}{origin} {kind}", token(storage)),
+            Self::Default(storage, origin, kind) => write!(f, "default {}{origin} {kind}", storage.prefix()),
+            Self::Secret(storage, origin, kind) => write!(f, "secret {}{origin} {kind}", storage.prefix()),
             Self::Set(kind) => write!(f, "set {kind}"),
             Self::Copy(kind) => write!(f, "copy {kind}"),
         }
+    }
+}
+
+/// Returns whether a function concerns a slot. A twin belongs to a slot, so it can't affect other functions.
+fn involves_slot(function: Function) -> bool {
+    function.scope() != Scope::Module || function == Function::C_WaitForSlotEvent
+}
+
+fn is_word_in(question: Question, range: RangeInclusive<Word>) -> bool {
+    matches!(question, Question::Word(word) if range.contains(&word))
+}
+
+fn is_about_key_size(question: Question) -> bool {
+    matches!(
+        question,
+        Question::Size(_)
+            | Question::Curve(_)
+            | Question::Number(Measure::Exponent | Measure::ParameterSet, _)
+    )
+}
+
+fn is_about_operation(question: Question) -> bool {
+    match question {
+        Question::PLAIN | Question::Hash(_) | Question::Key(_) | Question::Target(_) => true,
+        Question::Number(..) => !is_about_key_size(question),
+        _ => is_word_in(question, Word::MultiPart..=Word::Unextractable),
+    }
+}
+
+/// Returns whether a question applies to any template, whether it creates, changes or copies an object.
+fn is_about_template(question: Question) -> bool {
+    match question {
+        Question::PLAIN | Question::Flag(..) => true,
+        // A question about a boolean attribute must state the value.
+        Question::Attribute(attribute) => attribute.shape() != Some(Shape::Bool),
+        _ => false,
+    }
+}
+
+/// Returns whether a question applies only to the templates of new objects.
+fn is_about_creation(question: Question) -> bool {
+    matches!(
+        question,
+        Question::Without(_)
+            | Question::Same(AttributeType::LABEL | AttributeType::ID)
+            | Question::Word(Word::LoggedOut | Word::ReadOnly | Word::HmacType)
+            | Question::Word(Word::DerPoint | Word::RawPoint)
+    )
+}
+
+/// Returns whether a question has the form of [`Question::protection`].
+fn is_about_protection(question: Question) -> bool {
+    let Question::Both(first, second) = question else { return false };
+    question == Question::protection(first.value, second.value)
+}
+
+fn can_describe_default(attribute: AttributeType, answer: &Answer) -> bool {
+    match answer {
+        Answer::Bool(_) => attribute.shape() == Some(Shape::Bool),
+        Answer::Number(_) => attribute.shape() == Some(Shape::Ulong),
+        Answer::Der | Answer::Raw => attribute == AttributeType::EC_POINT,
+        Answer::Empty | Answer::Present | Answer::Refused(_) => true,
+        _ => false,
     }
 }

@@ -1,48 +1,67 @@
-//! Writes a twin's file. Equal answers give equal text, so that a diff shows only changes of behavior.
+//! Writes a twin file.
+//!
+//! Equal answers always produce equal text, so a diff of two files shows only changes in behavior.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::Answers;
+use crate::answers::Entry;
 
-/// The columns after which a list continues in the next line.
-const WIDTH: usize = 140;
+/// The column at which a list of questions wraps to the next line.
+const MAX_WIDTH: usize = 140;
+
+const HEADER: &str =
+    "# A PKCS#11 token's answers to `strongroom probe`. `strongroom probe compare FILE` summarizes them.";
 
 impl fmt::Display for Answers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(
-            f,
-            "# A PKCS#11 token's answers to `strongroom probe`. `strongroom probe compare FILE` summarizes them."
-        )?;
-        // The lowest format that will do, so that older modules read as many files as possible.
+        writeln!(f, "{HEADER}")?;
+
+        // The file declares the oldest format that has all its questions, so that older modules can read as
+        // many files as possible.
         let format = self.iter().map(|(_, question, _)| question.format()).max();
         writeln!(f, "format = {}", format.unwrap_or(1))?;
-        if let Some(run) = self.unfinished {
-            writeln!(f, "unfinished = \"{run:08x}\"")?;
+        if let Some(run_id) = self.unfinished {
+            writeln!(f, "unfinished = \"{run_id:08x}\"")?;
         }
+
         for (subject, table) in self.sorted() {
-            writeln!(f, "\n[{}]", key(subject.to_string()))?;
-            let mut lists = BTreeMap::<_, Vec<_>>::new();
-            for entry in table {
-                lists.entry(entry.answer.to_string()).or_default().push(format!("\"{}\"", entry.question));
-            }
-            for (answer, questions) in lists {
-                let mut line = format!("{} = [{}", key(answer), questions[0]);
-                for question in &questions[1..] {
-                    if line.len() + question.len() + ", ]".len() > WIDTH {
-                        writeln!(f, "{line},")?;
-                        line = format!("  {question}");
-                    } else {
-                        line.extend([", ", question]);
-                    }
-                }
-                writeln!(f, "{line}]")?;
+            writeln!(f, "\n[{}]", toml_key(subject.to_string()))?;
+            for (answer, questions) in group_by_answer(table) {
+                write_list(f, answer, &questions)?;
             }
         }
         Ok(())
     }
 }
 
-fn key(text: String) -> String {
+/// Maps the text of each answer in a table to its questions, in quotes.
+fn group_by_answer(table: &[Entry]) -> BTreeMap<String, Vec<String>> {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for entry in table {
+        groups.entry(entry.answer.to_string()).or_default().push(format!("\"{}\"", entry.question));
+    }
+    groups
+}
+
+/// Writes `ANSWER = [QUESTION, ...]`, wrapped at [`MAX_WIDTH`]. There must be at least one question.
+fn write_list(f: &mut fmt::Formatter<'_>, answer: String, questions: &[String]) -> fmt::Result {
+    let mut line = format!("{} = [{}", toml_key(answer), questions[0]);
+
+    for question in &questions[1..] {
+        if line.len() + question.len() + ", ]".len() > MAX_WIDTH {
+            writeln!(f, "{line},")?;
+            line = format!("  {question}");
+        } else {
+            line.extend([", ", question]);
+        }
+    }
+
+    writeln!(f, "{line}]")
+}
+
+/// Puts text in quotes if it can't be a bare TOML key.
+fn toml_key(text: String) -> String {
     if text.contains([' ', '.']) { format!("\"{text}\"") } else { text }
 }

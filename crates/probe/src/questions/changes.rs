@@ -39,7 +39,7 @@ pub(super) fn ask(prober: &mut Prober<'_>, class: ObjectClass) {
         }
         for (attribute, value) in &values {
             let value = if [A::LABEL, A::ID].contains(attribute) { &name } else { value };
-            prober.ask(subject, Question::of(*attribute, value), |prober| {
+            prober.ask(subject, Question::for_attribute(*attribute, value), |prober| {
                 let opposite = if let Value::Bool(value) = value {
                     beginning_with(prober, *attribute, !value)
                 } else {

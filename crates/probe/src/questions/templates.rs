@@ -126,7 +126,7 @@ pub(super) fn settable(prober: &mut Prober<'_>, recipe: &Recipe) -> Vec<(A, Valu
 
 /// Answers whether a call has succeeded, and whether its object shows the value.
 pub(super) fn kept(prober: &mut Prober<'_>, object: Rv<u64>, attribute: A, value: &Value) -> Answer {
-    let Ok(object) = object else { return Answer::of(&object) };
+    let Ok(object) = object else { return Answer::from_result(&object) };
     let is_kept = prober.call(|session| session.get(object, attribute)).is_ok_and(|shown| match value {
         Value::Bool(value) => shown.first().is_some_and(|byte| (*byte != 0) == *value),
         Value::Ulong(value) => shown == value.to_ne_bytes(),
@@ -169,7 +169,7 @@ fn redundant(prober: &Prober<'_>, recipe: &Recipe) -> Vec<(A, Value)> {
 }
 
 fn ask_value(prober: &mut Prober<'_>, subject: Subject, recipe: &Recipe, attribute: A, value: &Value) {
-    prober.ask(subject, Question::of(attribute, value), |prober| {
+    prober.ask(subject, Question::for_attribute(attribute, value), |prober| {
         with_second_sample(prober, recipe.kind, attribute, value, |prober, value| {
             let object = prober.make(&recipe.with(attribute, value.clone()))?;
             Some(kept(prober, object, attribute, value))
@@ -302,9 +302,9 @@ fn ask_secret(prober: &mut Prober<'_>, storage: Storage, recipe: &Recipe) {
         }
         prober.ask(Subject::Secret(storage, origin, kind), question, |prober| {
             let key = prober.make(&protected)?;
-            prober.ask(together, question, |_| Some(Answer::of(&key)));
+            prober.ask(together, question, |_| Some(Answer::from_result(&key)));
             let key = key.ok()?;
-            Some(Answer::of(&prober.call(|session| session.get(key, secret))))
+            Some(Answer::from_result(&prober.call(|session| session.get(key, secret))))
         });
     }
 }
@@ -359,7 +359,7 @@ fn ask_stored(prober: &mut Prober<'_>, recipe: &Recipe, values: &[(A, Value)]) {
             [A::PRIVATE, A::SENSITIVE].contains(attribute) || attribute.shape() != Some(Shape::Bool);
         // A refused template can leave a token object without a label, so only those that worked in a session
         // are tried.
-        if may_differ && prober.answers.accepts(general, Question::of(*attribute, value)) {
+        if may_differ && prober.answers.accepts(general, Question::for_attribute(*attribute, value)) {
             ask_value(prober, subject, &stored, *attribute, value);
         }
     }

@@ -40,7 +40,7 @@ pub(super) fn ask(prober: &mut Prober<'_>) {
         (Word::Callback, CKF_SERIAL_SESSION | CKF_RW_SESSION),
     ] {
         prober.ask(Subject::Function(Function::C_OpenSession), word, |prober| {
-            Some(Answer::of(&prober.call(|_| token.open_with(flags, word == Word::Callback))))
+            Some(Answer::from_result(&prober.call(|_| token.open_with(flags, word == Word::Callback))))
         });
     }
 }
@@ -202,6 +202,6 @@ fn ask_call(
     prober.ask(Subject::Function(name), word, |prober| {
         let result =
             prober.call_in_new_session(|session| prepare(session).ok().map(|()| call(session)).transpose());
-        result.transpose().as_ref().map(Answer::of)
+        result.transpose().as_ref().map(Answer::from_result)
     });
 }

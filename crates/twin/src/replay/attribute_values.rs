@@ -1,144 +1,208 @@
-//! `C_GetAttributeValue`: hides the attributes that the device lacks, and supplies its constant ones.
+//! Adapts the results of `C_GetAttributeValue`.
+//!
+//! A twin hides the attributes that its device doesn't have, and supplies the device's constant values.
 
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, KeyType, MECHANISMS, ObjectClass, ReturnCode, Value,
 };
 
-use super::templates::storage;
-use crate::{Answer, Kind, Origin, Question, Refusal, Subject, Twin, Word, point};
+use crate::{Answer, Kind, Origin, Question, Refusal, Storage, Subject, Twin, Word, point};
 
-/// How this process has created an object. The cluster doesn't keep that.
+/// How this process created an object. The module has to remember this, because the cluster doesn't store it.
 #[derive(Clone, Debug)]
 pub struct Provenance {
-    /// The function.
+    /// Whether the object was generated, imported, unwrapped or derived.
     pub origin: Origin,
-    /// The attributes that the application has set.
+    /// The attributes that the application has set explicitly.
     pub given: Vec<A>,
 }
 
-/// An object whose attributes are read.
+/// An object whose attributes an application reads.
 #[derive(Debug)]
 pub struct Object {
     kind: Kind,
-    facts: Attributes,
+    /// The object's values for [`Self::FACTS`].
+    selectors: Attributes,
+    /// `None` if the object wasn't created by this process, as far as the module knows.
     provenance: Option<Provenance>,
 }
 
-/// What the device returns for an attribute, where that differs from the cluster's answer.
+/// What the device returns for an attribute, if that differs from what the cluster returned.
 #[derive(Debug)]
 pub enum Reading {
-    /// Another value.
+    /// The device returns this value.
     Value(Value),
-    /// No value.
+    /// The device returns an error.
     Refused(Refusal),
 }
 
 impl Object {
-    /// The attributes that select an object's answers.
+    /// The attributes that determine which answers apply to an object.
     pub const FACTS: [A; 6] = [A::CLASS, A::KEY_TYPE, A::TOKEN, A::LOCAL, A::SENSITIVE, A::EXTRACTABLE];
 
-    /// Describes an object by those [`Self::FACTS`] that it has.
-    pub fn new(facts: Attributes, provenance: Option<Provenance>) -> Option<Self> {
-        let class = ObjectClass::from_ck(facts.ulong(A::CLASS)?)?;
-        Some(Self {
-            kind: Kind::new(class, facts.ulong(A::KEY_TYPE).and_then(KeyType::from_ck)),
-            facts,
-            provenance,
-        })
+    /// Describes an object by its values for [`Self::FACTS`]. Returns `None` if its class is missing or
+    /// unknown.
+    pub fn new(selectors: Attributes, provenance: Option<Provenance>) -> Option<Self> {
+        let class = ObjectClass::from_ck(selectors.ulong(A::CLASS)?)?;
+        let key_type = selectors.ulong(A::KEY_TYPE).and_then(KeyType::from_ck);
+        Some(Self { kind: Kind::new(class, key_type), selectors, provenance })
     }
 
+    /// Returns how the object was created. Without a provenance, `CKA_LOCAL` is the only evidence.
     fn origin(&self) -> Origin {
-        let likely = if self.has(A::LOCAL) { Origin::Generate } else { Origin::Create };
-        self.provenance.as_ref().map_or(likely, |provenance| provenance.origin)
+        match &self.provenance {
+            Some(provenance) => provenance.origin,
+            None if self.has_flag(A::LOCAL) => Origin::Generate,
+            None => Origin::Create,
+        }
     }
 
-    fn has(&self, flag: A) -> bool {
-        self.facts.bool(flag) == Some(true)
+    fn storage(&self) -> Storage {
+        Storage::from_attributes(&self.selectors)
     }
 
+    /// Returns the subject whose table has the default values of the object's attributes.
+    fn defaults(&self) -> Subject {
+        Subject::Default(self.storage(), self.origin(), self.kind)
+    }
+
+    fn has_flag(&self, flag: A) -> bool {
+        self.selectors.bool(flag) == Some(true)
+    }
+
+    /// Returns whether the application set an attribute, or `None` if that is unknown.
     fn was_given(&self, attribute: A) -> Option<bool> {
         self.provenance.as_ref().map(|provenance| provenance.given.contains(&attribute))
     }
 }
 
 impl Twin {
-    /// Returns the device's answer for an attribute, or `None` if the cluster's stands.
+    /// Returns what the device would return for an attribute, or `None` if the cluster's result `actual`
+    /// applies unchanged.
     pub fn read(&self, object: &Object, attribute: A, actual: Result<&Value, ReturnCode>) -> Option<Reading> {
-        let storage = storage(&object.facts);
-        let origin = object.origin();
-        let kind = object.kind;
-        let subject = Subject::Default(storage, origin, kind);
-        let question = Question::Attribute(attribute);
-        let refuse = |subject, question| {
-            self.refusal(subject, question)
-                .filter(|refusal| actual != Err(refusal.code))
-                .map(Reading::Refused)
-        };
-        let is_missing = actual == Err(ReturnCode::ATTRIBUTE_TYPE_INVALID);
-        if kind.has_secret() && attribute.is_key_material() {
-            let protection = Question::protection(object.has(A::SENSITIVE), object.has(A::EXTRACTABLE));
-            return refuse(Subject::Secret(storage, origin, kind), protection).filter(|_| !is_missing);
+        if object.kind.has_secret() && attribute.is_key_material() {
+            return self.read_key_material(object, actual);
         }
+
+        let subject = object.defaults();
+        let question = Question::Attribute(attribute);
         let answer = self.device.effective(subject, question)?;
-        let usual = self.standard.get(subject, question);
-        let is_usual = Some(answer) == usual && !matches!(answer, Answer::Bool(_));
-        if is_usual || actual.is_ok_and(|value| self.keeps(object, attribute, value)) {
+
+        let agrees_with_standard = self.standard.get(subject, question) == Some(answer);
+        if agrees_with_standard && !matches!(answer, Answer::Bool(_)) {
             return None;
         }
+        if actual.is_ok_and(|value| self.keeps_given_value(object, attribute, value)) {
+            return None;
+        }
+
+        match answer {
+            Answer::Refused(_) => self.reject_reading(subject, question, actual),
+            _ => self.device_value(object, attribute, answer, actual).map(Reading::Value),
+        }
+    }
+
+    /// Returns the device's rejection of a read of secret key material. A twin never supplies such a value.
+    fn read_key_material(&self, object: &Object, actual: Result<&Value, ReturnCode>) -> Option<Reading> {
+        if actual == Err(ReturnCode::ATTRIBUTE_TYPE_INVALID) {
+            return None;
+        }
+
+        let subject = Subject::Secret(object.storage(), object.origin(), object.kind);
+        let question = Question::protection(object.has_flag(A::SENSITIVE), object.has_flag(A::EXTRACTABLE));
+        self.reject_reading(subject, question, actual)
+    }
+
+    /// Returns the device's rejection of a question, unless the cluster has already returned the same code.
+    fn reject_reading(
+        &self,
+        subject: Subject,
+        question: Question,
+        actual: Result<&Value, ReturnCode>,
+    ) -> Option<Reading> {
+        self.refusal(subject, question).filter(|refusal| actual != Err(refusal.code)).map(Reading::Refused)
+    }
+
+    /// Returns the value that corresponds to the device's `answer`, or `None` if the twin can't supply one.
+    fn device_value(
+        &self,
+        object: &Object,
+        attribute: A,
+        answer: &Answer,
+        actual: Result<&Value, ReturnCode>,
+    ) -> Option<Value> {
+        let is_missing = actual == Err(ReturnCode::ATTRIBUTE_TYPE_INVALID);
+
         let value = match (answer, actual) {
-            (Answer::Refused(_), _) => return refuse(subject, question),
             (Answer::Empty, _) => Blob::new().into(),
-            (Answer::Number(number), _) => (*number).into(),
-            (Answer::Bool(value), _) if is_missing || self.reports(object, subject, attribute, *value) => {
-                (*value).into()
+            (&Answer::Number(number), _) => number.into(),
+            (&Answer::Bool(value), _) if is_missing || self.overrides_history(object, attribute, value) => {
+                value.into()
             }
             (Answer::Raw, Ok(Value::Bytes(actual))) => point::convert(actual, Word::RawPoint).into(),
             (Answer::Der, Ok(Value::Bytes(actual))) => point::convert(actual, Word::DerPoint).into(),
-            // Such a device lists all that an unrestricted key can do.
+            // For an unrestricted key, this device lists every usable mechanism in `CKA_ALLOWED_MECHANISMS`.
             (Answer::Present, Ok(Value::Mechanisms(allowed))) if allowed.is_empty() => {
-                let fitting = MECHANISMS
-                    .iter()
-                    .filter(|spec| kind.key_type.is_some_and(|key_type| spec.takes(key_type)));
-                let listed = fitting.filter(|spec| {
-                    self.refusal(Subject::Mechanisms, Question::Mechanism(spec.kind)).is_none()
-                });
-                Value::Mechanisms(listed.map(|spec| spec.kind.0).collect())
+                Value::Mechanisms(self.mechanisms_for(object.kind))
             }
             _ => return None,
         };
-        Some(Reading::Value(value))
+        Some(value)
     }
 
-    /// Reports whether the device would show a value because the application has set it.
-    fn keeps(&self, object: &Object, attribute: A, value: &Value) -> bool {
-        let is_empty = match value {
-            Value::Bytes(bytes) => bytes.is_empty(),
-            Value::Mechanisms(mechanisms) => mechanisms.is_empty(),
-            Value::Template(template) => template.is_empty(),
-            Value::Bool(_) | Value::Ulong(_) => false,
-        };
-        let accepts =
-            |subject| self.device.effective(subject, Question::of(attribute, value)) == Some(&Answer::Ok);
-        object.was_given(attribute).unwrap_or(!is_empty)
-            && (accepts(Subject::Template(storage(&object.facts), object.origin(), object.kind))
-                || accepts(self.change_subject(Subject::Set, object.kind)))
+    /// Returns the numbers of the device's mechanisms that accept keys of this kind.
+    fn mechanisms_for(&self, kind: Kind) -> Vec<u64> {
+        MECHANISMS
+            .iter()
+            .filter(|spec| kind.key_type.is_some_and(|key_type| spec.takes(key_type)))
+            .filter(|spec| self.refusal(Subject::Mechanisms, Question::Mechanism(spec.kind)).is_none())
+            .map(|spec| spec.kind.0)
+            .collect()
     }
 
-    /// Reports whether the twin shows the device's value of a flag about a key's history, which no template
-    /// can set.
-    fn reports(&self, object: &Object, defaults: Subject, attribute: A, value: bool) -> bool {
-        let has_default = |flag| {
-            object.was_given(flag) != Some(true)
-                && self.device.effective(defaults, Question::Attribute(flag))
-                    == Some(&Answer::Bool(object.has(flag)))
-        };
-        let applies = match attribute {
+    /// Returns whether the application set `value` and the device would have stored it, so that the device's
+    /// default doesn't apply.
+    fn keeps_given_value(&self, object: &Object, attribute: A, value: &Value) -> bool {
+        // Without a provenance, any value that isn't empty is assumed to come from an application.
+        let was_given = object.was_given(attribute).unwrap_or(!is_empty(value));
+        if !was_given {
+            return false;
+        }
+
+        let question = Question::for_attribute(attribute, value);
+        let creation = Subject::Template(object.storage(), object.origin(), object.kind);
+        self.device_accepts(creation, question)
+            || self.device_accepts(self.change_subject(Subject::Set, object.kind), question)
+    }
+
+    /// Returns whether the device's `value` replaces the cluster's for a flag that describes a key's history,
+    /// such as `CKA_LOCAL`. Templates can't set these flags, so the twin can only change how they are read.
+    fn overrides_history(&self, object: &Object, attribute: A, value: bool) -> bool {
+        // A true value could falsely vouch for a key that has been exposed.
+        if value && !self.weak_defaults {
+            return false;
+        }
+
+        match attribute {
             A::LOCAL => true,
-            A::ALWAYS_SENSITIVE => has_default(A::SENSITIVE),
-            A::NEVER_EXTRACTABLE => has_default(A::EXTRACTABLE),
+            A::ALWAYS_SENSITIVE => self.has_device_default(object, A::SENSITIVE),
+            A::NEVER_EXTRACTABLE => self.has_device_default(object, A::EXTRACTABLE),
             _ => false,
-        };
-        // A true value could vouch for a key that has been exposed.
-        applies && (!value || self.weak_defaults)
+        }
+    }
+
+    /// Returns whether an object's `flag` has the device's default value, and wasn't set by the application.
+    fn has_device_default(&self, object: &Object, flag: A) -> bool {
+        let default = self.device.effective(object.defaults(), Question::Attribute(flag));
+        object.was_given(flag) != Some(true) && default == Some(&Answer::Bool(object.has_flag(flag)))
+    }
+}
+
+fn is_empty(value: &Value) -> bool {
+    match value {
+        Value::Bytes(bytes) => bytes.is_empty(),
+        Value::Mechanisms(mechanisms) => mechanisms.is_empty(),
+        Value::Template(template) => template.is_empty(),
+        Value::Bool(_) | Value::Ulong(_) => false,
     }
 }

@@ -1,21 +1,23 @@
-//! Finds the rules that no call can meet. Released versions load files that have them, so they're no errors.
+//! Finds the rules in a twin file that no call can trigger.
+//!
+//! Such rules cause warnings instead of errors, because released versions accept files that contain them.
 
 use strongroom_model::function::{Scope, Stage};
 use strongroom_model::{Algorithm, Family, Function, MechanismSpec, MechanismType};
 
-use super::MISTAKES;
+use super::CALLER_MISTAKES;
 use crate::{Answer, Measure, Operation, Question, Subject, Twin, Word};
 
 impl Twin {
-    /// Returns the line and a message for each rule that can't apply to its subject, in the file's order.
+    /// Returns the line number and a message for each rule that can't apply to its subject, sorted by line.
     pub fn ineffective_rules(&self) -> Vec<(u32, String)> {
         let mut found = Vec::new();
         for (&subject, table) in &self.device.tables {
             for entry in table {
                 if !matches!(entry.answer, Answer::Ok | Answer::Bool(false))
-                    && let Some(why) = self.obstacle(subject, entry.question)
+                    && let Some(reason) = self.ineffective_reason(subject, entry.question)
                 {
-                    let message = format!("\"{}\" has no effect in \"{subject}\": {why}", entry.question);
+                    let message = format!("\"{}\" has no effect in \"{subject}\": {reason}", entry.question);
                     found.push((entry.line, message));
                 }
             }
@@ -25,26 +27,32 @@ impl Twin {
         found
     }
 
-    /// Returns why no call of a subject asks a question.
-    fn obstacle(&self, subject: Subject, question: Question) -> Option<&'static str> {
-        let (applies, why) = match (subject, question) {
-            (Subject::Function(_) | Subject::Use(..), Question::Word(word)) if MISTAKES.contains(&word) => {
-                // A probed file also serves comparisons, so it says what its device did in any case.
-                let is_known = self.standard.get(subject, word).and_then(Answer::code).is_some();
-                (is_known || self.device.is_probed(), "a twin can't recognize that mistake there")
+    /// Returns why no call of `subject` can match `question`, or `None` if some call can.
+    fn ineffective_reason(&self, subject: Subject, question: Question) -> Option<&'static str> {
+        match (subject, question) {
+            (Subject::Function(_) | Subject::Use(..), Question::Word(word))
+                if CALLER_MISTAKES.contains(&word) =>
+            {
+                // A twin recognizes a mistake only by the code that the cluster returns for it. Probed files
+                // are exempt, because they record everything that the device did for comparisons.
+                let has_standard_code = self.standard.get(subject, word).and_then(Answer::code).is_some();
+                if has_standard_code || self.device.is_probed() {
+                    return None;
+                }
+                Some("a twin can't recognize that mistake there")
             }
-            (Subject::Function(function), Question::Word(word)) => {
-                (can_be_in(function, word), "the function is never in that situation")
+            (Subject::Function(function), Question::Word(word)) if !can_be_in_situation(function, word) => {
+                Some("the function is never in that situation")
             }
-            (Subject::Use(operation, mechanism), _) => requirement(operation, mechanism.spec()?, question),
-            _ => return None,
-        };
-
-        (!applies).then_some(why)
+            (Subject::Use(operation, mechanism), _) => {
+                unmet_requirement(operation, mechanism.spec()?, question)
+            }
+            _ => None,
+        }
     }
 }
 
-fn can_be_in(function: Function, situation: Word) -> bool {
+fn can_be_in_situation(function: Function, situation: Word) -> bool {
     let has_session = function.scope() == Scope::Session;
     match situation {
         Word::Callback => function == Function::C_OpenSession,
@@ -54,10 +62,10 @@ fn can_be_in(function: Function, situation: Word) -> bool {
     }
 }
 
-/// Returns whether an operation has what a question is about, and what to say if it doesn't.
-fn requirement(operation: Operation, spec: &MechanismSpec, question: Question) -> (bool, &'static str) {
-    match question {
-        Question::PLAIN => (true, ""),
+/// Returns why a question doesn't apply to an operation with this mechanism, or `None` if it does apply.
+fn unmet_requirement(operation: Operation, spec: &MechanismSpec, question: Question) -> Option<&'static str> {
+    let (is_met, reason) = match question {
+        Question::PLAIN => return None,
         Question::Word(Word::MultiPart) => (has_stage(operation, Stage::Update), "it takes no data in parts"),
         Question::Word(Word::MaxData | Word::TooLong) | Question::Number(Measure::Length, _) => {
             (has_stage(operation, Stage::Single), "it takes no data")
@@ -73,14 +81,18 @@ fn requirement(operation: Operation, spec: &MechanismSpec, question: Question) -
             "a twin generates IVs only when AES_GCM encrypts or wraps",
         ),
         _ => (has_parameter(spec, question), "a twin checks no such parameter of this mechanism"),
-    }
+    };
+
+    if is_met { None } else { Some(reason) }
 }
 
+/// Returns whether PKCS#11 has a function for this stage of an operation.
 fn has_stage(operation: Operation, stage: Stage) -> bool {
-    Function::ALL.iter().any(|function| (function.operation(), function.stage()) == (Some(operation), stage))
+    Function::ALL.iter().any(|function| function.operation() == Some(operation) && function.stage() == stage)
 }
 
-/// Reports whether [`Twin::check_parameters`] can ask a question about a mechanism.
+/// Returns whether a mechanism has the parameter that a question is about, so that
+/// [`Twin::check_parameters`] can match the question.
 fn has_parameter(spec: &MechanismSpec, question: Question) -> bool {
     use Algorithm::{AesCtr, AesGcm, AesGmac, Ecdh, Eddsa, RsaAesKeyWrap, RsaOaep, RsaPss};
     use Word::*;

@@ -1,7 +1,7 @@
-//! Applies a device's answers to calls. Nothing here knows any one device.
+//! Applies a device's answers to an application's calls. No code here is specific to one device.
 //!
-//! A twin only changes what the module sends and reports, so it can do nothing that the application couldn't.
-//! Each check returns all refusals of a call, the one that takes effect first.
+//! A twin changes only what the module sends and reports, so it can't do anything that the application
+//! couldn't do itself. A check that finds several rejections returns all of them, and the first takes effect.
 
 mod attribute_values;
 mod ineffective;
@@ -21,8 +21,9 @@ pub use self::templates::Change;
 use crate::answers::Entry;
 use crate::{Answer, Answers, FileError, Question, Subject, Word};
 
-/// The mistakes that the module or a node detects itself. A twin only replaces their return codes.
-const MISTAKES: [Word; 9] = [
+/// The caller's mistakes that the module or a node detects even without a twin. A twin only replaces the
+/// return code for them.
+const CALLER_MISTAKES: [Word; 9] = [
     Word::NotSerial,
     Word::Idle,
     Word::Twice,
@@ -34,35 +35,38 @@ const MISTAKES: [Word; 9] = [
     Word::Unextractable,
 ];
 
-/// A device, as far as its answers describe it.
+/// An imitation of a device, as far as the device's answers describe it.
 #[derive(Debug)]
 pub struct Twin {
     device: Answers,
+    /// The answers of the `standard` profile, which the cluster behind the twin has.
     standard: Standard,
+    /// Whether the twin may protect keys less than the `standard` profile does, if the device does so.
     weak_defaults: bool,
 }
 
-/// An answer that makes a call fail.
+/// A rule of the twin file that makes a call fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// The question's subject.
+    /// The table that contains the rule.
     pub subject: Subject,
-    /// The question.
+    /// The question that the call matches.
     pub question: Question,
     /// The code that the function returns.
     pub code: ReturnCode,
-    /// True if an `Init` function leaves the refusal to the next call.
+    /// Whether the `Init` function succeeds, so that only the operation's next call fails.
     pub is_later: bool,
-    /// The line in the file.
+    /// The rule's line number in the file.
     pub line: u32,
 }
 
 impl Twin {
-    /// Creates the twin of a device. With `weak_defaults`, it protects keys only as much as the device does.
+    /// Creates the twin of a device. With `weak_defaults`, the twin protects keys only as much as the device
+    /// does.
     ///
     /// # Errors
     ///
-    /// [`FileError::Unfinished`] and [`FileError::Empty`].
+    /// Fails if the probe didn't finish, or if there are no answers.
     pub fn new(device: Answers, weak_defaults: bool) -> Result<Self, FileError> {
         if device.unfinished.is_some() {
             return Err(FileError::Unfinished);
@@ -70,6 +74,7 @@ impl Twin {
         if device.count() == 0 {
             return Err(FileError::Empty);
         }
+
         Ok(Self { device, standard: Standard::new(), weak_defaults })
     }
 
@@ -78,40 +83,53 @@ impl Twin {
         &self.device
     }
 
-    /// Returns the refusal of one question.
+    /// Returns the rejection that applies to a question, or `None` if the device doesn't reject it.
     pub fn refusal(&self, subject: Subject, question: impl Into<Question>) -> Option<Refusal> {
         let question = question.into();
         let (subject, entry) = self.device.lookup(subject, question)?;
         Some(Refusal { question, ..Refusal::new(subject, entry)? })
     }
 
-    /// Checks a function. `holds` says whether the call is in a situation such as [`Word::LoggedOut`].
-    pub fn check_function(&self, function: Function, holds: impl Fn(Word) -> bool) -> Vec<Refusal> {
-        let applies = |refusal: &Refusal| matches!(refusal.question, Question::Word(word) if word == Word::Plain || holds(word));
-        self.refusals(Subject::Function(function)).filter(applies).collect()
+    /// Returns the rejections that apply to a call of `function`. `is_in_situation` reports whether the call
+    /// is in a situation such as [`Word::LoggedOut`].
+    pub fn check_function(&self, function: Function, is_in_situation: impl Fn(Word) -> bool) -> Vec<Refusal> {
+        self.refusals(Subject::Function(function))
+            .filter(|refusal| match refusal.question {
+                Question::PLAIN => true,
+                Question::Word(situation) => is_in_situation(situation),
+                _ => false,
+            })
+            .collect()
     }
 
-    /// Returns the device's refusal of the mistake for which `standard` returns `code`, if its code is
-    /// another.
+    /// Translates an error code of the cluster to the device's code for the same mistake. Returns `None` if
+    /// `code` doesn't indicate a known mistake, or if the device has no different code for it.
     pub fn recode(&self, subject: Subject, code: ReturnCode) -> Option<Refusal> {
-        let is_cause = |word: &Word| self.standard.get(subject, *word).and_then(Answer::code) == Some(code);
-        self.refusal(subject, MISTAKES.into_iter().find(is_cause)?).filter(|refusal| refusal.code != code)
+        let mistake = CALLER_MISTAKES
+            .into_iter()
+            .find(|mistake| self.standard.get(subject, *mistake).and_then(Answer::code) == Some(code))?;
+        self.refusal(subject, mistake).filter(|refusal| refusal.code != code)
     }
 
-    /// Returns all refusals in a table.
+    /// Returns whether the device accepts a question, or the more general question that covers it.
+    fn device_accepts(&self, subject: Subject, question: Question) -> bool {
+        self.device.effective(subject, question) == Some(&Answer::Ok)
+    }
+
+    /// Returns all rejections in a subject's table.
     fn refusals(&self, subject: Subject) -> impl Iterator<Item = Refusal> {
         self.device.table(subject).iter().filter_map(move |entry| Refusal::new(subject, entry))
     }
 }
 
 impl Refusal {
+    /// Converts an entry of a subject's table. Returns `None` if its answer isn't an error code.
     fn new(subject: Subject, entry: &Entry) -> Option<Self> {
-        let is_later = matches!(entry.answer, Answer::Later(_));
         Some(Self {
             subject,
             question: entry.question,
             code: entry.answer.code()?,
-            is_later,
+            is_later: matches!(entry.answer, Answer::Later(_)),
             line: entry.line,
         })
     }

@@ -1,38 +1,51 @@
-//! Checks mechanisms, their parameters and their data.
+//! Checks the mechanism, the parameters, the key and the data of a cryptographic operation.
 
 use std::cmp::Ordering;
 
-use strongroom_model::{AgreementKdf, KeyType, Mechanism, MechanismType, ObjectInfo, Params, ReturnCode};
+use strongroom_model::{
+    AgreementKdf, Hash, KeyType, Mechanism, MechanismType, ObjectInfo, Params, ReturnCode,
+};
 
 use crate::{
     Answer, Kind, Measure, Operation, Origin, Question, Refusal, Storage, Subject, Twin, Word, point,
 };
 
 impl Twin {
-    /// Checks that the device has a mechanism for an operation.
+    /// Checks that the device supports a mechanism for an operation.
     pub fn check_mechanism(&self, operation: Operation, mechanism: MechanismType) -> Option<Refusal> {
         let question = Question::Mechanism(mechanism);
-        let listed = self.device.lookup(Subject::Mechanisms, question).map(|(_, entry)| entry);
-        let is_removed =
-            listed.is_some_and(|entry| entry.question == question && entry.answer.code().is_some());
-        let subject = match mechanism.spec().and_then(|spec| spec.key_type).map(Kind::key) {
-            Some(kind) if kind.generator() == Some(mechanism) && self.device.is_probed() => {
-                Subject::Template(Storage::Any, Origin::Generate, kind)
-            }
-            _ => Subject::Use(operation, mechanism),
-        };
-        // What the device did counts for more than what it lists.
-        if let Some(tried) = self.device.entry(subject, Question::PLAIN).filter(|_| !is_removed) {
-            return Refusal::new(subject, tried);
+        let list_entry = self.device.lookup(Subject::Mechanisms, question).map(|(_, entry)| entry);
+        let is_rejected_by_name =
+            list_entry.is_some_and(|entry| entry.question == question && entry.answer.code().is_some());
+
+        // The result of actually using a mechanism takes precedence over the device's list of mechanisms.
+        let subject = self.mechanism_subject(operation, mechanism);
+        if !is_rejected_by_name && let Some(entry) = self.device.entry(subject, Question::PLAIN) {
+            return Refusal::new(subject, entry);
         }
-        let code = match &listed?.answer {
+
+        let list_entry = list_entry?;
+        let code = match &list_entry.answer {
             Answer::Mechanism(info) if info.flags & operation.flag() == 0 => ReturnCode::MECHANISM_INVALID,
             answer => answer.code()?,
         };
-        Some(Refusal { subject: Subject::Mechanisms, question, code, is_later: false, line: listed?.line })
+        Some(Refusal { subject: Subject::Mechanisms, question, code, is_later: false, line: list_entry.line })
     }
 
-    /// Checks the parameters of a mechanism.
+    /// Returns the subject that records whether a mechanism works. The probe tries key generators as part of
+    /// its questions about templates.
+    fn mechanism_subject(&self, operation: Operation, mechanism: MechanismType) -> Subject {
+        if let Some(kind) = mechanism.spec().and_then(|spec| spec.key_type).map(Kind::key)
+            && kind.generator() == Some(mechanism)
+            && self.device.is_probed()
+        {
+            return Subject::Template(Storage::Any, Origin::Generate, kind);
+        }
+
+        Subject::Use(operation, mechanism)
+    }
+
+    /// Returns the rejections that apply to the parameters of a mechanism.
     pub fn check_parameters(
         &self,
         operation: Operation,
@@ -45,85 +58,114 @@ impl Twin {
             .filter_map(move |question| self.refusal(subject, question))
     }
 
-    /// Checks the key of an operation. Calls `key` only if the device refuses some keys.
-    pub fn check_key(&self, subject: Subject, key: impl FnOnce() -> Option<ObjectInfo>) -> Option<Refusal> {
-        self.refusals(subject).find(|refusal| {
+    /// Checks the type and length of an operation's key. `get_key` is called only if the device rejects some
+    /// keys.
+    pub fn check_key(
+        &self,
+        subject: Subject,
+        get_key: impl FnOnce() -> Option<ObjectInfo>,
+    ) -> Option<Refusal> {
+        let rejects_some_keys = self.refusals(subject).any(|refusal| {
             matches!(refusal.question, Question::Key(_) | Question::Number(Measure::KeyLength, _))
-        })?;
-        let key = key()?;
+        });
+        if !rejects_some_keys {
+            return None;
+        }
+
+        // If the file has an answer for the key's type, the length is irrelevant. Generic secrets are the
+        // exception, because the probe's questions about lengths use them.
+        let key = get_key()?;
         let kind = Kind::new(key.class, key.key_type);
-        let is_other_type = kind.key_type != Some(KeyType::GenericSecret)
-            && self.device.get(subject, Question::Key(kind)).is_some();
-        self.refusal(
-            subject,
-            if is_other_type {
-                Question::Key(kind)
-            } else {
-                Question::Number(Measure::KeyLength, key.size.into())
-            },
-        )
+        let has_answer_for_type = self.device.get(subject, Question::Key(kind)).is_some();
+        if has_answer_for_type && kind.key_type != Some(KeyType::GenericSecret) {
+            return self.refusal(subject, Question::Key(kind));
+        }
+
+        self.refusal(subject, Question::Number(Measure::KeyLength, key.size.into()))
     }
 
     /// Checks the length of the data in a single-part operation.
     pub fn check_length(&self, subject: Subject, length: u64) -> Option<Refusal> {
-        self.refusal(subject, Question::Number(Measure::Length, length)).or_else(|| {
-            let limit = self.device.entry(subject, Word::MaxData.into())?;
-            matches!(limit.answer, Answer::Number(most) if length > most).then(|| {
-                let code = self
-                    .refusal(subject, Word::TooLong)
-                    .map_or(ReturnCode::DATA_LEN_RANGE, |refusal| refusal.code);
-                Refusal { subject, question: Word::TooLong.into(), code, is_later: true, line: limit.line }
-            })
-        })
+        if let Some(refusal) = self.refusal(subject, Question::Number(Measure::Length, length)) {
+            return Some(refusal);
+        }
+
+        let limit = self.device.entry(subject, Word::MaxData.into())?;
+        let Answer::Number(max_length) = limit.answer else { return None };
+        if length <= max_length {
+            return None;
+        }
+
+        let too_long = self.refusal(subject, Word::TooLong);
+        let code = too_long.map_or(ReturnCode::DATA_LEN_RANGE, |refusal| refusal.code);
+        Some(Refusal { subject, question: Word::TooLong.into(), code, is_later: true, line: limit.line })
     }
 }
 
+/// Returns the questions that a mechanism's parameters match. The result is an array so that checking a call
+/// doesn't allocate.
 fn parameter_questions(mechanism: &Mechanism) -> [Option<Question>; 4] {
-    let when = |holds: bool, word: Word| holds.then_some(word.into());
-    let number = |measure, number: usize| Some(Question::Number(measure, number as u64));
     match &mechanism.params {
-        Params::Pss { hash, mgf, salt } => {
-            let salt = match (*salt as usize).cmp(&hash.len()) {
-                _ if *salt == 0 => Some(Word::NoSalt),
-                Ordering::Less => Some(Word::ShortSalt),
-                Ordering::Equal => None,
-                Ordering::Greater => Some(Word::LongSalt),
-            };
-            [Some(Question::Hash(*hash)), when(hash != mgf, Word::OtherMgf), salt.map(Question::Word), None]
-        }
+        Params::Pss { hash, mgf, salt } => [
+            Some(Question::Hash(*hash)),
+            question_if(hash != mgf, Word::OtherMgf),
+            salt_question(*salt, *hash),
+            None,
+        ],
         Params::Oaep { hash, mgf, label } | Params::RsaAesWrap { hash, mgf, label, .. } => [
             Some(Question::Hash(*hash)),
-            when(hash != mgf, Word::OtherMgf),
-            when(!label.is_empty(), Word::Label),
+            question_if(hash != mgf, Word::OtherMgf),
+            question_if(!label.is_empty(), Word::Label),
             None,
         ],
         Params::Gcm { iv, aad, tag_bits } => {
-            let content = if iv.iter().all(|byte| *byte == 0) { Word::ZeroIv } else { Word::OwnIv };
+            let iv_content = if iv.iter().all(|byte| *byte == 0) { Word::ZeroIv } else { Word::OwnIv };
             [
-                Some(content.into()),
-                number(Measure::Iv, iv.len()),
-                number(Measure::Tag, (*tag_bits).into()),
-                when(!aad.is_empty(), Word::Aad),
+                Some(iv_content.into()),
+                Some(Question::Number(Measure::Iv, iv.len() as u64)),
+                Some(Question::Number(Measure::Tag, (*tag_bits).into())),
+                question_if(!aad.is_empty(), Word::Aad),
             ]
         }
         Params::Ecdh { kdf, public, .. } => {
-            let kdf = match kdf {
-                Some(AgreementKdf::X963(hash) | AgreementKdf::Sp800(hash)) => Some(Question::Hash(*hash)),
-                _ => when(kdf.is_none(), Word::NoKdf),
-            };
-            [kdf, Some(point::form(public).into()), None, None]
+            [kdf_question(*kdf), Some(point::form(public).into()), None, None]
         }
         Params::Eddsa { prehash, context } => [
-            when(*prehash, Word::Prehash),
-            when(!context.is_empty(), Word::Context),
-            when(!prehash && context.is_empty(), Word::Parameters),
+            question_if(*prehash, Word::Prehash),
+            question_if(!context.is_empty(), Word::Context),
+            question_if(!prehash && context.is_empty(), Word::Parameters),
             None,
         ],
-        Params::Context(parameters) => {
-            [when(!parameters.context.is_empty(), Word::Context), None, None, None]
+        Params::Context(params) => [question_if(!params.context.is_empty(), Word::Context), None, None, None],
+        Params::Ctr { bits, .. } => {
+            [Some(Question::Number(Measure::Counter, (*bits).into())), None, None, None]
         }
-        Params::Ctr { bits, .. } => [number(Measure::Counter, (*bits).into()), None, None, None],
         Params::Iv(_) => [Some(Word::OwnIv.into()), None, None, None],
         _ => [None; 4],
+    }
+}
+
+fn question_if(condition: bool, word: Word) -> Option<Question> {
+    condition.then_some(word.into())
+}
+
+/// Returns the question about a PSS salt, or `None` if the salt has the default length, which is the hash's.
+fn salt_question(salt_len: u32, hash: Hash) -> Option<Question> {
+    if salt_len == 0 {
+        return Some(Word::NoSalt.into());
+    }
+
+    match (salt_len as usize).cmp(&hash.len()) {
+        Ordering::Less => Some(Word::ShortSalt.into()),
+        Ordering::Equal => None,
+        Ordering::Greater => Some(Word::LongSalt.into()),
+    }
+}
+
+fn kdf_question(kdf: Option<AgreementKdf>) -> Option<Question> {
+    match kdf {
+        None => Some(Word::NoKdf.into()),
+        Some(AgreementKdf::X963(hash) | AgreementKdf::Sp800(hash)) => Some(Question::Hash(hash)),
+        Some(AgreementKdf::X942Asn1) => None,
     }
 }

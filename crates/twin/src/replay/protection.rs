@@ -1,4 +1,5 @@
-//! Keeps a twin from protecting a key less than `standard` would, unless the user has asked for that.
+//! Prevents a twin from protecting keys less than the `standard` profile does, unless the user has opted in
+//! with `--weak-defaults`.
 
 use std::collections::BTreeSet;
 
@@ -7,44 +8,58 @@ use strongroom_model::{AttributeType as A, Shape, Usage};
 use crate::{Answer, Question, Subject, Twin};
 
 impl Twin {
-    /// Returns the answers that the twin doesn't apply, such as "default SENSITIVE=false".
+    /// Describes the answers that the twin doesn't apply because they would weaken keys, such as
+    /// "default SENSITIVE=false".
     pub fn overridden(&self) -> BTreeSet<String> {
-        let describe = |(subject, question, answer): (_, _, &Answer)| match (subject, question, answer) {
-            (Subject::Default(..), Question::Attribute(attribute), &Answer::Bool(value))
-                if self.standard.get(subject, question) == Some(&Answer::Bool(!value))
-                    && self.must_keep(Question::Flag(attribute, !value)) =>
-            {
-                Some(format!("default {}", Question::Flag(attribute, value)))
-            }
-            (_, _, Answer::Ignored)
-                if self.must_keep(question) && self.standard.accepts(subject, question) =>
-            {
-                Some(format!("ignored {question}"))
-            }
-            _ => None,
-        };
-        self.device.iter().filter_map(describe).collect()
+        self.device
+            .iter()
+            .filter_map(|(subject, question, answer)| self.describe_override(subject, question, answer))
+            .collect()
     }
 
-    /// Reports whether an attribute restricts an object, so that the twin may neither remove nor reverse it.
+    /// Describes one of the device's answers if the twin overrides it.
+    fn describe_override(&self, subject: Subject, question: Question, answer: &Answer) -> Option<String> {
+        // The device has a weaker default than the `standard` profile.
+        if let Subject::Default(..) = subject
+            && let Question::Attribute(attribute) = question
+            && let Answer::Bool(value) = *answer
+            && self.standard.get(subject, question) == Some(&Answer::Bool(!value))
+            && self.must_keep(Question::Flag(attribute, !value))
+        {
+            return Some(format!("default {}", Question::Flag(attribute, value)));
+        }
+
+        // The device ignores a restriction that the `standard` profile applies.
+        if *answer == Answer::Ignored && self.must_keep(question) && self.standard.accepts(subject, question)
+        {
+            return Some(format!("ignored {question}"));
+        }
+
+        None
+    }
+
+    /// Returns whether the twin must neither remove nor reverse the attribute that `question` is about.
     pub(super) fn must_keep(&self, question: Question) -> bool {
-        let restricts = match question {
-            // One value keeps a key from being lost, and the other from being stored.
-            Question::Flag(A::TOKEN, _) => true,
-            Question::Flag(
-                A::SENSITIVE | A::PRIVATE | A::WRAP_WITH_TRUSTED | A::ALWAYS_AUTHENTICATE,
-                value,
-            ) => value,
-            Question::Flag(
-                A::EXTRACTABLE | A::MODIFIABLE | A::COPYABLE | A::DESTROYABLE | A::TRUSTED,
-                value,
-            ) => !value,
-            Question::Flag(usage, value) => !value && Usage::ATTRIBUTES.contains(&usage),
-            Question::Attribute(attribute) => {
-                matches!(attribute.shape(), Some(Shape::Mechanisms | Shape::Template))
-            }
-            _ => false,
-        };
-        restricts && !self.weak_defaults
+        !self.weak_defaults && is_restriction(question)
+    }
+}
+
+/// Returns whether a question is about an attribute that restricts or protects an object.
+fn is_restriction(question: Question) -> bool {
+    match question {
+        // Both values protect a key: true prevents its loss, and false prevents it from being stored.
+        Question::Flag(A::TOKEN, _) => true,
+        Question::Flag(A::SENSITIVE | A::PRIVATE | A::WRAP_WITH_TRUSTED | A::ALWAYS_AUTHENTICATE, value) => {
+            value
+        }
+        Question::Flag(A::EXTRACTABLE | A::MODIFIABLE | A::COPYABLE | A::DESTROYABLE | A::TRUSTED, value) => {
+            !value
+        }
+        Question::Flag(usage, value) => !value && Usage::ATTRIBUTES.contains(&usage),
+        // These attributes limit a key to certain mechanisms, or to wrapping and creating certain keys.
+        Question::Attribute(attribute) => {
+            matches!(attribute.shape(), Some(Shape::Mechanisms | Shape::Template))
+        }
+        _ => false,
     }
 }

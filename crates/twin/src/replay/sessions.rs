@@ -1,4 +1,4 @@
-//! Applies the limits on sessions that a device announces.
+//! Enforces the limits on sessions that a device reports in `CK_TOKEN_INFO`.
 
 use strongroom_model::ReturnCode;
 use strongroom_model::ck::CK_EFFECTIVELY_INFINITE;
@@ -7,26 +7,30 @@ use super::{Refusal, Twin};
 use crate::{Answer, Subject, Word};
 
 impl Twin {
-    /// Checks a new session, given the numbers of read-only and of read/write sessions that are open.
+    /// Checks whether the device allows one more session. `read_only` and `read_write` are the numbers of
+    /// open sessions of each type.
     pub fn check_new_session(
         &self,
         is_read_write: bool,
         read_only: usize,
         read_write: usize,
     ) -> Option<Refusal> {
-        let of_all = self.check_session_limit(Word::MaxSessions, read_only + read_write);
-        if of_all.is_some() || !is_read_write {
-            return of_all;
+        if let Some(refusal) = self.check_session_limit(Word::MaxSessions, read_only + read_write) {
+            return Some(refusal);
+        }
+
+        if !is_read_write {
+            return None;
         }
         self.check_session_limit(Word::MaxRwSessions, read_write)
     }
 
-    fn check_session_limit(&self, limit: Word, open: usize) -> Option<Refusal> {
+    fn check_session_limit(&self, limit: Word, open_sessions: usize) -> Option<Refusal> {
         let entry = self.device.entry(Subject::Token, limit.into())?;
-        let Answer::Number(most) = entry.answer else { return None };
+        let Answer::Number(max_sessions) = entry.answer else { return None };
 
-        // `CK_UNAVAILABLE_INFORMATION` needs no case of its own, because it's the largest number.
-        if most == CK_EFFECTIVELY_INFINITE || (open as u64) < most {
+        // `CK_UNAVAILABLE_INFORMATION` needs no special case, because it equals `u64::MAX`.
+        if max_sessions == CK_EFFECTIVELY_INFINITE || (open_sessions as u64) < max_sessions {
             return None;
         }
 

@@ -1,5 +1,6 @@
-//! What the cluster behind a twin would answer. A process needs few of these tables, so each is parsed at its
-//! first use.
+//! The answers of the `standard` profile, which describe the cluster behind a twin.
+//!
+//! A process needs only a few of the tables, so each table is parsed when it's first used.
 
 use once_cell::race::OnceBox;
 use rustc_hash::FxHashMap;
@@ -7,37 +8,52 @@ use rustc_hash::FxHashMap;
 use crate::answers::{Entry, STANDARD};
 use crate::{Answer, Answers, Question, Subject};
 
-/// The text of each table, and its content. A lock around that could stay locked in a forked child.
+/// The tables of the `standard` profile's probed file, by subject.
 #[derive(Debug)]
-pub(super) struct Standard(FxHashMap<Subject, (&'static str, OnceBox<Answers>)>);
+pub(super) struct Standard(FxHashMap<Subject, LazyTable>);
+
+#[derive(Debug)]
+struct LazyTable {
+    text: &'static str,
+    /// The parsed `text`. This cell has no lock, because a lock could stay held forever in a forked child.
+    parsed: OnceBox<Answers>,
+}
 
 impl Standard {
+    /// Splits the built-in file into its tables, and parses only their headers.
     pub(super) fn new() -> Self {
         // The writer puts an empty line before each table.
         let tables = STANDARD.split("\n\n").filter_map(|text| {
             let (name, _) = text.strip_prefix('[')?.split_once(']')?;
-            Some((Subject::parse(name.trim_matches('"'))?, (text, OnceBox::new())))
+            let subject = Subject::parse(name.trim_matches('"'))?;
+            Some((subject, LazyTable { text, parsed: OnceBox::new() }))
         });
         Self(tables.collect())
     }
 
-    /// As [`Answers::effective`].
-    pub(super) fn get(&self, subject: Subject, question: impl Into<Question> + Copy) -> Option<&Answer> {
-        let find = |subject| self.parsed(subject)?.get(subject, question);
-        find(subject).or_else(|| find(subject.general()?))
+    /// Returns the answer to a question. A subject for token objects falls back to the table for all objects.
+    pub(super) fn get(&self, subject: Subject, question: impl Into<Question>) -> Option<&Answer> {
+        let question = question.into();
+        self.get_exact(subject, question).or_else(|| self.get_exact(subject.general()?, question))
     }
 
-    pub(super) fn accepts(&self, subject: Subject, question: impl Into<Question> + Copy) -> bool {
+    /// Returns whether the answer to a question is [`Answer::Ok`].
+    pub(super) fn accepts(&self, subject: Subject, question: impl Into<Question>) -> bool {
         self.get(subject, question) == Some(&Answer::Ok)
     }
 
+    /// Returns the entries of a subject, sorted by question.
     pub(super) fn table(&self, subject: Subject) -> &[Entry] {
         self.parsed(subject).map_or(&[], |answers| answers.table(subject))
     }
 
+    fn get_exact(&self, subject: Subject, question: Question) -> Option<&Answer> {
+        self.parsed(subject)?.get(subject, question)
+    }
+
     fn parsed(&self, subject: Subject) -> Option<&Answers> {
-        let (text, answers) = self.0.get(&subject)?;
-        Some(answers.get_or_init(|| Box::new(text.parse().expect("the probe wrote the built-in files"))))
+        let LazyTable { text, parsed } = self.0.get(&subject)?;
+        Some(parsed.get_or_init(|| Box::new(text.parse().expect("the probe wrote the built-in files"))))
     }
 }
 

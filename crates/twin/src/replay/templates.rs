@@ -1,4 +1,4 @@
-//! Checks templates, and adapts them so that the cluster creates what the device would.
+//! Checks templates, and adapts them so that the cluster creates the same object as the device would.
 
 use strongroom_model::{
     AttributeType as A, Attributes, KeyType, ObjectClass, ReturnCode, Usage, without_leading_zeros,
@@ -8,70 +8,51 @@ use crate::{
     Answer, Curve, Kind, Measure, Origin, Question, Refusal, Setting, Storage, Subject, Twin, Word, point,
 };
 
-/// [`Subject::Set`] or [`Subject::Copy`].
+/// The constructor of the subject for a change to an existing object: [`Subject::Set`] or [`Subject::Copy`].
 pub type Change = fn(Kind) -> Subject;
 
 impl Twin {
-    /// Checks the templates of one call that creates objects. `holds` gets a template's position, and says
-    /// whether [`Word::LoggedOut`], [`Word::ReadOnly`] or [`Question::Same`] applies to it.
+    /// Returns the rejections that apply to the templates of a call that creates objects.
+    ///
+    /// `applies` decides the questions that the templates alone can't: [`Word::LoggedOut`],
+    /// [`Word::ReadOnly`] and [`Question::Same`]. Its first argument is the index of the template.
     pub fn check_creation(
         &self,
         origin: Origin,
         templates: &[(Kind, &mut Attributes)],
-        holds: impl Fn(usize, Question) -> bool,
+        applies: impl Fn(usize, Question) -> bool,
     ) -> Vec<Refusal> {
         let mut refusals = Vec::new();
-        for (at, (kind, template)) in templates.iter().enumerate() {
-            let subject = Subject::Template(storage(template), origin, *kind);
-            let applies = |refusal: &Refusal| match refusal.question {
-                // Another mechanism than the usual one may generate such keys. `check_mechanism` refuses
-                // that.
-                Question::PLAIN
-                    if origin == Origin::Generate && refusal.code == ReturnCode::MECHANISM_INVALID =>
-                {
-                    !self.device.is_probed()
+
+        for (index, (kind, template)) in templates.iter().enumerate() {
+            for refusal in self.template_refusals(Storage::from_attributes(template), origin, *kind) {
+                let is_match = self.matches_template(refusal, origin, template);
+                if is_match.unwrap_or_else(|| applies(index, refusal.question)) {
+                    refusals.push(refusal);
                 }
-                Question::PLAIN => {
-                    !(is_hmac(template) && self.device.accepts(refusal.subject, Word::HmacType))
-                }
-                Question::Word(Word::HmacType) => is_hmac(template),
-                Question::Without(attribute) => !template.contains(attribute),
-                Question::Flag(attribute, value) => template.bool(attribute) == Some(value),
-                Question::Attribute(attribute) => template.contains(attribute),
-                Question::Word(form @ (Word::DerPoint | Word::RawPoint)) => {
-                    template.bytes(A::EC_POINT).map(point::form) == Some(form)
-                }
-                other => holds(at, other),
-            };
-            let tables =
-                [Storage::Any, Storage::Token].map(|storage| Subject::Template(storage, origin, *kind));
-            let in_effect = |refusal: &Refusal| self.refusal(subject, refusal.question) == Some(*refusal);
-            refusals.extend(
-                tables.into_iter().flat_map(|table| self.refusals(table)).filter(in_effect).filter(applies),
-            );
+            }
+
             let subject = Subject::Size(origin, *kind);
-            refusals.extend(
-                self.size_questions(subject, *kind, template)
-                    .filter_map(|question| self.refusal(subject, question)),
-            );
+            let questions = self.size_questions(subject, *kind, template);
+            refusals.extend(questions.filter_map(|question| self.refusal(subject, question)));
         }
-        for (at, (kind, _)) in templates.iter().enumerate() {
-            let has = |setting: Setting| {
-                templates[setting.position(at + 1)].1.bool(setting.attribute()) == Some(setting.value)
-            };
-            refusals.extend(self.refusals(Subject::Together(origin, *kind)).filter(|refusal| {
-                match refusal.question {
-                    Question::Both(one, other) => has(one) && has(other),
-                    _ => Some(self.device.permissions(origin, *kind))
-                        .is_some_and(|all| all.len() > 1 && all.into_iter().all(has)),
+
+        // A combination in the table of a private key can also involve the public key's template before it.
+        for (index, &(kind, _)) in templates.iter().enumerate() {
+            for refusal in self.refusals(Subject::Together(origin, kind)) {
+                if self.has_combination(refusal.question, origin, kind, &templates[..=index]) {
+                    refusals.push(refusal);
                 }
-            }));
+            }
         }
+
         refusals
     }
 
-    /// Removes the attributes that the device ignores or only `standard` refuses, and adds the device's
-    /// defaults. `inherited` is the template that the unwrapping or base key imposes, which overrides
+    /// Adapts the template of a new object. Removes the attributes that the device ignores or that only the
+    /// `standard` profile rejects, and adds the device's defaults.
+    ///
+    /// `inherited` is the template that the unwrapping key or base key imposes. It takes precedence over the
     /// defaults.
     pub fn adapt_creation(
         &self,
@@ -80,43 +61,167 @@ impl Twin {
         template: &mut Attributes,
         inherited: &Attributes,
     ) {
-        let storage = storage(template);
-        let subject = Subject::Template(storage, origin, kind);
-        let defaults = Subject::Default(storage, origin, kind);
+        let storage = Storage::from_attributes(template);
+        let object = NewObject {
+            kind,
+            template_subject: Subject::Template(storage, origin, kind),
+            default_subject: Subject::Default(storage, origin, kind),
+        };
+
+        remove_if(template, |attribute, question| self.must_drop(&object, attribute, question));
+        self.convert_point(&object, template);
+        self.add_defaults(&object, template, inherited);
+    }
+
+    /// Returns the rejections that apply to the template of a change or a copy, and removes the attributes
+    /// that the device ignores.
+    pub fn adapt_change(&self, change: Change, kind: Kind, template: &mut Attributes) -> Vec<Refusal> {
+        let subject = self.change_subject(change, kind);
+        let is_for_other_key_type = subject != change(kind);
+        let mut refusals = Vec::from_iter(self.refusal(subject, Word::Plain));
+
         remove_if(template, |attribute, question| {
-            let reading = Question::Attribute(attribute);
-            let lacks = |default: Option<&Answer>| default.and_then(Answer::code).is_some();
-            match (self.device.effective(subject, question), self.standard.get(subject, question)) {
-                (Some(Answer::Ok | Answer::Ignored), Some(Answer::Refused(_))) => {
-                    // `SIGN=false` restricts no public key, and `SENSITIVE=true` no certificate.
-                    let is_moot = !kind.has_secret() || matches!(question, Question::Flag(_, false));
-                    !self.must_keep(question) || (is_moot && lacks(self.standard.get(defaults, reading)))
-                }
-                // An attribute that the device never shows may still take effect there.
-                (Some(Answer::Ignored), Some(Answer::Ok)) => {
-                    !self.must_keep(question) && !lacks(self.device.effective(defaults, reading))
-                }
-                _ => false,
+            // The answers about the usages of one key type say nothing about those of another type.
+            if is_for_other_key_type && Usage::ATTRIBUTES.contains(&attribute) {
+                return false;
             }
+
+            refusals.extend(self.refusal(subject, question));
+            self.device.get(subject, question) == Some(&Answer::Ignored) && !self.must_keep(question)
         });
-        let accepts = |form: Word| self.device.effective(subject, form.into()) == Some(&Answer::Ok);
-        if let Some(given) = template.bytes(A::EC_POINT).filter(|given| accepts(point::form(given)))
-            && let Some(form) = [point::form(given), Word::DerPoint, Word::RawPoint]
-                .into_iter()
-                .find(|form| self.standard.accepts(subject, *form))
-        {
+
+        refusals
+    }
+
+    /// Returns the subject whose table applies to changing or copying objects of `kind`.
+    ///
+    /// Each such question needs a new key, so the probe tries only one key type of each class. In a probed
+    /// file, the table of that type applies to the whole class.
+    pub fn change_subject(&self, change: Change, kind: Kind) -> Subject {
+        let subject = change(kind);
+        if !self.device.table(subject).is_empty() || !self.device.is_probed() {
+            return subject;
+        }
+
+        Kind::all()
+            .filter(|other| other.class == kind.class)
+            .map(change)
+            .find(|other| !self.device.table(*other).is_empty())
+            .unwrap_or(subject)
+    }
+
+    /// Returns the rejections that are in effect for the template of a new object. For token objects, an
+    /// entry in their own table overrides the entry in the table for all objects.
+    fn template_refusals(
+        &self,
+        storage: Storage,
+        origin: Origin,
+        kind: Kind,
+    ) -> impl Iterator<Item = Refusal> {
+        let subject = Subject::Template(storage, origin, kind);
+        [Storage::Any, Storage::Token]
+            .into_iter()
+            .flat_map(move |storage| self.refusals(Subject::Template(storage, origin, kind)))
+            .filter(move |refusal| self.refusal(subject, refusal.question) == Some(*refusal))
+    }
+
+    /// Returns whether a template matches the question of a rejection, or `None` if that depends on more than
+    /// the template.
+    fn matches_template(&self, refusal: Refusal, origin: Origin, template: &Attributes) -> Option<bool> {
+        let is_match = match refusal.question {
+            // The probe tries only the default generator, and the device may have another for such keys.
+            // `check_mechanism` rejects the calls that do use the default generator.
+            Question::PLAIN
+                if origin == Origin::Generate && refusal.code == ReturnCode::MECHANISM_INVALID =>
+            {
+                !self.device.is_probed()
+            }
+            // A device that rejects generic secrets may still accept them with the key type of an HMAC.
+            Question::PLAIN => !(is_hmac(template) && self.device.accepts(refusal.subject, Word::HmacType)),
+            Question::Word(Word::HmacType) => is_hmac(template),
+            Question::Without(attribute) => !template.contains(attribute),
+            Question::Flag(attribute, value) => template.bool(attribute) == Some(value),
+            Question::Attribute(attribute) => template.contains(attribute),
+            Question::Word(form @ (Word::DerPoint | Word::RawPoint)) => {
+                template.bytes(A::EC_POINT).map(point::form) == Some(form)
+            }
+            _ => return None,
+        };
+        Some(is_match)
+    }
+
+    /// Returns whether templates have all settings of a question about [`Subject::Together`].
+    fn has_combination(
+        &self,
+        question: Question,
+        origin: Origin,
+        kind: Kind,
+        templates: &[(Kind, &mut Attributes)],
+    ) -> bool {
+        if let Question::Both(first, second) = question {
+            return has_setting(templates, first) && has_setting(templates, second);
+        }
+
+        // The only other question about combinations is `all`.
+        let permissions = self.device.permissions(origin, kind);
+        permissions.len() > 1 && permissions.into_iter().all(|setting| has_setting(templates, setting))
+    }
+
+    /// Returns whether an attribute must be removed from the template of a new object.
+    fn must_drop(&self, object: &NewObject, attribute: A, question: Question) -> bool {
+        let device_answer = self.device.effective(object.template_subject, question);
+        let standard_answer = self.standard.get(object.template_subject, question);
+        let reading = Question::Attribute(attribute);
+
+        match (device_answer, standard_answer) {
+            // The cluster would reject a call that succeeds on the device.
+            (Some(Answer::Ok | Answer::Ignored), Some(Answer::Refused(_))) => {
+                // A restriction is moot if the object doesn't have the attribute at all, as with `SIGN=false`
+                // on a public key, or `SENSITIVE=true` on a certificate.
+                let may_be_moot = !object.kind.has_secret() || matches!(question, Question::Flag(_, false));
+                !self.must_keep(question)
+                    || (may_be_moot && is_error(self.standard.get(object.default_subject, reading)))
+            }
+            // If the device never lets an attribute be read, the attribute only looks ignored, and may still
+            // take effect.
+            (Some(Answer::Ignored), Some(Answer::Ok)) => {
+                !self.must_keep(question) && !is_error(self.device.effective(object.default_subject, reading))
+            }
+            _ => false,
+        }
+    }
+
+    /// Converts `CKA_EC_POINT` from a form that the device accepts to a form that the cluster accepts.
+    fn convert_point(&self, object: &NewObject, template: &mut Attributes) {
+        let Some(given) = template.bytes(A::EC_POINT) else { return };
+        let given_form = point::form(given);
+        if !self.device_accepts(object.template_subject, given_form.into()) {
+            return;
+        }
+
+        let accepted_form = [given_form, Word::DerPoint, Word::RawPoint]
+            .into_iter()
+            .find(|form| self.standard.accepts(object.template_subject, *form));
+        if let Some(form) = accepted_form {
             template.set(A::EC_POINT, point::convert(given, form));
         }
-        // The cluster allows a login for each use only with private objects.
-        let needs_private = template.bool(A::ALWAYS_AUTHENTICATE) == Some(true);
+    }
+
+    /// Adds the device's default for each unset flag whose default differs from the cluster's.
+    fn add_defaults(&self, object: &NewObject, template: &mut Attributes, inherited: &Attributes) {
+        // The cluster allows `CKA_ALWAYS_AUTHENTICATE` only on private objects.
+        let must_be_private = template.bool(A::ALWAYS_AUTHENTICATE) == Some(true);
+
         for &attribute in A::ALL {
+            let is_set = template.contains(attribute) || inherited.contains(attribute);
+            if is_set || (attribute == A::PRIVATE && must_be_private) {
+                continue;
+            }
+
             let question = Question::Attribute(attribute);
-            if !template.contains(attribute)
-                && !inherited.contains(attribute)
-                && (attribute != A::PRIVATE || !needs_private)
-                && let Some(&Answer::Bool(value)) = self.device.effective(defaults, question)
-                && self.standard.get(defaults, question) == Some(&Answer::Bool(!value))
-                && self.standard.accepts(subject, Question::Flag(attribute, value))
+            if let Some(&Answer::Bool(value)) = self.device.effective(object.default_subject, question)
+                && self.standard.get(object.default_subject, question) == Some(&Answer::Bool(!value))
+                && self.standard.accepts(object.template_subject, Question::Flag(attribute, value))
                 && !self.must_keep(Question::Flag(attribute, !value))
             {
                 template.set(attribute, value);
@@ -124,84 +229,100 @@ impl Twin {
         }
     }
 
-    /// Checks the template of a change or a copy, and removes the attributes that the device ignores.
-    pub fn adapt_change(&self, change: Change, kind: Kind, template: &mut Attributes) -> Vec<Refusal> {
-        let subject = self.change_subject(change, kind);
-        let mut refusals = Vec::from_iter(self.refusal(subject, Word::Plain));
-        remove_if(template, |attribute, question| {
-            // The usages of one key type say nothing about those of another.
-            if subject != change(kind) && Usage::ATTRIBUTES.contains(&attribute) {
-                return false;
-            }
-            refusals.extend(self.refusal(subject, question));
-            self.device.get(subject, question) == Some(&Answer::Ignored) && !self.must_keep(question)
-        });
-        refusals
-    }
-
-    /// Returns the table for changes of a kind. Each question needs a new key, so the probe asks one type of
-    /// each class.
-    pub fn change_subject(&self, change: Change, kind: Kind) -> Subject {
-        let relatives = Kind::all().filter(|other| other.class == kind.class && self.device.is_probed());
-        let mut subjects = [kind].into_iter().chain(relatives).map(change);
-        subjects.find(|subject| !self.device.table(*subject).is_empty()).unwrap_or(change(kind))
-    }
-
+    /// Returns the questions about the size, curve, public exponent and parameter set in a template.
     fn size_questions(
         &self,
         subject: Subject,
         kind: Kind,
         template: &Attributes,
     ) -> impl Iterator<Item = Question> {
-        let integer = |attribute| template.bytes(attribute).map(without_leading_zeros);
-        let size = match kind.key_type {
-            _ if kind.class == ObjectClass::SecretKey => {
-                template.bytes(A::VALUE).map(|value| value.len() as u64).or(template.ulong(A::VALUE_LEN))
-            }
-            Some(KeyType::Rsa) => integer(A::MODULUS)
-                .map(|modulus| modulus.len() as u64 * 8)
-                .or(template.ulong(A::MODULUS_BITS)),
-            _ => integer(A::PRIME).map(|prime| prime.len() as u64 * 8),
-        };
-        let exponent = integer(A::PUBLIC_EXPONENT).filter(|bytes| bytes.len() <= 8);
-        let exponent =
-            exponent.map(|bytes| bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)));
         let curve = Curve::ALL.iter().find(|curve| template.bytes(A::EC_PARAMS) == Some(curve.der()));
         let questions = [
-            size.and_then(|size| self.nearest_size(subject, size)),
+            key_size(kind, template).and_then(|size| self.nearest_size(subject, size)),
             curve.copied().map(Question::Curve),
-            exponent.map(|exponent| Question::Number(Measure::Exponent, exponent)),
+            public_exponent(template).map(|exponent| Question::Number(Measure::Exponent, exponent)),
             template.ulong(A::PARAMETER_SET).map(|set| Question::Number(Measure::ParameterSet, set)),
         ];
         questions.into_iter().flatten()
     }
 
-    /// Returns the nearest size that has an answer. Those of `standard` count, so that a handwritten file
-    /// that refuses one size doesn't refuse all.
+    /// Returns the question about the nearest size that has an answer.
+    ///
+    /// The sizes in the `standard` profile's table count, too. Otherwise, a handwritten file that rejects a
+    /// single size would reject all sizes.
     fn nearest_size(&self, subject: Subject, size: u64) -> Option<Question> {
         if self.standard.table(subject).is_empty() {
             return Some(Question::Size(size));
         }
+
         let entries = self.device.table(subject).iter().chain(self.standard.table(subject));
-        let sizes = entries
-            .filter_map(|entry| if let Question::Size(asked) = entry.question { Some(asked) } else { None });
-        sizes.min_by_key(|asked| asked.abs_diff(size)).map(Question::Size)
+        let listed_sizes = entries.filter_map(|entry| match entry.question {
+            Question::Size(listed) => Some(listed),
+            _ => None,
+        });
+        listed_sizes.min_by_key(|listed| listed.abs_diff(size)).map(Question::Size)
     }
 }
 
-pub(super) fn storage(attributes: &Attributes) -> Storage {
-    if attributes.bool(A::TOKEN) == Some(true) { Storage::Token } else { Storage::Any }
+/// An object that is about to be created, with the subjects whose tables apply to it.
+struct NewObject {
+    kind: Kind,
+    /// The [`Subject::Template`] that says which attributes its template can have.
+    template_subject: Subject,
+    /// The [`Subject::Default`] that has the default values of its attributes.
+    default_subject: Subject,
+}
+
+fn is_error(answer: Option<&Answer>) -> bool {
+    answer.and_then(Answer::code).is_some()
 }
 
 fn is_hmac(template: &Attributes) -> bool {
     matches!(template.ulong(A::KEY_TYPE).and_then(KeyType::from_ck), Some(KeyType::Hmac(_)))
 }
 
-fn remove_if(template: &mut Attributes, mut is_removed: impl FnMut(A, Question) -> bool) {
-    let removed: Vec<_> = template
-        .iter()
-        .filter(|(attribute, value)| is_removed(*attribute, Question::of(*attribute, value)))
-        .map(|(attribute, _)| attribute)
-        .collect();
+fn has_setting(templates: &[(Kind, &mut Attributes)], setting: Setting) -> bool {
+    let (_, template) = &templates[setting.position(templates.len())];
+    template.bool(setting.attribute()) == Some(setting.value)
+}
+
+/// Returns the size that a template specifies: the bytes of a secret key, or the bits of a modulus or prime.
+fn key_size(kind: Kind, template: &Attributes) -> Option<u64> {
+    if kind.class == ObjectClass::SecretKey {
+        let value_len = template.bytes(A::VALUE).map(|value| value.len() as u64);
+        return value_len.or(template.ulong(A::VALUE_LEN));
+    }
+
+    if kind.key_type == Some(KeyType::Rsa) {
+        return integer_bits(template, A::MODULUS).or(template.ulong(A::MODULUS_BITS));
+    }
+    integer_bits(template, A::PRIME)
+}
+
+/// Returns the size of a big integer in bits, rounded up to whole bytes.
+fn integer_bits(template: &Attributes, attribute: A) -> Option<u64> {
+    let integer = without_leading_zeros(template.bytes(attribute)?);
+    Some(integer.len() as u64 * 8)
+}
+
+/// Returns a template's RSA public exponent, if it fits into 64 bits.
+fn public_exponent(template: &Attributes) -> Option<u64> {
+    let bytes = without_leading_zeros(template.bytes(A::PUBLIC_EXPONENT)?);
+    if bytes.len() > size_of::<u64>() {
+        return None;
+    }
+
+    Some(bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
+}
+
+/// Removes the attributes for which `predicate` is true. It gets each attribute with the question about it.
+fn remove_if(template: &mut Attributes, mut predicate: impl FnMut(A, Question) -> bool) {
+    let mut removed = Vec::new();
+    for (attribute, value) in template.iter() {
+        if predicate(attribute, Question::for_attribute(attribute, value)) {
+            removed.push(attribute);
+        }
+    }
+
     template.extract(|attribute| removed.contains(&attribute));
 }

@@ -1,12 +1,14 @@
-//! A child process: loads the module, finds the token, logs in once, and does its task.
+//! The child process, which loads the module, finds the token, logs in at most once, and performs one task.
 
+use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 use std::{process, thread};
 
 use cryptoki_sys::{
-    CK_TOKEN_INFO, CKF_LOGIN_REQUIRED, CKF_PROTECTED_AUTHENTICATION_PATH, CKF_SERIAL_SESSION,
+    CK_FLAGS, CK_TOKEN_INFO, CKF_LOGIN_REQUIRED, CKF_PROTECTED_AUTHENTICATION_PATH, CKF_SERIAL_SESSION,
     CKF_TOKEN_INITIALIZED, CKF_USER_PIN_COUNT_LOW, CKF_USER_PIN_FINAL_TRY, CKF_USER_PIN_LOCKED,
     CKF_WRITE_PROTECTED,
 };
@@ -14,54 +16,38 @@ use strongroom_model::{Blob, ReturnCode};
 use strongroom_os::process::ParentChannel;
 use strongroom_twin::{Answer, Answers, Question, Subject};
 
-use crate::ffi::{Module, Token, widen_value};
+use crate::ffi::{Module, Session, Token, widen_value};
 use crate::prober::Prober;
-use crate::protocol::{Order, Report, Task};
+use crate::protocol::{Report, Request, Task};
 use crate::questions::{self, Group};
-use crate::{ProbeError, TokenDescription, survey, watchdog};
+use crate::{Options, ProbeError, TokenDescription, survey, watchdog};
 
-/// Set when the supervisor has closed the channel, on purpose or by its death.
+/// The token flags that indicate earlier failed logins. One more wrong PIN could lock the user out.
+const FAILED_LOGIN_FLAGS: CK_FLAGS = CKF_USER_PIN_COUNT_LOW | CKF_USER_PIN_FINAL_TRY | CKF_USER_PIN_LOCKED;
+
+/// Set when the supervisor has closed the channel, either deliberately or because it died.
 static MUST_STOP: AtomicBool = AtomicBool::new(false);
 
-/// The child's end of the channel.
+/// The child's end of the channel to the supervisor.
 pub(crate) struct Channel(Arc<ParentChannel>);
 
-/// Does the task that the supervisor sends on standard input.
+/// Performs the task that the supervisor sends on standard input. This is the main function of a child.
 ///
 /// # Errors
 ///
-/// If standard input isn't a supervisor's channel.
+/// Fails if standard input isn't a supervisor's channel.
 pub fn serve() -> io::Result<()> {
     let parent = Arc::new(ParentChannel::open()?);
-    let mut input = &*parent;
-    let mut length = [0; size_of::<usize>()];
-    input.read_exact(&mut length)?;
-    let order: Order =
-        serde_json::from_reader(io::BufReader::new(input.take(usize::from_ne_bytes(length) as u64)))?;
-    let mut pin = Blob::zeroed(order.pin_length);
-    input.read_exact(&mut pin)?;
+    let (request, pin) = read_request(&parent)?;
 
-    let watched = Arc::clone(&parent);
-    let timeout = order.options.timeout;
-    thread::spawn(move || {
-        // An error also means that the supervisor is gone.
-        let _ = io::copy(&mut &*watched, &mut io::sink());
-        MUST_STOP.store(true, Ordering::Relaxed);
-        // Nobody else may be left to end a child whose module hangs.
-        thread::sleep(timeout * 2);
-        process::abort();
-    });
-    let alarm = Channel(Arc::clone(&parent));
-    let limit = order.options.call_timeout;
-    let has_no_pin = pin.is_empty();
-    thread::spawn(move || {
-        watchdog::wait_for_hang(limit, has_no_pin);
-        alarm.send(&Report::Hang);
-    });
+    watch_supervisor(Arc::clone(&parent), request.options.timeout);
+    watch_calls(Channel(Arc::clone(&parent)), request.options.call_timeout, pin.is_empty());
+
     let channel = Channel(parent);
-    match initialize(&channel, &order) {
+    match load_module(&channel, &request.options) {
         Ok(module) => {
-            channel.send(&Report::End(work(&channel, &module, order, pin)));
+            let result = run_task(&channel, &module, request, pin);
+            channel.send(&Report::End(result));
             module.finalize();
         }
         Err(error) => channel.send(&Report::End(Err(error))),
@@ -72,15 +58,17 @@ pub fn serve() -> io::Result<()> {
 impl Channel {
     pub(crate) fn send(&self, report: &Report) {
         let line = serde_json::to_string(report).expect("reports have only texts and numbers") + "\n";
-        // Without a supervisor, `MUST_STOP` ends the work.
+
+        // If the write fails, the supervisor is gone, and `MUST_STOP` will stop the child.
         let _ = (&*self.0).write_all(line.as_bytes());
     }
 
-    pub(crate) fn answer(&self, subject: Subject, question: Question, answer: &Answer) {
+    pub(crate) fn send_answer(&self, subject: Subject, question: Question, answer: &Answer) {
         self.send(&Report::Answer([subject.to_string(), question.to_string(), answer.to_string()]));
     }
 
-    pub(crate) fn step(&self, name: &str) {
+    /// Reports what the child does next, so that the supervisor can say where a crash happened.
+    pub(crate) fn send_step(&self, name: &str) {
         self.send(&Report::Step(name.to_owned()));
     }
 
@@ -89,109 +77,191 @@ impl Channel {
     }
 }
 
-fn initialize(channel: &Channel, order: &Order) -> Result<Module, ProbeError> {
-    channel.step("loading");
-    let module = watchdog::watch("loading", || Module::load(&order.options.module))?;
-    channel.step("C_Initialize");
-    module.initialize(order.options.init_args.as_deref()).map_err(ProbeError::call("C_Initialize"))?;
+/// Reads the supervisor's request, and the PIN that follows it.
+fn read_request(mut input: &ParentChannel) -> io::Result<(Request, Blob)> {
+    let mut length = [0; size_of::<usize>()];
+    input.read_exact(&mut length)?;
+    let json = input.take(usize::from_ne_bytes(length) as u64);
+    let request: Request = serde_json::from_reader(io::BufReader::new(json))?;
+
+    let mut pin = Blob::zeroed(request.pin_length);
+    input.read_exact(&mut pin)?;
+    Ok((request, pin))
+}
+
+/// Starts a thread that sets [`MUST_STOP`] when the supervisor closes the channel.
+fn watch_supervisor(parent: Arc<ParentChannel>, timeout: Duration) {
+    thread::spawn(move || {
+        // The copy returns at the end of the input or on an error. Both mean that the supervisor is gone.
+        let _ = io::copy(&mut &*parent, &mut io::sink());
+        MUST_STOP.store(true, Ordering::Relaxed);
+
+        // If the module hangs during the cleanup, there may be no supervisor left to kill this process.
+        thread::sleep(timeout * 2);
+        process::abort();
+    });
+}
+
+/// Starts a thread that reports to the supervisor if a call of the module exceeds `call_timeout`.
+fn watch_calls(channel: Channel, call_timeout: Duration, may_use_pin_pad: bool) {
+    thread::spawn(move || {
+        watchdog::wait_for_hang(call_timeout, may_use_pin_pad);
+        channel.send(&Report::Hang);
+    });
+}
+
+fn load_module(channel: &Channel, options: &Options) -> Result<Module, ProbeError> {
+    channel.send_step("loading");
+    let module = watchdog::watch("loading", || Module::load(&options.module))?;
+
+    channel.send_step("C_Initialize");
+    module.initialize(options.init_args.as_deref()).map_err(ProbeError::in_call("C_Initialize"))?;
     Ok(module)
 }
 
-fn work(channel: &Channel, module: &Module, order: Order, pin: Blob) -> Result<(), ProbeError> {
-    channel.step("the search for the token");
-    let (token, info) = find_token(module, order.options.token.as_deref())?;
-    let may_log_in = !order.options.read_only || !pin.is_empty();
-    if may_log_in && info.flags & (CKF_USER_PIN_COUNT_LOW | CKF_USER_PIN_FINAL_TRY | CKF_USER_PIN_LOCKED) != 0
-    {
+fn run_task(channel: &Channel, module: &Module, request: Request, pin: Blob) -> Result<(), ProbeError> {
+    let Request { options, task, answers, .. } = request;
+
+    channel.send_step("the search for the token");
+    let (token, info) = find_token(module, options.token.as_deref())?;
+    let may_log_in = !options.read_only || !pin.is_empty();
+    if may_log_in && info.flags & FAILED_LOGIN_FLAGS != 0 {
         return Err(ProbeError::FailedLogins);
     }
-    let answers: Answers = order.answers.parse().expect("the supervisor wrote it");
-    let identity = questions::identity(&info);
-    if identity
-        .iter()
-        .any(|(word, fact)| answers.get(Subject::Token, *word).is_some_and(|known| known != fact))
-    {
+
+    let answers: Answers = answers.parse().expect("the supervisor wrote it");
+    if is_other_device(&answers, &info) {
         return Err(ProbeError::OtherDevice);
     }
-    let description = TokenDescription {
-        label: text(&info.label),
-        model: format!("{} {}", text(&info.manufacturerID), text(&info.model)),
-        needs_login: info.flags & CKF_LOGIN_REQUIRED != 0,
-        has_pin_pad: info.flags & CKF_PROTECTED_AUTHENTICATION_PATH != 0,
-        is_read_only: info.flags & CKF_WRITE_PROTECTED != 0
-            || [info.ulMaxSessionCount, info.ulMaxRwSessionCount].contains(&1),
-        pin_lengths: Some(widen_value(info.ulMinPinLen)..=widen_value(info.ulMaxPinLen))
-            .filter(|lengths| !lengths.is_empty() && *lengths.end() > 0),
-    };
-    if let Task::Inspect = order.task {
+
+    let description = describe_token(&info);
+    if let Task::Inspect = task {
         channel.send(&Report::Token(description));
         return Ok(());
     }
 
-    channel.step("C_Login");
-    // This session stays open, so that the login outlasts all others.
-    let session =
-        if order.options.read_only { token.open_with(CKF_SERIAL_SESSION, false) } else { token.open() };
-    // Some devices have only read-write sessions.
-    let session = session.or_else(|_| token.open()).map_err(ProbeError::call("C_OpenSession"))?;
-    let owns_login =
-        match (may_log_in && (description.has_pin_pad || !pin.is_empty())).then(|| session.login(&pin)) {
-            Some(Ok(())) => true,
-            // Applications can share a login, so that one entry on the PIN pad serves them all.
-            None | Some(Err(ReturnCode::USER_ALREADY_LOGGED_IN)) => false,
-            Some(Err(code)) => return Err(ProbeError::Login(code)),
-        };
+    // This session stays open until the task ends, because closing a token's last session logs the user out.
+    channel.send_step("C_Login");
+    let login_session = open_login_session(token, options.read_only)?;
+    let can_log_in = may_log_in && (description.has_pin_pad || !pin.is_empty());
+    let owns_login = can_log_in && log_in(&login_session, &pin)?;
     drop(pin);
     channel.send(&Report::LoggedIn);
-    if order.options.read_only {
+
+    if options.read_only {
         return survey::run(channel, token);
     }
 
-    let is_continued = answers.count() > 0;
-    let mut prober = Prober::new(channel, token, order.options, answers, owns_login)?;
-    let Task::Ask { first_group, skipped } = order.task else { return Ok(()) };
-    // Nobody knows what a new key does to the others. A card can have one place for both.
+    // Creating the prober deletes the objects that earlier children left, which completes `Task::CleanUp`.
+    let mut prober = Prober::new(channel, token, options, answers, owns_login)?;
+    match task {
+        Task::Ask { first_group, skipped } => ask_questions(channel, &mut prober, first_group, skipped),
+        Task::Inspect | Task::CleanUp => Ok(()),
+    }
+}
+
+/// Asks all groups of questions from `first_group` on, or only reads if the token has other objects.
+fn ask_questions(
+    channel: &Channel,
+    prober: &mut Prober<'_>,
+    first_group: usize,
+    skipped: BTreeSet<Vec<String>>,
+) -> Result<(), ProbeError> {
+    // Creating a key could destroy an existing one, because a smart card may keep both in the same place.
     if !prober.options.allow_non_empty && !prober.is_token_empty() {
-        if is_continued {
+        let is_continuation = prober.answers.count() > 0;
+        if is_continuation {
             return Err(ProbeError::NotEmpty);
         }
+
         channel.send(&Report::ReadsOnly);
-        return survey::run(channel, token);
+        return survey::run(channel, prober.token);
     }
-    prober.begin(skipped)?;
+
+    prober.start(skipped)?;
     for (number, group) in Group::all(prober.options.quick).into_iter().enumerate().skip(first_group) {
+        // The new group is reported before the previous group's keys are deleted. If the deletion fails, the
+        // next child then resumes here, instead of creating those keys again.
         channel.send(&Report::Group(number));
-        // If only a new process can delete the last group's keys, that one mustn't create them again.
         prober.end_group()?;
-        group.ask(&mut prober);
+        group.ask(prober);
     }
+
     prober.end_group()
 }
 
-fn find_token<'m>(
-    module: &'m Module,
-    wanted: Option<&str>,
-) -> Result<(Token<'m>, CK_TOKEN_INFO), ProbeError> {
-    let tokens = module.tokens().map_err(ProbeError::call("C_GetSlotList"))?;
-    let tokens = tokens.into_iter().filter_map(|token| Some((token, token.info().ok()?)));
-    let tokens: Vec<_> = tokens.filter(|(_, info)| info.flags & CKF_TOKEN_INITIALIZED != 0).collect();
-    let names = |info: &CK_TOKEN_INFO| [text(&info.label), text(&info.serialNumber)];
-    let mut matches = tokens
-        .iter()
-        .filter(|(_, info)| wanted.is_none_or(|wanted| names(info).iter().any(|name| name == wanted)));
-    match (matches.next(), matches.next()) {
-        (Some(only), None) => Ok(*only),
-        _ if tokens.is_empty() => Err(ProbeError::NoToken),
-        _ => {
-            let listed = tokens
-                .iter()
-                .map(|(_, info)| names(info))
-                .map(|[label, serial]| format!("{label:?} ({serial})"));
-            Err(ProbeError::AmbiguousToken(listed.collect::<Vec<_>>().join(", ")))
+/// Finds the initialized token with this label or serial number, or the only token if `name` is `None`.
+fn find_token<'m>(module: &'m Module, name: Option<&str>) -> Result<(Token<'m>, CK_TOKEN_INFO), ProbeError> {
+    let mut tokens = Vec::new();
+    for token in module.tokens().map_err(ProbeError::in_call("C_GetSlotList"))? {
+        if let Ok(info) = token.info()
+            && info.flags & CKF_TOKEN_INITIALIZED != 0
+        {
+            tokens.push((token, info));
         }
+    }
+    if tokens.is_empty() {
+        return Err(ProbeError::NoToken);
+    }
+
+    let mut matches = tokens.iter().filter(|(_, info)| name.is_none_or(|name| has_name(info, name)));
+    if let Some(only_match) = matches.next()
+        && matches.next().is_none()
+    {
+        return Ok(*only_match);
+    }
+
+    let choices: Vec<_> = tokens
+        .iter()
+        .map(|(_, info)| format!("{:?} ({})", unpad(&info.label), unpad(&info.serialNumber)))
+        .collect();
+    Err(ProbeError::AmbiguousToken(choices.join(", ")))
+}
+
+fn has_name(info: &CK_TOKEN_INFO, name: &str) -> bool {
+    unpad(&info.label) == name || unpad(&info.serialNumber) == name
+}
+
+/// Returns whether the answers so far came from another manufacturer, model or firmware version.
+fn is_other_device(answers: &Answers, info: &CK_TOKEN_INFO) -> bool {
+    questions::identity(info)
+        .iter()
+        .any(|(word, actual)| answers.get(Subject::Token, *word).is_some_and(|recorded| recorded != actual))
+}
+
+fn describe_token(info: &CK_TOKEN_INFO) -> TokenDescription {
+    let has_one_session = [info.ulMaxSessionCount, info.ulMaxRwSessionCount].contains(&1);
+    let pin_lengths = widen_value(info.ulMinPinLen)..=widen_value(info.ulMaxPinLen);
+    let states_pin_lengths = !pin_lengths.is_empty() && *pin_lengths.end() > 0;
+
+    TokenDescription {
+        label: unpad(&info.label),
+        model: format!("{} {}", unpad(&info.manufacturerID), unpad(&info.model)),
+        needs_login: info.flags & CKF_LOGIN_REQUIRED != 0,
+        has_pin_pad: info.flags & CKF_PROTECTED_AUTHENTICATION_PATH != 0,
+        is_read_only: info.flags & CKF_WRITE_PROTECTED != 0 || has_one_session,
+        pin_lengths: states_pin_lengths.then_some(pin_lengths),
     }
 }
 
-fn text(field: &[u8]) -> String {
+fn open_login_session(token: Token<'_>, read_only: bool) -> Result<Session<'_>, ProbeError> {
+    let session = if read_only { token.open_with(CKF_SERIAL_SESSION, false) } else { token.open() };
+
+    // Some devices support only read-write sessions.
+    session.or_else(|_| token.open()).map_err(ProbeError::in_call("C_OpenSession"))
+}
+
+/// Logs the user in. Returns `false` if the user was already logged in.
+fn log_in(session: &Session<'_>, pin: &[u8]) -> Result<bool, ProbeError> {
+    match session.login(pin) {
+        Ok(()) => Ok(true),
+        // Some devices share a login among applications, so that one entry on the PIN pad serves them all.
+        Err(ReturnCode::USER_ALREADY_LOGGED_IN) => Ok(false),
+        Err(code) => Err(ProbeError::Login(code)),
+    }
+}
+
+/// Converts a fixed-width text field of PKCS#11 to a string without its padding.
+fn unpad(field: &[u8]) -> String {
     String::from_utf8_lossy(field).trim_end_matches([' ', '\0']).to_owned()
 }

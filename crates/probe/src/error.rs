@@ -1,12 +1,14 @@
-//! Why a probe stops.
+//! The errors that stop a probe.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::ReturnCode;
 
-/// The reason why a probe can't begin or go on.
+/// The reason why a probe can't start or continue. It's serializable so that a child can send it to the
+/// supervisor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum ProbeError {
+    // Loading the module and selecting the token
     #[error("the module can't be loaded: {0}")]
     Load(String),
     #[error(
@@ -22,12 +24,16 @@ pub enum ProbeError {
     NoToken,
     #[error("--token must name exactly one of the module's tokens, by its label or serial number: {0}")]
     AmbiguousToken(String),
+
+    // Logging in
     #[error(
         "the token reports failed logins, and another one could lock the user; log in once with another tool first"
     )]
     FailedLogins,
     #[error("C_Login failed with {0}, and the probe doesn't retry; check the PIN with another tool")]
     Login(ReturnCode),
+
+    // Conditions under which the probe can't safely create objects
     #[error("the unfinished file is from another model or firmware; name another --output")]
     OtherDevice,
     #[error("the token stores objects even if CKA_TOKEN is false; add --token-objects to allow that")]
@@ -50,6 +56,8 @@ pub enum ProbeError {
         "the token isn't empty, so the unfinished file can't be continued; add --allow-non-empty, or name another --output"
     )]
     NotEmpty,
+
+    // Failures of the token during the probe
     #[error("the token stopped working ({0})")]
     Unhealthy(ReturnCode),
     #[error("the token returned the handle of an existing object for a new one; use an empty partition")]
@@ -60,6 +68,8 @@ pub enum ProbeError {
         "the probe's object {0} is still there after C_DestroyObject; delete it with the device's own tools"
     )]
     Undeleted(String),
+
+    // Failures of the child process, and context for other errors
     #[error("the module crashed ({0})")]
     Crash(String),
     #[error("the module didn't return within the --timeout of {0} s")]
@@ -75,7 +85,8 @@ pub enum ProbeError {
 }
 
 impl ProbeError {
-    pub(crate) fn call(function: &str) -> impl Fn(ReturnCode) -> Self {
+    /// Returns a function for `map_err` that converts the return code of the PKCS#11 function `function`.
+    pub(crate) fn in_call(function: &str) -> impl Fn(ReturnCode) -> Self {
         move |code| Self::Call(function.to_owned(), code)
     }
 }

@@ -1,8 +1,11 @@
-//! Questions any PKCS#11 module, for `strongroom probe`.
+//! Probes how any PKCS#11 module behaves, for `strongroom probe`.
 //!
-//! Only child processes load the module, since it may crash, hang or print. [`Supervisor`] starts them and
-//! collects their answers; each runs [`serve`]. `questions/` has the catalog. `prober.rs` and
-//! `own_objects.rs` have the rules that keep somebody's device safe, and `survey.rs` is the read-only probe.
+//! A foreign module may crash, hang or print, so only child processes load it. [`Supervisor`] starts the
+//! children and collects their answers, and each child runs [`serve`].
+//!
+//! - `questions/` is the catalog of questions.
+//! - `prober.rs` and `own_objects.rs` enforce the rules that protect the user's device and its keys.
+//! - `survey.rs` is the read-only probe.
 
 #![deny(unsafe_code)]
 
@@ -26,7 +29,7 @@ pub use error::ProbeError;
 pub use protocol::{Options, TokenDescription};
 pub use supervisor::{Observer, Outcome, Supervisor};
 
-/// Returns the beginning of the labels of a run's objects.
-pub fn label_prefix(run: u32) -> String {
-    format!("strongroom-probe-{run:08x}")
+/// Returns the prefix of the labels of all objects that one run of the probe creates.
+pub fn label_prefix(run_id: u32) -> String {
+    format!("strongroom-probe-{run_id:08x}")
 }

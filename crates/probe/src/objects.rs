@@ -1,4 +1,4 @@
-//! Finds the smallest templates that a device accepts, and makes the objects that questions need.
+//! Finds the smallest templates that a device accepts, and creates the objects that questions need.
 
 use std::collections::BTreeMap;
 
@@ -7,12 +7,12 @@ use strongroom_model::{
 };
 use strongroom_twin::{Answer, Kind, Origin, Question, Storage, Subject, Word, point};
 
-use crate::ffi::{Creation, Rv};
+use crate::ffi::{CkResult, Creation};
 use crate::material::{merged, sizes, with_point_as};
 use crate::prober::Prober;
 
-/// The codes after which another template is pointless.
-const FINAL: [ReturnCode; 5] = [
+/// The codes that don't depend on the template, so that trying further templates is pointless.
+const FINAL_CODES: [ReturnCode; 5] = [
     ReturnCode::MECHANISM_INVALID,
     ReturnCode::MECHANISM_PARAM_INVALID,
     ReturnCode::FUNCTION_NOT_SUPPORTED,
@@ -20,140 +20,163 @@ const FINAL: [ReturnCode; 5] = [
     ReturnCode::DATA_LEN_RANGE,
 ];
 
-/// What is costly to find again.
+/// The results that take many calls to find. An entry is `None` if the device can't provide it.
 #[derive(Default)]
 pub(crate) struct Cache {
+    /// The smallest accepted templates for the kinds that one call creates.
     templates: BTreeMap<(Origin, Vec<Kind>), Option<Vec<Attributes>>>,
     creations: BTreeMap<(Origin, Kind), Option<Creation>>,
     keys: BTreeMap<KeySpec, Option<[u64; 2]>>,
-    /// Whether the device takes only the `CK_GCM_PARAMS` without `ulIvBits`, once that is known.
+    /// Whether the device accepts `CK_GCM_PARAMS` only without `ulIvBits`. It's `None` until that is known.
     pub(crate) omits_iv_bits: Option<bool>,
 }
 
-/// A key or key pair for operations.
+/// The description of a key or key pair that an operation needs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct KeySpec {
     pub(crate) key_type: KeyType,
-    /// `None`: the first that the device accepts.
+    /// The size or curve, or `None` for the first that the device accepts.
     pub(crate) size: Option<Question>,
-    /// The attributes of the public and the private key. A secret key gets both.
+    /// Additional attributes of the public and the private key. A secret key gets both sets.
     pub(crate) attributes: [Attributes; 2],
 }
 
-/// A call that creates an object of one kind.
+/// The templates with which one call creates an object of a kind.
 #[derive(Clone)]
 pub(crate) struct Recipe {
     pub(crate) origin: Origin,
     pub(crate) kind: Kind,
-    /// One template, or those of a key pair.
+    /// A single template, or the templates of the public and the private key.
     pub(crate) templates: Vec<Attributes>,
-    /// Which of them is that of `kind`.
+    /// The index of the template that belongs to `kind`.
     pub(crate) position: usize,
 }
 
 impl Cache {
-    pub(crate) fn forget_objects(&mut self) {
+    /// Removes the entries that contain handles, because their objects are about to be deleted.
+    pub(crate) fn evict_objects(&mut self) {
         self.creations.clear();
         self.keys.clear();
     }
 }
 
 impl Recipe {
+    /// Returns the template of the recipe's own kind.
     pub(crate) fn template(&self) -> &Attributes {
         &self.templates[self.position]
     }
 
+    /// Returns the subject of the questions about the recipe's template.
+    pub(crate) fn subject(&self, storage: Storage) -> Subject {
+        Subject::Template(storage, self.origin, self.kind)
+    }
+
+    /// Returns a copy of the recipe in which an attribute has this value.
     pub(crate) fn with(&self, attribute: A, value: impl Into<Value>) -> Self {
         let value = value.into();
-        self.changed(attribute, |template| drop(template.set(attribute, value.clone())))
-    }
-
-    pub(crate) fn without(&self, attribute: A) -> Self {
-        self.changed(attribute, |template| drop(template.remove(attribute)))
-    }
-
-    fn changed(&self, attribute: A, change: impl Fn(&mut Attributes)) -> Self {
         let mut recipe = self.clone();
-        // Many devices keep the halves of a pair in one place.
-        let changed =
-            if attribute == A::TOKEN { 0..self.templates.len() } else { self.position..self.position + 1 };
-        for template in &mut recipe.templates[changed] {
-            change(template);
+        for template in recipe.templates_to_change(attribute) {
+            template.set(attribute, value.clone());
         }
         recipe
+    }
+
+    /// Returns a copy of the recipe without an attribute.
+    pub(crate) fn without(&self, attribute: A) -> Self {
+        let mut recipe = self.clone();
+        for template in recipe.templates_to_change(attribute) {
+            template.remove(attribute);
+        }
+        recipe
+    }
+
+    fn templates_to_change(&mut self, attribute: A) -> &mut [Attributes] {
+        // Many devices store both halves of a key pair in one place, so `CKA_TOKEN` changes in both
+        // templates.
+        if attribute == A::TOKEN {
+            return &mut self.templates;
+        }
+
+        &mut self.templates[self.position..=self.position]
     }
 }
 
 impl Prober<'_> {
-    /// Returns the simplest way to create a kind, which answers the question `plain`.
+    /// Returns the simplest recipe for a kind, or `None` if the device can't create such objects. The search
+    /// for the recipe also answers the question `plain`.
     pub(crate) fn recipe(&mut self, origin: Origin, kind: Kind) -> Option<Recipe> {
         let kinds = origin.kinds(kind);
         let position = kinds.iter().position(|half| *half == kind)?;
-        let subject = |kind| Subject::Template(Storage::Any, origin, kind);
-        if self.answers.refuses(subject(kind), Question::PLAIN) {
+        if self.answers.refuses(Subject::Template(Storage::Any, origin, kind), Question::PLAIN) {
             return None;
         }
-        let key = (origin, kinds);
-        if !self.cache.templates.contains_key(&key) {
-            let found = self.during(subject(key.1[0]), Question::PLAIN, |prober| {
-                let creation = prober.creation(origin, kind)?;
-                Some(prober.find_templates(&creation, origin, kind))
-            });
-            for half in &key.1 {
-                self.ask(subject(*half), Question::PLAIN, |_| found.as_ref().map(Answer::from_result));
-            }
-            self.cache.templates.insert(key.clone(), found.and_then(Result::ok));
+
+        let cache_key = (origin, kinds);
+        if !self.cache.templates.contains_key(&cache_key) {
+            let templates = self.ask_plain_templates(origin, kind);
+            self.cache.templates.insert(cache_key.clone(), templates);
         }
-        Some(Recipe { origin, kind, templates: self.cache.templates[&key].clone()?, position })
+
+        let templates = self.cache.templates[&cache_key].clone()?;
+        Some(Recipe { origin, kind, templates, position })
     }
 
-    /// Returns a recipe with another size or curve.
+    /// Returns a copy of a recipe with another size or curve.
     pub(crate) fn resized(&mut self, recipe: &Recipe, size: Question) -> Option<Recipe> {
-        let first = recipe.origin.kinds(recipe.kind)[0];
-        let mut recipe = recipe.clone();
-        let form = recipe.templates[0].bytes(A::EC_POINT).map_or(Word::DerPoint, point::form);
-        let material = with_point_as(&self.material.of(recipe.origin, first, Some(size))?, form);
-        recipe.templates[0] = merged(&recipe.templates[0], &material);
-        Some(recipe)
+        // The first template determines the size. For a generated pair, that is the public key's.
+        let first_kind = recipe.origin.kinds(recipe.kind)[0];
+        let first_template = &recipe.templates[0];
+
+        let point_form = first_template.bytes(A::EC_POINT).map_or(Word::DerPoint, point::form);
+        let content = self.material.content(recipe.origin, first_kind, Some(size))?;
+
+        let mut resized = recipe.clone();
+        resized.templates[0] = merged(first_template, &with_point_as(&content, point_form));
+        Some(resized)
     }
 
-    /// Creates the objects of a recipe, and returns that of its kind.
-    pub(crate) fn make(&mut self, recipe: &Recipe) -> Option<Rv<u64>> {
-        Some(self.make_all(recipe)?.map(|handles| handles[recipe.position]))
+    /// Creates the objects of a recipe, and returns the one of the recipe's kind. Returns `None` if the call
+    /// can't be made, such as when the device has no unwrapping key.
+    pub(crate) fn create_object(&mut self, recipe: &Recipe) -> Option<CkResult<u64>> {
+        let handles = self.create_all(recipe)?;
+        Some(handles.map(|handles| handles[recipe.position]))
     }
 
-    /// Answers whether the device accepts a recipe.
+    /// Tries to create the objects of a recipe, and returns the device's answer.
     pub(crate) fn try_recipe(&mut self, recipe: &Recipe) -> Option<Answer> {
-        self.make(recipe).as_ref().map(Answer::from_result)
+        self.create_object(recipe).as_ref().map(Answer::from_result)
     }
 
-    /// Creates the objects of a recipe for the rest of the group.
-    pub(crate) fn make_kept(&mut self, recipe: &Recipe) -> Option<Vec<u64>> {
-        let handles = self.make_all(recipe)?.ok()?;
+    /// Creates the objects of a recipe, and keeps them until the end of the group.
+    pub(crate) fn create_and_keep(&mut self, recipe: &Recipe) -> Option<Vec<u64>> {
+        let handles = self.create_all(recipe)?.ok()?;
         self.keep(&handles);
         Some(handles)
     }
 
-    /// Returns the public and the private key, or a secret key twice. They stay until the end of the group.
+    /// Returns the handles of the public and the private key, or twice the handle of a secret key. The keys
+    /// are created on first use, and stay until the end of the group.
     pub(crate) fn key(&mut self, spec: &KeySpec) -> Option<[u64; 2]> {
-        if let Some(&known) = self.cache.keys.get(spec) {
-            // The halves of a pair go together.
-            if let Some([_, key]) = known {
-                self.check_key(key);
+        if let Some(&cached) = self.cache.keys.get(spec) {
+            // The halves of a pair disappear together, so checking the private key is enough.
+            if let Some([_, private]) = cached {
+                self.check_key(private);
             }
-            return known;
+            return cached;
         }
-        let key =
-            [Origin::Generate, Origin::Create].into_iter().find_map(|origin| self.new_key(origin, spec));
-        self.cache.keys.insert(spec.clone(), key);
-        key
+
+        let handles =
+            self.create_key(Origin::Generate, spec).or_else(|| self.create_key(Origin::Create, spec));
+        self.cache.keys.insert(spec.clone(), handles);
+        handles
     }
 
-    /// Returns the call that creates a kind, without its templates.
+    /// Returns the call that creates objects of a kind, without its templates.
     pub(crate) fn creation(&mut self, origin: Origin, kind: Kind) -> Option<Creation> {
-        if let Some(known) = self.cache.creations.get(&(origin, kind)) {
-            return known.clone();
+        if let Some(cached) = self.cache.creations.get(&(origin, kind)) {
+            return cached.clone();
         }
+
         let creation = match origin {
             Origin::Create => Some(Creation::Create),
             Origin::Generate => {
@@ -165,78 +188,115 @@ impl Prober<'_> {
         creation
     }
 
-    /// Tries ever larger templates. Returns the first that work, or else the code for the smallest.
+    /// Tries increasingly large templates, and returns the first that the device accepts.
+    ///
+    /// # Errors
+    ///
+    /// Returns the code with which the device rejected the smallest template.
     pub(crate) fn find_templates(
         &mut self,
         creation: &Creation,
         origin: Origin,
         kind: Kind,
-    ) -> Rv<Vec<Attributes>> {
+    ) -> CkResult<Vec<Attributes>> {
         let mut first_code = None;
-        for extra in self.extras(kind) {
-            for templates in self.candidates(origin, kind, &extra) {
-                match self.create(creation, &templates) {
-                    Ok(_) => return Ok(templates),
-                    Err(code) if FINAL.contains(&code) && first_code.is_some() => {
-                        return Err(first_code.unwrap_or(code));
-                    }
-                    Err(code) => first_code = first_code.or(Some(code)),
+
+        for extra in self.extra_attribute_sets(kind) {
+            for templates in self.candidate_templates(origin, kind, &extra) {
+                let Err(code) = self.create(creation, &templates) else { return Ok(templates) };
+
+                match first_code {
+                    None => first_code = Some(code),
+                    Some(first_code) if FINAL_CODES.contains(&code) => return Err(first_code),
+                    Some(_) => {}
                 }
             }
         }
+
         Err(first_code.expect("there is a first template"))
     }
 
-    /// Returns the templates for the usual sizes, and for both forms of a point.
-    fn candidates(&mut self, origin: Origin, kind: Kind, extra: &Attributes) -> Vec<Vec<Attributes>> {
+    /// Searches for the smallest templates of a kind, and records the result as the answer to `plain` for
+    /// every kind that the same call creates.
+    fn ask_plain_templates(&mut self, origin: Origin, kind: Kind) -> Option<Vec<Attributes>> {
+        let kinds = origin.kinds(kind);
+        let first_subject = Subject::Template(Storage::Any, origin, kinds[0]);
+        let result = self.run_question(first_subject, Question::PLAIN, |prober| {
+            let creation = prober.creation(origin, kind)?;
+            Some(prober.find_templates(&creation, origin, kind))
+        });
+
+        for half in kinds {
+            let subject = Subject::Template(Storage::Any, origin, half);
+            self.ask(subject, Question::PLAIN, |_| result.as_ref().map(Answer::from_result));
+        }
+        result?.ok()
+    }
+
+    /// Returns the templates for the two most common sizes, each with both forms of `CKA_EC_POINT`.
+    fn candidate_templates(
+        &mut self,
+        origin: Origin,
+        kind: Kind,
+        extra: &Attributes,
+    ) -> Vec<Vec<Attributes>> {
         let sizes = sizes(origin, kind);
         let mut candidates = Vec::new();
-        for at in 0..sizes.len().clamp(1, 2) {
+
+        // A kind without sizes still needs one round.
+        for index in 0..sizes.len().clamp(1, 2) {
+            let size = sizes.get(index).copied();
             let halves = origin.kinds(kind).into_iter();
             let templates: Vec<_> =
-                halves.map(|half| self.template(origin, half, sizes.get(at).copied(), extra)).collect();
+                halves.map(|half| self.build_template(origin, half, size, extra)).collect();
+
             for form in [Word::DerPoint, Word::RawPoint] {
                 candidates.push(templates.iter().map(|template| with_point_as(template, form)).collect());
             }
         }
+
+        // Both forms give the same templates if there is no point.
         candidates.dedup();
         candidates
     }
 
-    /// Returns what devices may need beyond the attributes that PKCS#11 requires.
-    fn extras(&self, kind: Kind) -> Vec<Attributes> {
-        let none = Attributes::new;
-        let mut extras = vec![
-            none(),
-            none().with(A::SENSITIVE, true).with(A::PRIVATE, true),
-            none().with(A::ID, Blob::new()),
+    /// Returns the sets of attributes that a device may need beyond those that PKCS#11 requires, in the order
+    /// in which to try them. Token objects come last, and only if the user allows them.
+    fn extra_attribute_sets(&self, kind: Kind) -> Vec<Attributes> {
+        let mut sets = vec![
+            Attributes::new(),
+            Attributes::new().with(A::SENSITIVE, true).with(A::PRIVATE, true),
+            Attributes::new().with(A::ID, Blob::new()),
         ];
         match kind.class {
-            ObjectClass::Certificate => extras.push(
-                [A::ID, A::ISSUER, A::SERIAL_NUMBER]
-                    .into_iter()
-                    .map(|attribute| (attribute, self.material.sample(attribute, kind)))
-                    .collect(),
-            ),
-            ObjectClass::SecretKey => {
-                extras.push(none().with(A::VALUE_LEN, self.material.sample(A::VALUE_LEN, kind)))
-            }
+            ObjectClass::Certificate => sets.push(self.samples(&[A::ID, A::ISSUER, A::SERIAL_NUMBER], kind)),
+            ObjectClass::SecretKey => sets.push(self.samples(&[A::VALUE_LEN], kind)),
             _ => {}
         }
-        let places = [false, true].into_iter().filter(|token| !token || self.options.token_objects);
-        places.flat_map(|token| extras.iter().map(move |extra| extra.clone().with(A::TOKEN, token))).collect()
+
+        let mut with_storage: Vec<_> = sets.iter().map(|set| set.clone().with(A::TOKEN, false)).collect();
+        if self.options.token_objects {
+            with_storage.extend(sets.into_iter().map(|set| set.with(A::TOKEN, true)));
+        }
+        with_storage
     }
 
-    fn template(
+    fn samples(&self, attributes: &[A], kind: Kind) -> Attributes {
+        attributes.iter().map(|&attribute| (attribute, self.material.sample(attribute, kind))).collect()
+    }
+
+    fn build_template(
         &mut self,
         origin: Origin,
         kind: Kind,
         size: Option<Question>,
         extra: &Attributes,
     ) -> Attributes {
-        let material = self.material.of(origin, kind, size).expect("Strongroom has keys of the usual sizes");
+        let content =
+            self.material.content(origin, kind, size).expect("Strongroom has keys of the usual sizes");
         let mut template =
-            merged(extra, &material).with(A::CLASS, kind.class.to_ck()).with(A::LABEL, Blob::new());
+            merged(extra, &content).with(A::CLASS, kind.class.to_ck()).with(A::LABEL, Blob::new());
+
         if let Some(key_type) = kind.key_type {
             template.set(A::KEY_TYPE, key_type.to_ck());
         }
@@ -246,21 +306,26 @@ impl Prober<'_> {
         template
     }
 
-    fn make_all(&mut self, recipe: &Recipe) -> Option<Rv<Vec<u64>>> {
+    fn create_all(&mut self, recipe: &Recipe) -> Option<CkResult<Vec<u64>>> {
         let creation = self.creation(recipe.origin, recipe.kind)?;
         Some(self.create(&creation, &recipe.templates))
     }
 
-    fn new_key(&mut self, origin: Origin, spec: &KeySpec) -> Option<[u64; 2]> {
+    /// Generates or imports the keys for [`Self::key`].
+    fn create_key(&mut self, origin: Origin, spec: &KeySpec) -> Option<[u64; 2]> {
         let kind = Kind::key(spec.key_type);
         let [public, private] = &spec.attributes;
+
+        // Generating a key pair takes one call, but importing it takes one for each half.
+        let kinds_by_call = if origin == Origin::Generate { vec![kind] } else { kind.generated() };
+
         let mut handles = Vec::new();
-        // The halves of a pair are generated in one call, but imported in two.
-        for kind in if origin == Origin::Generate { vec![kind] } else { kind.generated() } {
+        for kind in kinds_by_call {
             let mut recipe = self.recipe(origin, kind)?;
             if let Some(size) = spec.size {
                 recipe = self.resized(&recipe, size)?;
             }
+
             for (template, half) in recipe.templates.iter_mut().zip(origin.kinds(kind)) {
                 *template = match half.class {
                     ObjectClass::PublicKey => merged(template, public),
@@ -268,8 +333,9 @@ impl Prober<'_> {
                     _ => merged(&merged(template, public), private),
                 };
             }
-            handles.extend(self.make_kept(&recipe)?);
+            handles.extend(self.create_and_keep(&recipe)?);
         }
+
         Some([*handles.first()?, *handles.last()?])
     }
 }

@@ -1,27 +1,35 @@
-//! Recognizes the probe's objects behind their handles. A handle is free as soon as its object has gone, as
-//! with the other half of a pair or a failover, and can then mean another application's new key.
+//! Verifies that a handle still refers to an object that the probe created.
+//!
+//! An object can disappear without the probe's knowledge, such as with the other half of its key pair or in a
+//! failover. The device can then reuse the handle for another application's new key, which the probe must
+//! never use or delete.
 
 use strongroom_model::{AttributeType as A, ReturnCode};
 
-use crate::ffi::{Rv, Session};
+use crate::ffi::{CkResult, Session};
 
-/// What tells objects apart if they lack the probe's label.
-const TRAITS: [A; 4] = [A::LABEL, A::ID, A::CLASS, A::TOKEN];
+/// The attributes that identify an object on which the device didn't keep the probe's label.
+const FINGERPRINT_ATTRIBUTES: [A; 4] = [A::LABEL, A::ID, A::CLASS, A::TOKEN];
+
+/// The results of reading [`FINGERPRINT_ATTRIBUTES`] from an object.
+type Fingerprint = [CkResult<Vec<u8>>; FINGERPRINT_ATTRIBUTES.len()];
 
 /// An object that the probe has created.
 pub(crate) struct OwnObject {
     pub(crate) handle: u64,
-    /// The number of its label.
+    /// The number at the end of the object's label.
     pub(crate) label: usize,
+    /// Whether the object outlasts its session.
     pub(crate) is_stored: bool,
-    /// True if it stays until the end of the group.
+    /// Whether the object stays until the end of the group, instead of the end of the question.
     pub(crate) is_kept: bool,
-    /// What it showed when it was new, unless that was a label or an ID of the run.
-    traits: Option<[Rv<Vec<u8>>; 4]>,
+    /// The object's fingerprint right after its creation. It's needed only if neither the label nor the ID
+    /// has the run's prefix.
+    fingerprint: Option<Fingerprint>,
 }
 
 impl OwnObject {
-    /// Describes an object that was just created. `prefix` begins the labels of the run.
+    /// Records an object that was just created. `prefix` is the prefix of this run's labels.
     pub(crate) fn new(
         session: &Session<'_>,
         prefix: &str,
@@ -29,38 +37,46 @@ impl OwnObject {
         label: usize,
         is_stored: bool,
     ) -> Self {
-        let traits = (!has_prefix(session, prefix, handle)).then(|| traits(session, handle));
-        Self { handle, label, is_stored, is_kept: false, traits }
+        let mut object = Self { handle, label, is_stored, is_kept: false, fingerprint: None };
+        if !has_prefix(session, prefix, handle) {
+            object.fingerprint = Some(read_fingerprint(session, handle));
+        }
+        object
     }
 
-    /// Returns whether a search for the run's labels finds it, as after a crash.
+    /// Returns whether the object has the run's label or ID, so that a search finds it even after a crash.
     pub(crate) fn is_labeled(&self) -> bool {
-        self.traits.is_none()
+        self.fingerprint.is_none()
     }
 
-    /// Returns whether its handle still means an object of the probe.
-    pub(crate) fn is_there(&self, session: &Session<'_>, prefix: &str) -> bool {
-        has_prefix(session, prefix, self.handle)
-            || self.looks_like(session, self.handle)
-            // A question may have renamed it. No other application's session object is visible here.
-            || (!self.is_stored && session.get_short(self.handle, A::TOKEN) == Ok(vec![0]))
+    /// Returns whether the handle still refers to an object of the probe.
+    pub(crate) fn still_exists(&self, session: &Session<'_>, prefix: &str) -> bool {
+        if has_prefix(session, prefix, self.handle) || self.matches_fingerprint(session, self.handle) {
+            return true;
+        }
+
+        // A question may have changed the label. Any session object must be the probe's, because the session
+        // objects of other applications aren't visible.
+        !self.is_stored && session.get_short(self.handle, A::TOKEN) == Ok(vec![0])
     }
 
-    /// Returns whether an object without the run's label shows what this one showed when it was new.
-    pub(crate) fn looks_like(&self, session: &Session<'_>, handle: u64) -> bool {
-        self.traits.as_ref().is_some_and(|own| *own == traits(session, handle) && !own.contains(&Err(GONE)))
+    /// Returns whether this object is unlabeled, and the object behind `handle` has the same fingerprint.
+    pub(crate) fn matches_fingerprint(&self, session: &Session<'_>, handle: u64) -> bool {
+        let Some(fingerprint) = &self.fingerprint else { return false };
+
+        // The fingerprint of an object that was already gone would match every invalid handle.
+        *fingerprint == read_fingerprint(session, handle)
+            && !fingerprint.contains(&Err(ReturnCode::OBJECT_HANDLE_INVALID))
     }
 }
 
-const GONE: ReturnCode = ReturnCode::OBJECT_HANDLE_INVALID;
-
+/// Returns whether an object's label or ID starts with `prefix`.
 fn has_prefix(session: &Session<'_>, prefix: &str, handle: u64) -> bool {
-    let has = |attribute| {
+    [A::LABEL, A::ID].into_iter().any(|attribute| {
         session.get_short(handle, attribute).is_ok_and(|value| value.starts_with(prefix.as_bytes()))
-    };
-    has(A::LABEL) || has(A::ID)
+    })
 }
 
-fn traits(session: &Session<'_>, handle: u64) -> [Rv<Vec<u8>>; 4] {
-    TRAITS.map(|attribute| session.get_short(handle, attribute))
+fn read_fingerprint(session: &Session<'_>, handle: u64) -> Fingerprint {
+    FINGERPRINT_ATTRIBUTES.map(|attribute| session.get_short(handle, attribute))
 }

@@ -1,32 +1,36 @@
-//! Asks single questions, and keeps the device safe meanwhile.
+//! Asks individual questions, and protects the device while doing so.
 //!
-//! Every object comes from [`Prober::create`], which labels it and has it deleted after its question. No
-//! object is deleted before it has shown that it's the probe's.
+//! Every object is created by [`Prober::create`], which labels it and schedules its deletion for the end of
+//! its question. No object is deleted before the probe has verified that it created the object.
 
+mod creation;
 mod deletion;
 
 use std::collections::BTreeSet;
-use std::process;
+use std::{mem, process};
 
+use cryptoki_sys::CKF_SERIAL_SESSION;
 use strongroom_model::{AttributeType as A, Attributes, KeyType, ObjectClass, ReturnCode};
 use strongroom_twin::{Answer, Answers, Kind, Origin, Question, Storage, Subject};
 
 use crate::child::Channel;
-use crate::ffi::{Creation, Rv, Session, Token};
+use crate::ffi::{CkResult, Creation, Session, Token};
 use crate::material::Material;
 use crate::objects::Cache;
 use crate::own_objects::OwnObject;
 use crate::protocol::Report;
 use crate::{Options, ProbeError, label_prefix};
 
-/// The number of labels. Some devices refuse equal ones, and a search can't match a prefix. So each call that
-/// creates objects takes the lowest free number, and a sweep searches for each label.
-const LABELS: usize = 40;
-/// The number of the label that questions about changes and duplicates set.
+/// The number of distinct labels that a run can use.
+///
+/// Some devices reject duplicate labels, so each call that creates objects takes the lowest free label. A
+/// search can't match a prefix, so the cleanup searches for every label, and their number must stay small.
+const LABEL_COUNT: usize = 40;
+/// The number of the label that is reserved for questions about changing or duplicating a label.
 pub(crate) const SPARE_LABEL: usize = 0;
 
-/// The codes that can mean a failing device as well as a refusal.
-const VAGUE: [ReturnCode; 11] = [
+/// The codes that can mean either that the device rejected a call, or that the device is failing.
+const AMBIGUOUS_CODES: [ReturnCode; 11] = [
     ReturnCode::GENERAL_ERROR,
     ReturnCode::FUNCTION_FAILED,
     ReturnCode::DEVICE_ERROR,
@@ -40,45 +44,50 @@ const VAGUE: [ReturnCode; 11] = [
     ReturnCode::CRYPTOKI_NOT_INITIALIZED,
 ];
 
-/// The codes that refuse token objects as well as session objects.
-const FORBIDDEN: [ReturnCode; 4] = [
+/// The codes which indicate that the user can't create any object, so that allowing token objects wouldn't
+/// help.
+const CREATION_FORBIDDEN_CODES: [ReturnCode; 4] = [
     ReturnCode::FUNCTION_NOT_SUPPORTED,
     ReturnCode::TOKEN_WRITE_PROTECTED,
     ReturnCode::ACTION_PROHIBITED,
     ReturnCode::USER_NOT_LOGGED_IN,
 ];
 
-/// A logged-in token, with what is known about it.
+/// A logged-in token, with the answers so far and the objects that the probe has created on it.
 pub(crate) struct Prober<'m> {
     pub(crate) options: Options,
     pub(crate) answers: Answers,
     pub(crate) material: Material,
     pub(crate) cache: Cache,
     pub(crate) token: Token<'m>,
-    /// The session of the present group's objects.
+    /// The session in which the current group's objects are created.
     session: Session<'m>,
     channel: &'m Channel,
+    /// The questions and subjects that made earlier children fail.
     skipped: BTreeSet<Vec<String>>,
-    /// The present question, after those that need its result.
-    asking: Vec<[String; 2]>,
-    own: Vec<OwnObject>,
-    /// The labels below this number may be on the token.
+    /// The questions in progress, with the innermost last. One question can ask another whose result it
+    /// needs.
+    question_stack: Vec<[String; 2]>,
+    /// The objects that the probe has created and not yet deleted, in the order of their creation.
+    own_objects: Vec<OwnObject>,
+    /// Objects on the token may have any label whose number is below this value.
     used_labels: usize,
-    foreign: BTreeSet<u64>,
-    /// A call that has worked, to tell a refusal from a failing device.
+    /// The objects that were on the token before the probe. They must never be used or deleted.
+    foreign_objects: BTreeSet<u64>,
+    /// A call that is known to work. Repeating it distinguishes a rejection from a failing device.
     health_check: Option<(Creation, Vec<Attributes>)>,
-    /// True if even objects with `CKA_TOKEN` false outlast their session.
-    stores_all: bool,
-    /// True while the session must show a login.
-    has_login: bool,
-    /// True if this child's `C_Login` has logged the user in, so that it may log out.
+    /// Whether even objects with `CKA_TOKEN` set to false outlast their session.
+    stores_all_objects: bool,
+    /// Whether the user should be logged in, so that a session without a login indicates a failure.
+    expects_login: bool,
+    /// Whether this child's `C_Login` logged the user in. Only then may the probe log out.
     pub(crate) owns_login: bool,
-    /// The beginning of the run's labels.
+    /// The prefix of this run's labels.
     prefix: String,
 }
 
 impl<'m> Prober<'m> {
-    /// Deletes what earlier children have left, and counts the other objects.
+    /// Deletes the objects that earlier children have left, and reports how many other objects the token has.
     pub(crate) fn new(
         channel: &'m Channel,
         token: Token<'m>,
@@ -86,106 +95,99 @@ impl<'m> Prober<'m> {
         answers: Answers,
         owns_login: bool,
     ) -> Result<Self, ProbeError> {
+        let run_id = answers.unfinished.unwrap_or_default();
+        let session = token.open().map_err(ProbeError::in_call("C_OpenSession"))?;
+        let expects_login = session.is_logged_in() == Ok(true);
+
         let mut prober = Self {
-            prefix: label_prefix(answers.unfinished.unwrap_or_default()),
-            owns_login,
-            material: Material::new(answers.unfinished.unwrap_or_default()),
             options,
             answers,
+            material: Material::new(run_id),
             cache: Cache::default(),
             token,
-            session: token.open().map_err(ProbeError::call("C_OpenSession"))?,
+            session,
             channel,
             skipped: BTreeSet::new(),
-            asking: Vec::new(),
-            own: Vec::new(),
-            used_labels: LABELS,
-            foreign: BTreeSet::new(),
+            question_stack: Vec::new(),
+            own_objects: Vec::new(),
+            // An earlier child may have left objects with any of the labels.
+            used_labels: LABEL_COUNT,
+            foreign_objects: BTreeSet::new(),
             health_check: None,
-            stores_all: false,
-            has_login: false,
+            stores_all_objects: false,
+            expects_login,
+            owns_login,
+            prefix: label_prefix(run_id),
         };
-        prober.has_login = prober.session.is_logged_in() == Ok(true);
         prober.end_group()?;
-        prober.foreign = prober
+
+        prober.foreign_objects = prober
             .call(|session| session.find(&Attributes::new()))
-            .map_err(ProbeError::call("C_FindObjects"))?;
+            .map_err(ProbeError::in_call("C_FindObjects"))?;
         prober.check_login();
-        channel.send(&Report::Objects(prober.foreign.len()));
+
+        channel.send(&Report::Objects(prober.foreign_objects.len()));
         Ok(prober)
     }
 
-    /// Returns whether the token has no objects but those that describe it.
+    /// Returns whether the token has only built-in objects, which describe the token itself.
     pub(crate) fn is_token_empty(&self) -> bool {
-        self.foreign.iter().all(|handle| {
-            let class = self.session.get(*handle, A::CLASS).ok().and_then(|class| class.try_into().ok());
-            class.map(u64::from_ne_bytes).and_then(ObjectClass::from_ck).is_some_and(ObjectClass::is_built_in)
-        })
+        self.foreign_objects
+            .iter()
+            .all(|handle| self.read_class(*handle).is_some_and(ObjectClass::is_built_in))
     }
 
-    /// Creates a first object, and checks whether it ends with its session.
-    pub(crate) fn begin(&mut self, skipped: BTreeSet<Vec<String>>) -> Result<(), ProbeError> {
+    /// Prepares for the questions: creates a first object, and checks that the probe can remove its objects
+    /// again.
+    pub(crate) fn start(&mut self, skipped: BTreeSet<Vec<String>>) -> Result<(), ProbeError> {
         self.skipped = skipped;
-        // A device may store only some kinds, and the question that has shown one isn't asked again.
-        let is_stored_kind = |answer| {
-            matches!(
-                answer,
-                (Subject::Default(Storage::Any, ..), Question::Attribute(A::TOKEN), &Answer::Bool(true))
-            )
-        };
-        if self.answers.iter().any(is_stored_kind) {
-            self.note_unwanted_storage();
+
+        // A device may store only some kinds of session objects. If an earlier child has discovered that, its
+        // question isn't asked again, so the result must be taken from the answers.
+        if shows_stored_session_objects(&self.answers) {
+            self.record_unwanted_storage();
         }
-        self.channel.step("the creation of a first object");
-        let keys =
-            [KeyType::Ec, KeyType::Aes, KeyType::Rsa].map(|key_type| (Origin::Generate, Kind::key(key_type)));
-        let mut first_code = None;
-        for (origin, kind) in keys.into_iter().chain([(Origin::Create, Kind::DATA)]) {
-            let creation = self.creation(origin, kind).expect("these origins need no other key");
-            match self.find_templates(&creation, origin, kind) {
-                Ok(templates) => {
-                    self.health_check = Some((creation, templates));
-                    let keeps_labels = self.own.iter().any(OwnObject::is_labeled);
-                    self.session = self.token.open().map_err(ProbeError::Unhealthy)?;
-                    let is_stored = self.delete_survivors(0)?;
-                    if !keeps_labels && (is_stored || self.options.token_objects) {
-                        return Err(ProbeError::LosesLabels);
-                    }
-                    if is_stored {
-                        self.note_unwanted_storage();
-                    }
-                    return Ok(());
-                }
-                Err(code) => first_code = first_code.or(Some(code)),
-            }
+
+        self.channel.send_step("the creation of a first object");
+        self.health_check = Some(self.create_first_object()?);
+        let keeps_labels = self.own_objects.iter().any(OwnObject::is_labeled);
+
+        // Replacing the session closes the old one, which should remove the object.
+        self.session = self.token.open().map_err(ProbeError::Unhealthy)?;
+        let is_stored = self.delete_survivors(0)?;
+
+        if !keeps_labels && (is_stored || self.options.token_objects) {
+            return Err(ProbeError::LosesLabels);
         }
-        Err(match first_code.expect("each kind was refused") {
-            code if self.answers.count() > 0 && VAGUE.contains(&code) => ProbeError::Unhealthy(code),
-            code if self.options.token_objects || FORBIDDEN.contains(&code) => ProbeError::NoObjects(code),
-            code => ProbeError::NoSessionObjects(code),
-        })
+        if is_stored {
+            self.record_unwanted_storage();
+        }
+        Ok(())
     }
 
-    /// Asks a question, unless its answer is known. `ask` returns `None` if the device lacks what the
-    /// question needs. Returns whether the answer is [`Answer::Ok`].
+    /// Asks a question unless its answer is already known, and returns whether the answer is [`Answer::Ok`].
+    ///
+    /// `find_answer` makes the calls. It returns `None` if the device can't provide what the question needs.
     pub(crate) fn ask(
         &mut self,
         subject: Subject,
         question: impl Into<Question>,
-        ask: impl FnOnce(&mut Self) -> Option<Answer>,
+        find_answer: impl FnOnce(&mut Self) -> Option<Answer>,
     ) -> bool {
         let question = question.into();
         if self.answers.get(subject, question).is_none()
-            && let Some(answer) = self.during(subject, question, ask)
+            && let Some(answer) = self.run_question(subject, question, find_answer)
         {
-            self.channel.answer(subject, question, &answer);
+            self.channel.send_answer(subject, question, &answer);
             self.answers.insert(subject, question, answer);
         }
+
         self.answers.accepts(subject, question)
     }
 
-    /// Makes the calls of a question, unless they have ended an earlier child, and deletes their objects.
-    pub(crate) fn during<T>(
+    /// Makes the calls that belong to a question, and then deletes the objects that they created. Returns
+    /// `None` without any call if the question made an earlier child fail.
+    pub(crate) fn run_question<T>(
         &mut self,
         subject: Subject,
         question: Question,
@@ -194,27 +196,33 @@ impl<'m> Prober<'m> {
         if self.channel.must_stop() {
             self.halt(ProbeError::Interrupted);
         }
+
         let name = [subject.to_string(), question.to_string()];
         if self.skipped.iter().any(|skipped| name.starts_with(skipped)) {
             return None;
         }
+
+        // The supervisor attributes a crash to the question that was reported last.
         self.channel.send(&Report::Asking(name.clone()));
-        self.asking.push(name);
-        let earlier = self.own.len();
+        self.question_stack.push(name);
+
+        let first_new_object = self.own_objects.len();
         let result = calls(self);
         self.check_login();
-        self.delete_from(earlier);
-        self.asking.pop();
-        if let Some(outer) = self.asking.last() {
-            self.channel.send(&Report::Asking(outer.clone()));
+        self.delete_from(first_new_object);
+
+        self.question_stack.pop();
+        if let Some(outer_question) = self.question_stack.last() {
+            self.channel.send(&Report::Asking(outer_question.clone()));
         }
         result
     }
 
-    /// Makes a call. A vague code counts only if the device still works, and returns it a second time.
-    pub(crate) fn call<T>(&mut self, mut call: impl FnMut(&Session<'m>) -> Rv<T>) -> Rv<T> {
+    /// Makes a call in the current session. After an ambiguous error code, it checks that the device still
+    /// works, and returns the result of a second attempt.
+    pub(crate) fn call<T>(&mut self, mut call: impl FnMut(&Session<'m>) -> CkResult<T>) -> CkResult<T> {
         match call(&self.session) {
-            Err(code) if VAGUE.contains(&code) => {
+            Err(code) if AMBIGUOUS_CODES.contains(&code) => {
                 self.check_health();
                 call(&self.session)
             }
@@ -222,202 +230,198 @@ impl<'m> Prober<'m> {
         }
     }
 
-    /// As [`Self::call`], in a session of its own, so that no operation stays active.
-    pub(crate) fn call_in_new_session<T>(&mut self, mut call: impl FnMut(&Session<'m>) -> Rv<T>) -> Rv<T> {
+    /// Like [`Self::call`], but in a temporary session, so that no operation stays active afterward.
+    pub(crate) fn call_in_new_session<T>(
+        &mut self,
+        mut call: impl FnMut(&Session<'m>) -> CkResult<T>,
+    ) -> CkResult<T> {
         let token = self.token;
-        let mut is_open = false;
+        let mut was_opened = false;
         let result = self.call(|_| {
             let session = token.open();
-            is_open = session.is_ok();
+            was_opened = session.is_ok();
             call(&session?)
         });
+
         match result {
-            Err(code) if !is_open => self.halt(ProbeError::Unhealthy(code)),
+            // A failure to open the session says nothing about the call.
+            Err(code) if !was_opened => self.halt(ProbeError::Unhealthy(code)),
             result => result,
         }
     }
 
-    /// Makes calls in a read-only session, if the device has those.
-    pub(crate) fn read_only<T>(&mut self, calls: impl FnOnce(&mut Self) -> Option<T>) -> Option<T> {
-        let session = self.token.open_with(cryptoki_sys::CKF_SERIAL_SESSION, false).ok()?;
-        let usual = std::mem::replace(&mut self.session, session);
+    /// Makes calls in a read-only session. Returns `None` if the device can't open one.
+    pub(crate) fn in_read_only_session<T>(
+        &mut self,
+        calls: impl FnOnce(&mut Self) -> Option<T>,
+    ) -> Option<T> {
+        let read_only_session = self.token.open_with(CKF_SERIAL_SESSION, false).ok()?;
+        let group_session = mem::replace(&mut self.session, read_only_session);
+        // The health check creates an object, which a read-only session may not allow.
         let health_check = self.health_check.take();
-        let earlier = self.own.len();
+
+        let first_new_object = self.own_objects.len();
         let result = calls(self);
-        // Its objects go first, since their handles are free once it's closed.
-        let _read_only = std::mem::replace(&mut self.session, usual);
+
+        let read_only_session = mem::replace(&mut self.session, group_session);
         self.health_check = health_check;
-        self.delete_from(earlier);
+
+        // The new objects are deleted first, because closing their session frees their handles for reuse.
+        self.delete_from(first_new_object);
+        drop(read_only_session);
         result
     }
 
-    /// Returns whether the objects that `create` makes were seen to end with their session. Stops if they are
-    /// stored, unless the user allows that.
-    pub(crate) fn end_with_session(&mut self, create: impl FnOnce(&mut Self) -> bool) -> bool {
-        let Ok(session) = self.token.open() else { return false };
-        let usual = std::mem::replace(&mut self.session, session);
-        let earlier = self.own.len();
+    /// Runs `create` in a temporary session, and returns whether it succeeded and its objects disappeared
+    /// with that session. If the device stored the objects, the probe stops unless the user allows token
+    /// objects.
+    pub(crate) fn vanishes_with_session(&mut self, create: impl FnOnce(&mut Self) -> bool) -> bool {
+        let Ok(temporary_session) = self.token.open() else { return false };
+        let group_session = mem::replace(&mut self.session, temporary_session);
+
+        let first_new_object = self.own_objects.len();
         let is_created = create(self);
-        self.session = usual;
-        let is_stored = self.delete_survivors(earlier).unwrap_or_else(|error| self.halt(error));
+        // Restoring the group's session closes the temporary one.
+        self.session = group_session;
+
+        let is_stored = self.delete_survivors(first_new_object).unwrap_or_else(|error| self.halt(error));
         if is_stored {
-            self.note_unwanted_storage();
+            self.record_unwanted_storage();
         }
         is_created && !is_stored
     }
 
-    /// Stops if a kept key has gone, because its handle may mean another application's key by now.
+    /// Stops the probe if one of its keys has disappeared, because the device may have reused the handle for
+    /// another application's key.
     pub(crate) fn check_key(&mut self, handle: u64) {
-        let own = self.own.iter().find(|object| object.handle == handle);
-        if own.is_some_and(|object| !object.is_there(&self.session, &self.prefix)) {
+        if let Some(key) = self.own_objects.iter().find(|object| object.handle == handle)
+            && !key.still_exists(&self.session, &self.prefix)
+        {
             self.halt(ProbeError::Unhealthy(ReturnCode::OBJECT_HANDLE_INVALID));
         }
     }
 
-    /// Creates an object for each template. An empty label or ID in them stands for one of this run.
-    pub(crate) fn create(&mut self, creation: &Creation, templates: &[Attributes]) -> Rv<Vec<u64>> {
-        self.create_with_output(creation, templates).map(|(handles, _)| handles)
-    }
-
-    /// As [`Self::create`]. It also returns the ciphertext of an encapsulation.
-    pub(crate) fn create_with_output(
-        &mut self,
-        creation: &Creation,
-        templates: &[Attributes],
-    ) -> Rv<(Vec<u64>, Vec<u8>)> {
-        let free =
-            (SPARE_LABEL + 1..LABELS).find(|label| self.own.iter().all(|object| object.label != *label));
-        let Some(label) = free else {
-            self.halt(ProbeError::Undeletable(self.label(LABELS - 1), ReturnCode::ACTION_PROHIBITED))
-        };
-        self.used_labels = self.used_labels.max(label + 1);
-        let mut templates = templates.to_vec();
-        for template in &mut templates {
-            for attribute in [A::LABEL, A::ID] {
-                if template.bytes(attribute) == Some(&[]) {
-                    template.set(attribute, self.label(label).into_bytes());
-                }
-            }
-        }
-        let is_stored = templates.iter().any(|template| self.is_stored(template));
-        if let Creation::Derive(_, key) | Creation::Unwrap(_, key, _) = creation {
-            self.check_key(*key);
-        }
-        // `call` has then created the health check's key, so only this object is too large.
-        let has_space =
-            self.health_check.as_ref().is_some_and(|(_, usual)| !is_stored || self.is_stored(&usual[0]));
-        let (handles, output) = match self.call(|session| session.create(creation, &templates)) {
-            Ok(created) => created,
-            Err(ReturnCode::DEVICE_MEMORY) if !has_space => self.halt(ProbeError::NoSpace),
-            Err(code) => {
-                // A failed call can leave half a key pair.
-                if is_stored && let Err(error) = self.sweep(label) {
-                    self.halt(error);
-                }
-                return Err(code);
-            }
-        };
-        if handles.iter().any(|handle| self.foreign.contains(handle)) {
-            self.halt(ProbeError::ForeignHandle);
-        }
-        for &handle in &handles {
-            if self.own.iter().all(|object| object.handle != handle) {
-                self.own.push(OwnObject::new(&self.session, &self.prefix, handle, label, is_stored));
-            }
-        }
-        Ok((handles, output))
-    }
-
-    /// Keeps objects until the end of the group.
-    pub(crate) fn keep(&mut self, handles: &[u64]) {
-        for object in &mut self.own {
-            object.is_kept |= handles.contains(&object.handle);
-        }
-    }
-
-    /// Deletes kept objects early. Call it between questions.
-    pub(crate) fn release(&mut self, handles: &[u64]) {
-        for object in &mut self.own {
-            object.is_kept &= !handles.contains(&object.handle);
-        }
-        self.delete_from(0);
-    }
-
-    /// Reports whether an object with this template outlasts its session.
+    /// Returns whether an object with this template would outlast its session.
     pub(crate) fn is_stored(&self, template: &Attributes) -> bool {
-        self.stores_all || template.bool(A::TOKEN) == Some(true)
+        self.stores_all_objects || template.bool(A::TOKEN) == Some(true)
     }
 
-    /// Notes that the device has stored what should have been a session object. Stops unless the user allows
-    /// that.
-    pub(crate) fn note_unwanted_storage(&mut self) {
-        self.stores_all = true;
+    /// Records that the device stored an object that should have been a session object. Stops the probe
+    /// unless the user allows token objects.
+    pub(crate) fn record_unwanted_storage(&mut self) {
+        self.stores_all_objects = true;
         if !self.options.token_objects {
             self.halt(ProbeError::StoresObjects);
         }
     }
 
+    /// Returns this run's label with the given number.
     pub(crate) fn label(&self, number: usize) -> String {
         format!("{}-{number}", self.prefix)
     }
 
     /// Logs out for the rest of this child's life.
-    pub(crate) fn log_out(&mut self) -> Rv<()> {
-        // The check would fail now, and a logout frees the handles of private objects.
+    pub(crate) fn log_out(&mut self) -> CkResult<()> {
+        // The health check would fail without a login.
         self.health_check = None;
-        self.has_login = false;
-        self.foreign.clear();
+        self.expects_login = false;
+        // A logout invalidates the handles of private objects, so the device may reuse them for new objects.
+        self.foreign_objects.clear();
+
         self.session.logout()
     }
 
-    /// Deletes all objects of this run.
-    pub(crate) fn end_group(&mut self) -> Result<(), ProbeError> {
-        self.channel.step("the removal of the probe's objects");
-        self.cache.forget_objects();
-        for object in &mut self.own {
-            object.is_kept = false;
-        }
-        self.delete_from(0);
-        // Session objects that can't be destroyed end here.
-        self.own.clear();
-        self.session = self.token.open().map_err(ProbeError::Unhealthy)?;
-        (0..std::mem::take(&mut self.used_labels)).try_for_each(|label| self.sweep(label).map(drop))
-    }
-
-    /// Ends the child. The supervisor decides whether another one goes on.
+    /// Reports `error`, deletes as many of the probe's objects as possible, and exits the process. The
+    /// supervisor decides whether another child continues.
     pub(crate) fn halt(&mut self, error: ProbeError) -> ! {
         self.channel.send(&Report::End(Err(error)));
         self.health_check = None;
-        // No later child finds these.
-        for object in self.own.iter().filter(|object| object.looks_like(&self.session, object.handle)) {
-            let _ = self.session.destroy(object.handle);
+
+        // Unlabeled objects must be deleted now, because no later child could identify them.
+        for object in &self.own_objects {
+            if object.matches_fingerprint(&self.session, object.handle) {
+                let _ = self.session.destroy(object.handle);
+            }
         }
+
+        // Errors are ignored, because the next child searches for these labels again and reports what
+        // remains.
         for label in 0..self.used_labels {
-            // The next child tries again, and reports what stays.
-            let _ = self.sweep(label);
+            let _ = self.delete_by_label(label);
         }
+
         self.token.module().finalize();
         process::exit(0)
     }
 
-    /// Stops if the login or the session is lost. Any code could be a result of that, and handles are no
-    /// longer valid.
-    fn check_login(&mut self) {
-        match self.has_login.then(|| self.session.is_logged_in()) {
-            None | Some(Ok(true)) => {}
-            Some(lost) => {
-                self.halt(ProbeError::Unhealthy(lost.err().unwrap_or(ReturnCode::USER_NOT_LOGGED_IN)))
+    /// Creates an object of the first common kind that the device supports, and returns the call that worked.
+    fn create_first_object(&mut self) -> Result<(Creation, Vec<Attributes>), ProbeError> {
+        let candidates = [
+            (Origin::Generate, Kind::key(KeyType::Ec)),
+            (Origin::Generate, Kind::key(KeyType::Aes)),
+            (Origin::Generate, Kind::key(KeyType::Rsa)),
+            (Origin::Create, Kind::DATA),
+        ];
+
+        let mut first_code = None;
+        for (origin, kind) in candidates {
+            let creation = self.creation(origin, kind).expect("these origins need no other key");
+            match self.find_templates(&creation, origin, kind) {
+                Ok(templates) => return Ok((creation, templates)),
+                Err(code) => first_code = first_code.or(Some(code)),
             }
+        }
+
+        let code = first_code.expect("each kind was refused");
+        let worked_before = self.answers.count() > 0;
+        if worked_before && AMBIGUOUS_CODES.contains(&code) {
+            Err(ProbeError::Unhealthy(code))
+        } else if self.options.token_objects || CREATION_FORBIDDEN_CODES.contains(&code) {
+            Err(ProbeError::NoObjects(code))
+        } else {
+            Err(ProbeError::NoSessionObjects(code))
         }
     }
 
+    fn read_class(&self, handle: u64) -> Option<ObjectClass> {
+        let bytes = self.session.get(handle, A::CLASS).ok()?;
+        ObjectClass::from_ck(u64::from_ne_bytes(bytes.try_into().ok()?))
+    }
+
+    /// Stops the probe if the login or the session was lost. The last call's result could stem from that loss
+    /// instead of the question, and the probe's handles would no longer be valid.
+    fn check_login(&mut self) {
+        if !self.expects_login {
+            return;
+        }
+
+        match self.session.is_logged_in() {
+            Ok(true) => {}
+            Ok(false) => self.halt(ProbeError::Unhealthy(ReturnCode::USER_NOT_LOGGED_IN)),
+            Err(code) => self.halt(ProbeError::Unhealthy(code)),
+        }
+    }
+
+    /// Stops the probe if the device can no longer create the object that it created first.
     fn check_health(&mut self) {
+        // Taking the check prevents recursion if the check itself gets an ambiguous code.
         let Some((creation, templates)) = self.health_check.take() else { return };
-        let earlier = self.own.len();
+
+        let first_new_object = self.own_objects.len();
         if let Err(code) = self.create(&creation, &templates) {
             self.halt(ProbeError::Unhealthy(code));
         }
-        self.delete_from(earlier);
+        self.delete_from(first_new_object);
+
         self.health_check = Some((creation, templates));
     }
+}
+
+/// Returns whether the answers show that some kind of session object gets `CKA_TOKEN` set to true.
+fn shows_stored_session_objects(answers: &Answers) -> bool {
+    answers.iter().any(|(subject, question, answer)| {
+        matches!(subject, Subject::Default(Storage::Any, ..))
+            && question == Question::Attribute(A::TOKEN)
+            && *answer == Answer::Bool(true)
+    })
 }

@@ -1,4 +1,4 @@
-//! One child process, as the supervisor sees it.
+//! The supervisor's handle to one child process.
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::process::{Child, Command};
@@ -9,76 +9,99 @@ use std::time::{Duration, Instant};
 use strongroom_os::process::ChildChannel;
 
 use crate::ProbeError;
-use crate::protocol::{Order, Report};
+use crate::protocol::{Report, Request};
 
-/// How often a wait checks for an interruption, the timeout and the child's end.
-const POLL: Duration = Duration::from_millis(100);
-/// The pause after a read of the child's reports that ends without a whole line.
-const READ_RETRY_PAUSE: Duration = Duration::from_millis(5);
-/// How long the module's last line may take to arrive after the child's end.
+/// How often the wait for a report checks for an interruption, the timeout and the child's exit.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The delay after a read that returned without a complete report, which prevents a busy loop.
+const READ_RETRY_DELAY: Duration = Duration::from_millis(5);
+/// How long to wait for the module's last line of output after the child has exited.
 const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The most bytes of the module's output that a message repeats.
-const MAX_OUTPUT: u64 = 200;
+/// The maximum number of bytes that an error message quotes from the module's output.
+const MAX_QUOTED_OUTPUT: u64 = 200;
 
 /// A running child. Dropping it kills the process.
 pub(crate) struct Process {
     child: Child,
-    reports: BufReader<ChildChannel>,
+    channel: BufReader<ChildChannel>,
+    /// Receives the last line that the child printed, once the child has closed its output.
     last_output: Receiver<String>,
+    /// The longest wait for one report.
     timeout: Duration,
 }
 
 impl Process {
-    pub(crate) fn start(mut command: Command, order: &Order, pin: &[u8]) -> io::Result<Self> {
-        let (output, childs_output) = io::pipe()?;
-        command.stdout(childs_output.try_clone()?).stderr(childs_output);
-        // The child outlives a Ctrl-C, so it can delete its objects.
-        let (child, channel) = ChildChannel::spawn(command, POLL)?;
+    /// Starts a child, and sends it the request and the PIN.
+    pub(crate) fn start(mut command: Command, request: &Request, pin: &[u8]) -> io::Result<Self> {
+        let (output_reader, output_writer) = io::pipe()?;
+        command.stdout(output_writer.try_clone()?).stderr(output_writer);
+
+        // `spawn` shields the child from a Ctrl-C in the terminal, so that it can still delete its objects.
+        let (child, channel) = ChildChannel::spawn(command, POLL_INTERVAL)?;
         let (sender, last_output) = mpsc::channel();
-        thread::spawn(move || sender.send(last_line(BufReader::new(output))));
+        thread::spawn(move || sender.send(last_line(BufReader::new(output_reader))));
         let mut process =
-            Self { child, reports: BufReader::new(channel), last_output, timeout: order.options.timeout };
-        let order = serde_json::to_vec(order)?;
-        for part in [&order.len().to_ne_bytes()[..], &order, pin] {
-            process.reports.get_mut().write_all(part)?;
+            Self { child, channel: BufReader::new(channel), last_output, timeout: request.options.timeout };
+
+        let json = serde_json::to_vec(request)?;
+        for part in [&json.len().to_ne_bytes()[..], &json, pin] {
+            process.channel.get_mut().write_all(part)?;
         }
         Ok(process)
     }
 
-    /// Waits for the next report. Once `must_stop` says so, it asks the child to clean up and end.
-    pub(crate) fn next(&mut self, must_stop: impl Fn() -> bool) -> Result<Report, ProbeError> {
-        let began = Instant::now();
+    /// Waits for the child's next report. Once `must_stop` returns true, the child is told to clean up and
+    /// exit.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the child exits, sends something that isn't a report, or stays silent until the timeout.
+    pub(crate) fn next_report(&mut self, must_stop: impl Fn() -> bool) -> Result<Report, ProbeError> {
+        let start = Instant::now();
         let mut line = Vec::new();
-        let mut status = None;
-        while began.elapsed() < self.timeout {
+        let mut exit_status = None;
+
+        while start.elapsed() < self.timeout {
             if must_stop() {
-                self.reports.get_mut().close_writing();
+                self.channel.get_mut().close_writing();
             }
-            match self.reports.read_until(b'\n', &mut line) {
+
+            match self.channel.read_until(b'\n', &mut line) {
                 Ok(_) if line.ends_with(b"\n") => {
                     return serde_json::from_slice(&line)
                         .map_err(|_| ProbeError::Crash("it wrote to the probe's socket".to_owned()));
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                _ => thread::sleep(READ_RETRY_PAUSE),
+                _ => thread::sleep(READ_RETRY_DELAY),
             }
-            // The status is from before the read, so no report is lost.
-            if let Some(status) = status {
+
+            // An exit is reported only after one more read, so that the child's last report isn't lost.
+            if let Some(status) = exit_status {
                 return Err(ProbeError::Crash(format!("{status}")));
             }
-            status = self.child.try_wait().ok().flatten();
+            exit_status = self.child.try_wait().ok().flatten();
         }
+
         Err(ProbeError::Timeout(self.timeout.as_secs()))
     }
 
-    /// Ends the child, and returns the last line that the module has printed.
+    /// Discards the child's reports until it exits or hangs.
+    pub(crate) fn wait_for_exit(&mut self) {
+        while let Ok(report) = self.next_report(|| false) {
+            if let Report::Hang = report {
+                break;
+            }
+        }
+    }
+
+    /// Kills the child, and returns the last line that the module printed.
     pub(crate) fn into_last_output(mut self) -> Option<String> {
         self.kill();
         self.last_output.recv_timeout(LAST_OUTPUT_TIMEOUT).ok().filter(|line| !line.is_empty())
     }
 
     fn kill(&mut self) {
-        // Both fail only if the child is gone.
+        // These calls fail only if the child has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -90,14 +113,19 @@ impl Drop for Process {
     }
 }
 
+/// Reads `output` to its end, and returns the last line that isn't blank. Of a long line, only the last chunk
+/// of at most [`MAX_QUOTED_OUTPUT`] bytes is kept.
 fn last_line(mut output: impl BufRead) -> String {
     let mut line = Vec::new();
     let mut last = String::new();
-    while output.by_ref().take(MAX_OUTPUT).read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
-        if !line.trim_ascii().is_empty() {
-            last = String::from_utf8_lossy(line.trim_ascii()).into_owned();
+
+    while let Ok(1..) = output.by_ref().take(MAX_QUOTED_OUTPUT).read_until(b'\n', &mut line) {
+        let text = line.trim_ascii();
+        if !text.is_empty() {
+            last = String::from_utf8_lossy(text).into_owned();
         }
         line.clear();
     }
+
     last
 }

@@ -1,4 +1,6 @@
-//! The JSON messages between the supervisor and a child. They use a socket, since the module may print.
+//! The JSON messages between the supervisor and a child.
+//!
+//! The messages travel over a socket instead of standard output, because the module may print there.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -16,15 +18,16 @@ pub struct Options {
     pub module: OsString,
     /// The token's label or serial number; `None` if the module has only one token.
     pub token: Option<String>,
-    /// The text for `pReserved` of `C_Initialize`.
+    /// The string to pass in the `pReserved` argument of `C_Initialize`, from which some modules read their
+    /// configuration.
     pub init_args: Option<String>,
-    /// True if the probe may create token objects.
+    /// Whether the probe may create token objects.
     pub token_objects: bool,
-    /// True to only read what the token says about itself.
+    /// Whether to read only the token's description and its list of mechanisms.
     pub read_only: bool,
-    /// True if the probe may create objects on a token that has others.
+    /// Whether the probe may create objects on a token that already has objects.
     pub allow_non_empty: bool,
-    /// True to leave out most questions that need a new key.
+    /// Whether to skip most of the questions that need a new key.
     pub quick: bool,
     /// The time limit of one question.
     pub timeout: Duration,
@@ -32,60 +35,70 @@ pub struct Options {
     pub call_timeout: Duration,
 }
 
-/// What a token says before a login.
+/// What a token reports about itself before a login.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TokenDescription {
-    /// Its label.
+    /// The token's label, without padding.
     pub label: String,
-    /// Its manufacturer and model.
+    /// The manufacturer and the model, separated by a space.
     pub model: String,
-    /// `CKF_LOGIN_REQUIRED`.
+    /// Whether the token has the flag `CKF_LOGIN_REQUIRED`.
     pub needs_login: bool,
-    /// `CKF_PROTECTED_AUTHENTICATION_PATH`.
+    /// Whether the token has the flag `CKF_PROTECTED_AUTHENTICATION_PATH`.
     pub has_pin_pad: bool,
-    /// `CKF_WRITE_PROTECTED`, or a limit of one session. Then only a read-only probe is possible.
+    /// Whether only a read-only probe is possible, because the token is write-protected or allows just one
+    /// session.
     pub is_read_only: bool,
-    /// `ulMinPinLen` to `ulMaxPinLen`, if the token states them.
+    /// The range from `ulMinPinLen` to `ulMaxPinLen`, if the token states one.
     pub pin_lengths: Option<RangeInclusive<u64>>,
 }
 
-/// A child's only input. Its length precedes it, and the PIN's bytes follow it, so that no parser copies
-/// them.
+/// The only message that a child receives.
+///
+/// Its length precedes it on the channel. The PIN follows it as raw bytes, so that the JSON parser makes no
+/// copies of the PIN.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Order {
+pub(crate) struct Request {
     pub(crate) options: Options,
     pub(crate) task: Task,
-    /// The unfinished file.
+    /// The answers so far, as the text of an unfinished twin file.
     pub(crate) answers: String,
     pub(crate) pin_length: usize,
 }
 
+/// What the supervisor wants a child to do.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Task {
-    /// Describe the token, without a login.
+    /// Describe the token, without logging in.
     Inspect,
-    /// Ask the questions from this group on, except those that begin with one of `skipped`.
+    /// Ask the questions from `first_group` on. Each entry of `skipped` excludes one question, as
+    /// `[subject, question]`, or a whole subject, as `[subject]`.
     Ask { first_group: usize, skipped: BTreeSet<Vec<String>> },
-    /// Delete the run's objects, and count the others.
+    /// Delete the probe's objects, and count the remaining objects.
     CleanUp,
 }
 
+/// A message from a child to the supervisor. Each is one line of JSON.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Report {
-    /// The child begins something that is no question.
+    /// The child starts an activity that isn't a question, such as loading the module.
     Step(String),
+    /// The result of [`Task::Inspect`].
     Token(TokenDescription),
+    /// The login succeeded or wasn't needed, so the PIN can safely be used again.
     LoggedIn,
-    /// The number of objects that aren't the probe's.
+    /// The number of objects on the token that aren't the probe's.
     Objects(usize),
-    /// The token isn't empty, so the child only reads.
+    /// The token isn't empty, so the child falls back to the read-only probe.
     ReadsOnly,
+    /// The child starts the group of questions with this index.
     Group(usize),
-    /// The subject and the question of the next calls.
+    /// The subject and the question that the following calls belong to.
     Asking([String; 2]),
     /// A subject, a question and its answer.
     Answer([String; 3]),
     /// A call has exceeded [`Options::call_timeout`].
     Hang,
+    /// The task has ended with this result. The child still cleans up before it exits.
     End(Result<(), ProbeError>),
 }

@@ -1,4 +1,4 @@
-//! Runs children until all questions are asked, and decides what a child's failure means.
+//! Runs child processes until all questions are asked, and decides how to continue when a child fails.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -6,47 +6,50 @@ use std::process::Command;
 use strongroom_twin::{Answer, Answers, Question, Subject};
 
 use crate::process::Process;
-use crate::protocol::{Order, Report, Task};
+use crate::protocol::{Report, Request, Task};
 use crate::questions::Group;
 use crate::{Options, ProbeError, TokenDescription};
 
-/// After so many lost questions of a subject, its other questions are left out, too.
-const MAX_LOST_IN_SUBJECT: usize = 3;
-/// After so many children in a row without a new answer, the device counts as exhausted.
-const MAX_FUTILE_CHILDREN: usize = 8;
+/// Once this many questions of a subject have been skipped, its remaining questions are skipped, too.
+const MAX_SKIPPED_PER_SUBJECT: usize = 3;
+/// The probe gives up once this many consecutive children have failed without reporting a new answer.
+const MAX_CHILDREN_WITHOUT_PROGRESS: usize = 8;
 
-/// The caller's part in a probe.
+/// The callbacks through which the caller starts children, interrupts the probe, and follows its progress.
 pub trait Observer {
     /// Returns a command that runs [`serve`](crate::serve).
     fn child(&self) -> Command;
 
-    /// Reports whether the probe must clean up and end.
+    /// Returns whether the probe must clean up and stop.
     fn must_stop(&self) -> bool;
 
-    /// Announces group `number` of `total`. This is the time to save the answers.
+    /// Called when group `number` of `total` starts. The caller should save `answers` now, so that an
+    /// interrupted probe can be continued.
     fn progress(&self, number: usize, total: usize, name: &str, answers: &Answers);
 }
 
-/// What a probe has found, whether or not it has reached its end.
+/// The results of a probe, whether or not it finished.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// The answers.
+    /// All answers, including those of an earlier run that this probe continued.
     pub answers: Answers,
-    /// The questions that ended a child, each with the reason.
+    /// The questions that were skipped because they made a child fail, each with the reason.
     pub unanswered: Vec<String>,
-    /// The number of the token's objects before the probe; `None` if it ended before it could create any.
+    /// The number of objects on the token before the probe, or `None` if it stopped before it could create
+    /// any.
     pub objects_before: Option<usize>,
-    /// The same afterward; `None` if the probe couldn't clean up.
+    /// The number of objects on the token after the probe, or `None` if it couldn't clean up.
     pub objects_after: Option<usize>,
-    /// True if the probe has only read: by its options, or because the token isn't empty.
+    /// Whether the probe only read, either because of its options or because the token isn't empty.
     pub is_read_only: bool,
 }
 
-/// A probe of one token.
+/// Probes one token through a sequence of child processes.
 pub struct Supervisor<'a> {
     options: Options,
     observer: &'a dyn Observer,
     outcome: Outcome,
+    /// The index of the current group of questions, at which a new child resumes.
     group: usize,
     child: ChildState,
 }
@@ -55,14 +58,27 @@ pub struct Supervisor<'a> {
 #[derive(Default)]
 struct ChildState {
     token: Option<TokenDescription>,
+    /// A description of the child's current activity, for error messages.
     step: String,
-    asking: Option<[String; 2]>,
+    /// The subject and the question that the child is asking, if any.
+    question: Option<[String; 2]>,
     is_logged_in: bool,
-    objects: Option<usize>,
+    /// The number of objects on the token that aren't the probe's.
+    object_count: Option<usize>,
+}
+
+/// The failures of earlier children, which determine what the next child retries or skips.
+#[derive(Default)]
+struct Failures {
+    /// The questions to skip, each as `[subject, question]`, or as `[subject]` for a whole subject.
+    skipped: BTreeSet<Vec<String>>,
+    /// The groups and questions at which a child has failed and been replaced. Each gets only one retry.
+    retried: BTreeSet<(usize, Option<[String; 2]>)>,
+    children_without_progress: usize,
 }
 
 impl<'a> Supervisor<'a> {
-    /// Prepares a probe that continues unfinished answers.
+    /// Prepares a probe. Questions that `answers` already covers aren't asked again.
     pub fn new(options: &Options, answers: Answers, observer: &'a dyn Observer) -> Self {
         Self {
             options: options.clone(),
@@ -73,131 +89,178 @@ impl<'a> Supervisor<'a> {
         }
     }
 
-    /// Finds the token, without logging in or changing anything.
+    /// Finds and describes the token, without logging in or changing anything.
     ///
     /// # Errors
     ///
-    /// The reason why the token can't be probed.
+    /// Returns the reason why the token can't be probed.
     pub fn inspect(&mut self) -> Result<TokenDescription, ProbeError> {
-        let mut process = self.start(Task::Inspect, &[])?;
-        let Err(error) = self.follow(&mut process, false) else {
+        let mut process = self.start_child(Task::Inspect, &[])?;
+        let Err(error) = self.follow_child(&mut process, false) else {
             return self.child.token.take().ok_or(ProbeError::NoToken);
         };
-        // Only this child's output is shown: it never had the PIN, so the module can't have printed that.
-        Err(match (self.located(error), process.into_last_output()) {
-            (error, Some(output)) => ProbeError::WithOutput(error.into(), output),
-            (error, None) => error,
-        })
+
+        // Only this child's output is safe to show. It never received the PIN, so the module can't have
+        // printed the PIN.
+        let error = self.add_context(error);
+        match process.into_last_output() {
+            Some(output) => Err(ProbeError::WithOutput(error.into(), output)),
+            None => Err(error),
+        }
     }
 
-    /// Asks all questions, and cleans up. An empty PIN is none, as for a PIN pad.
+    /// Asks all questions, and cleans up. An empty `pin` means that there is no PIN, as with a PIN pad.
     pub fn run(mut self, pin: &[u8]) -> (Outcome, Result<(), ProbeError>) {
-        let mut result = self.ask_all(pin).map_err(|error| self.located(error));
-        // Unless the last login is known to have succeeded, the PIN isn't sent again.
+        let mut result = self.ask_all(pin).map_err(|error| self.add_context(error));
+
+        // The cleanup logs in again. It runs only if the last login succeeded, so a wrong PIN is never
+        // retried.
         if self.child.is_logged_in && !self.outcome.is_read_only {
-            // Only a new process sees what has really stayed on the token.
-            let cleaned =
-                self.start(Task::CleanUp, pin).and_then(|mut process| self.follow(&mut process, false));
-            self.outcome.objects_after = self.child.objects;
-            result = result.and(cleaned.map_err(|error| self.located(error)));
+            let cleanup_result = self.clean_up(pin).map_err(|error| self.add_context(error));
+            self.outcome.objects_after = self.child.object_count;
+            result = result.and(cleanup_result);
         }
+
         if result.is_ok() {
             self.outcome.answers.unfinished = None;
         }
         (self.outcome, result)
     }
 
+    /// Starts one child after another, until a child finishes the questions or a failure is final.
     fn ask_all(&mut self, pin: &[u8]) -> Result<(), ProbeError> {
-        let mut skipped = BTreeSet::new();
-        let mut retried = BTreeSet::new();
-        let mut futile = 0;
+        let mut failures = Failures::default();
+
         loop {
-            let known = self.outcome.answers.count();
-            let mut process =
-                self.start(Task::Ask { first_group: self.group, skipped: skipped.clone() }, pin)?;
-            let Err(error) = self.follow(&mut process, true) else { return Ok(()) };
-            futile = if self.outcome.answers.count() > known { 0 } else { futile + 1 };
-            let has_died = matches!(error, ProbeError::Crash(_) | ProbeError::Timeout(_));
-            let may_pass = has_died || matches!(error, ProbeError::Unhealthy(_) | ProbeError::NoSpace);
-            if !may_pass
-                || self.outcome.is_read_only
-                || !self.child.is_logged_in
-                || futile == MAX_FUTILE_CHILDREN
-                || self.observer.must_stop()
-            {
+            let answers_before = self.outcome.answers.count();
+            let task = Task::Ask { first_group: self.group, skipped: failures.skipped.clone() };
+            let mut process = self.start_child(task, pin)?;
+            let Err(error) = self.follow_child(&mut process, true) else { return Ok(()) };
+
+            if self.outcome.answers.count() > answers_before {
+                failures.children_without_progress = 0;
+            } else {
+                failures.children_without_progress += 1;
+            }
+
+            if !self.can_continue_after(&error, &failures) {
                 return Err(error);
             }
-            // Some modules leak, and work again in a new process. A question that crashes one isn't repeated.
-            let asking = self.child.asking.clone();
-            if !(has_died && asking.is_some()) && retried.insert((self.group, asking.clone())) {
-                continue;
-            }
-            let Some([subject, question]) = asking.filter(|_| error != ProbeError::NoSpace) else {
-                return Err(error);
-            };
-            self.outcome.unanswered.push(format!("{subject}: {question} ({error})"));
-            skipped.insert(vec![subject.clone(), question]);
-            if skipped.iter().filter(|lost| lost[0] == subject).count() == MAX_LOST_IN_SUBJECT {
-                self.outcome.unanswered.push(format!("{subject}: the remaining questions"));
-                skipped.insert(vec![subject]);
-            }
+            self.retry_or_skip(error, &mut failures)?;
         }
     }
 
-    fn start(&mut self, task: Task, pin: &[u8]) -> Result<Process, ProbeError> {
+    /// Returns whether to start another child after the latest has failed with `error`.
+    fn can_continue_after(&self, error: &ProbeError, failures: &Failures) -> bool {
+        let may_be_transient =
+            is_crash_or_hang(error) || matches!(error, ProbeError::Unhealthy(_) | ProbeError::NoSpace);
+
+        may_be_transient
+            && !self.outcome.is_read_only
+            && self.child.is_logged_in
+            && failures.children_without_progress < MAX_CHILDREN_WITHOUT_PROGRESS
+            && !self.observer.must_stop()
+    }
+
+    /// Arranges for the next child to retry or skip the step that failed. Returns `error` if neither is
+    /// possible.
+    fn retry_or_skip(&mut self, error: ProbeError, failures: &mut Failures) -> Result<(), ProbeError> {
+        let current = self.child.question.clone();
+
+        // Some modules leak resources, and work again in a new process, so each step gets one retry. But a
+        // question that crashed or hung the module is never repeated.
+        let question_killed_child = is_crash_or_hang(&error) && current.is_some();
+        if !question_killed_child && failures.retried.insert((self.group, current.clone())) {
+            return Ok(());
+        }
+
+        // Only a question can be skipped, and skipping doesn't help on a full token.
+        let Some([subject, question]) = current else { return Err(error) };
+        if error == ProbeError::NoSpace {
+            return Err(error);
+        }
+
+        self.outcome.unanswered.push(format!("{subject}: {question} ({error})"));
+        failures.skipped.insert(vec![subject.clone(), question]);
+
+        let skipped_in_subject = failures.skipped.iter().filter(|skipped| skipped[0] == subject).count();
+        if skipped_in_subject == MAX_SKIPPED_PER_SUBJECT {
+            self.outcome.unanswered.push(format!("{subject}: the remaining questions"));
+            failures.skipped.insert(vec![subject]);
+        }
+        Ok(())
+    }
+
+    /// Deletes the probe's objects in a new child, because only a new process sees what really remains on the
+    /// token.
+    fn clean_up(&mut self, pin: &[u8]) -> Result<(), ProbeError> {
+        let mut process = self.start_child(Task::CleanUp, pin)?;
+        self.follow_child(&mut process, false)
+    }
+
+    fn start_child(&mut self, task: Task, pin: &[u8]) -> Result<Process, ProbeError> {
         self.child = ChildState::default();
-        let order = Order {
+
+        let request = Request {
             options: self.options.clone(),
             task,
             answers: self.outcome.answers.to_string(),
             pin_length: pin.len(),
         };
-        Process::start(self.observer.child(), &order, pin)
+        Process::start(self.observer.child(), &request, pin)
             .map_err(|error| ProbeError::System(format!("no child process can be started: {error}")))
     }
 
-    /// Takes a child's reports until it ends.
-    fn follow(&mut self, process: &mut Process, is_asking: bool) -> Result<(), ProbeError> {
-        let groups = Group::all(self.options.quick);
+    /// Processes a child's reports until it exits, and returns the result of its task.
+    fn follow_child(&mut self, process: &mut Process, is_interruptible: bool) -> Result<(), ProbeError> {
         loop {
-            match process.next(|| is_asking && self.observer.must_stop())? {
-                Report::Step(step) => (self.child.step, self.child.asking) = (step, None),
-                Report::Asking(asking) => {
-                    (self.child.step, self.child.asking) = (asking.join(": "), Some(asking))
+            match process.next_report(|| is_interruptible && self.observer.must_stop())? {
+                Report::Step(step) => {
+                    self.child.step = step;
+                    self.child.question = None;
+                }
+                Report::Asking(question) => {
+                    self.child.step = question.join(": ");
+                    self.child.question = Some(question);
                 }
                 Report::Token(token) => self.child.token = Some(token),
                 Report::LoggedIn => self.child.is_logged_in = true,
                 Report::Objects(count) => {
-                    self.child.objects = Some(count);
+                    self.child.object_count = Some(count);
                     self.outcome.objects_before.get_or_insert(count);
                 }
                 Report::ReadsOnly => self.outcome.is_read_only = true,
-                Report::Group(group) => {
-                    // What a later child finds may be the leftover of a refused call.
-                    self.options.allow_non_empty = true;
-                    self.group = group;
-                    let name = groups.get(group).map(Group::to_string).unwrap_or_default();
-                    self.observer.progress(group + 1, groups.len(), &name, &self.outcome.answers);
-                }
-                Report::Answer([subject, question, answer]) => {
-                    let parsed =
-                        Subject::parse(&subject).zip(Question::parse(&question)).zip(Answer::parse(&answer));
-                    let ((subject, question), answer) =
-                        parsed.ok_or_else(|| ProbeError::Crash("it damaged an answer".to_owned()))?;
+                Report::Group(index) => self.enter_group(index),
+                Report::Answer(fields) => {
+                    let Some((subject, question, answer)) = parse_answer(&fields) else {
+                        return Err(ProbeError::Crash("it damaged an answer".to_owned()));
+                    };
                     self.outcome.answers.insert(subject, question, answer);
                 }
                 Report::Hang => return Err(ProbeError::Timeout(self.options.call_timeout.as_secs())),
                 Report::End(result) => {
-                    // The child still cleans up and calls `C_Finalize`. How that ends changes nothing.
-                    while process.next(|| false).is_ok_and(|report| !matches!(report, Report::Hang)) {}
+                    // The child still cleans up and calls `C_Finalize`. A failure there doesn't change the
+                    // result.
+                    process.wait_for_exit();
                     return result;
                 }
             }
         }
     }
 
-    /// Adds to a failure of the module what the child was doing.
-    fn located(&self, error: ProbeError) -> ProbeError {
+    fn enter_group(&mut self, index: usize) {
+        // The token has passed the check for other objects. Any object that a later child finds may be left
+        // over from a rejected call, and must not stop the probe.
+        self.options.allow_non_empty = true;
+        self.group = index;
+
+        let groups = Group::all(self.options.quick);
+        let name = groups.get(index).map(Group::to_string).unwrap_or_default();
+        self.observer.progress(index + 1, groups.len(), &name, &self.outcome.answers);
+    }
+
+    /// Adds the child's current step to an error that the module caused.
+    fn add_context(&self, error: ProbeError) -> ProbeError {
         match error {
             ProbeError::Crash(_) | ProbeError::Timeout(_) | ProbeError::Unhealthy(_) => {
                 ProbeError::During(error.into(), self.child.step.clone())
@@ -205,4 +268,12 @@ impl<'a> Supervisor<'a> {
             _ => error,
         }
     }
+}
+
+fn is_crash_or_hang(error: &ProbeError) -> bool {
+    matches!(error, ProbeError::Crash(_) | ProbeError::Timeout(_))
+}
+
+fn parse_answer([subject, question, answer]: &[String; 3]) -> Option<(Subject, Question, Answer)> {
+    Some((Subject::parse(subject)?, Question::parse(question)?, Answer::parse(answer)?))
 }

@@ -1,4 +1,4 @@
-//! The read-only probe. It gets no session, so it can't create, use or change an object.
+//! The read-only probe. It never opens or receives a session, so it can't create, use or change an object.
 
 use strongroom_model::ReturnCode;
 use strongroom_twin::{Answer, Question, Subject, Word};
@@ -6,20 +6,23 @@ use strongroom_twin::{Answer, Question, Subject, Word};
 use crate::ProbeError;
 use crate::child::Channel;
 use crate::ffi::Token;
-use crate::questions::{mechanism_answer, module_facts, token_facts};
+use crate::questions::{mechanism_answer, module_properties, token_properties};
 
-/// Reports what a token says about itself and its mechanisms.
+/// Reports the token's properties and its list of mechanisms.
 pub(crate) fn run(channel: &Channel, token: Token<'_>) -> Result<(), ProbeError> {
-    channel.step("the token's description");
-    let info = token.info().map_err(ProbeError::call("C_GetTokenInfo"))?;
-    for (word, fact) in token_facts(&info).into_iter().chain(module_facts(token)) {
-        channel.answer(Subject::Token, word.into(), &fact);
+    channel.send_step("the token's description");
+    let info = token.info().map_err(ProbeError::in_call("C_GetTokenInfo"))?;
+    for (word, answer) in token_properties(&info).into_iter().chain(module_properties(token)) {
+        channel.send_answer(Subject::Token, word.into(), &answer);
     }
-    channel.step("the list of mechanisms");
-    for mechanism in token.mechanisms().map_err(ProbeError::call("C_GetMechanismList"))? {
+
+    channel.send_step("the list of mechanisms");
+    for mechanism in token.mechanisms().map_err(ProbeError::in_call("C_GetMechanismList"))? {
         let answer = mechanism_answer(token.mechanism_info(mechanism));
-        channel.answer(Subject::Mechanisms, Question::Mechanism(mechanism), &answer);
+        channel.send_answer(Subject::Mechanisms, Question::Mechanism(mechanism), &answer);
     }
-    channel.answer(Subject::Mechanisms, Word::Others.into(), &Answer::Refused(ReturnCode::MECHANISM_INVALID));
+
+    let unlisted = Answer::Refused(ReturnCode::MECHANISM_INVALID);
+    channel.send_answer(Subject::Mechanisms, Word::Others.into(), &unlisted);
     Ok(())
 }

@@ -1,33 +1,41 @@
-//! Notices a call that hangs, long before its question's timeout. That must allow for key generation.
+//! Detects a call of the module that hangs.
+//!
+//! The timeout of a whole question must be long enough for key generation. Most calls are fast, so the
+//! watchdog can apply a much shorter timeout to them.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-const POLL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The function that the module is running, and its start. Only a child's main thread calls the module.
-static RUNNING: Mutex<Option<(&str, Instant)>> = Mutex::new(None);
+/// The function that the module is running, and when it started. One entry suffices, because only a child's
+/// main thread calls the module.
+static CURRENT_CALL: Mutex<Option<(&str, Instant)>> = Mutex::new(None);
 
-/// Runs code of the module.
+/// Runs `call`, which enters the module's `function`, under the watchdog's observation.
 pub(crate) fn watch<T>(function: &'static str, call: impl FnOnce() -> T) -> T {
-    *RUNNING.lock() = Some((function, Instant::now()));
+    *CURRENT_CALL.lock() = Some((function, Instant::now()));
     let result = call();
-    *RUNNING.lock() = None;
+    *CURRENT_CALL.lock() = None;
     result
 }
 
-/// Returns when a call that should be fast has run for longer than `limit`.
-pub(crate) fn wait_for_hang(limit: Duration, may_use_pin_pad: bool) {
-    let hangs = |(function, start): (&str, Instant)| {
-        !may_be_slow(function, may_use_pin_pad) && start.elapsed() > limit
-    };
-    while !RUNNING.lock().is_some_and(hangs) {
-        thread::sleep(POLL);
+/// Blocks until a call that should be fast has run for longer than `timeout`.
+pub(crate) fn wait_for_hang(timeout: Duration, may_use_pin_pad: bool) {
+    while !is_hanging(timeout, may_use_pin_pad) {
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
+fn is_hanging(timeout: Duration, may_use_pin_pad: bool) -> bool {
+    CURRENT_CALL
+        .lock()
+        .is_some_and(|(function, start)| !may_be_slow(function, may_use_pin_pad) && start.elapsed() > timeout)
+}
+
+/// Returns whether a function generates a key or waits for a person at a PIN pad.
 fn may_be_slow(function: &str, may_use_pin_pad: bool) -> bool {
     matches!(function, "C_GenerateKey" | "C_GenerateKeyPair") || (function == "C_Login" && may_use_pin_pad)
 }
@@ -40,14 +48,14 @@ mod tests {
     fn watchdog_waits_for_key_generation_but_not_for_a_signature() {
         let watchdog = thread::spawn(|| wait_for_hang(Duration::ZERO, true));
         for function in ["C_GenerateKeyPair", "C_Login"] {
-            watch(function, || thread::sleep(POLL * 2));
+            watch(function, || thread::sleep(POLL_INTERVAL * 2));
             assert!(!watchdog.is_finished(), "{function}");
         }
         let began = Instant::now();
         watch("C_Sign", || {
             while !watchdog.is_finished() {
                 assert!(began.elapsed() < Duration::from_secs(60), "the hang wasn't noticed");
-                thread::sleep(POLL / 10);
+                thread::sleep(POLL_INTERVAL / 10);
             }
         });
     }

@@ -1,5 +1,7 @@
-//! Calls without an operation or an object. They change nothing, but show whether a function exists, and its
-//! code.
+//! Calls that are made without an active operation or a valid object.
+//!
+//! These calls change nothing on the device. They reveal whether the module implements a function, and which
+//! code it returns for the mistake.
 
 use std::ptr::null_mut;
 
@@ -9,16 +11,19 @@ use cryptoki_sys::{
 use strongroom_model::{AttributeType, Attributes, Function, MechanismType as M};
 
 use super::memory::Arena;
-use super::{Rv, Session};
+use super::{CkResult, Session};
 
-/// A function, and a call of it.
-pub(crate) type FunctionCall = (Function, fn(&Session<'_>) -> Rv<()>);
+/// A PKCS#11 function, together with code that calls it in a session.
+pub(crate) type FunctionCall = (Function, fn(&Session<'_>) -> CkResult<()>);
 
-/// The handle of a deleted object won't do here: by now, it could be that of another application's new key.
-const NONE: CK_ULONG = CK_INVALID_HANDLE;
-/// The length of each buffer.
+/// The handle for all object arguments. The handle of a deleted object would be unsafe, because the device
+/// may have reused it for another application's new key.
+const NO_OBJECT: CK_ULONG = CK_INVALID_HANDLE;
+/// The length in bytes of every buffer that these calls pass.
 const LEN: CK_ULONG = 32;
 
+/// Builds a list of [`FunctionCall`]s. Their arguments can use the session's handle and an [`Arena`], under
+/// the two names between the bars.
 macro_rules! calls {
     (|$session:ident, $arena:ident| $($function:ident $arguments:tt;)*) => {
         &[$((Function::$function, |session| {
@@ -31,54 +36,57 @@ macro_rules! calls {
     };
 }
 
-/// Functions that continue an operation.
-pub(crate) const NEEDING_AN_OPERATION: &[FunctionCall] = calls! { |session, a|
-    C_Sign(session, a.buffer(), LEN, a.buffer(), a.number());
-    C_Encrypt(session, a.buffer(), LEN, a.buffer(), a.number());
-    C_Decrypt(session, a.buffer(), LEN, a.buffer(), a.number());
-    C_Digest(session, a.buffer(), LEN, a.buffer(), a.number());
-    C_DigestEncryptUpdate(session, a.buffer(), LEN, a.buffer(), a.number());
-    C_DecryptDigestUpdate(session, a.buffer(), LEN, a.buffer(), a.number());
-    C_SignEncryptUpdate(session, a.buffer(), LEN, a.buffer(), a.number());
-    C_DecryptVerifyUpdate(session, a.buffer(), LEN, a.buffer(), a.number());
-    C_FindObjects(session, a.number(), 1, a.number());
+/// Calls of functions that continue an operation, although none is active.
+pub(crate) const NEEDING_AN_OPERATION: &[FunctionCall] = calls! { |session, arena|
+    C_Sign(session, arena.buffer(), LEN, arena.buffer(), arena.number());
+    C_Encrypt(session, arena.buffer(), LEN, arena.buffer(), arena.number());
+    C_Decrypt(session, arena.buffer(), LEN, arena.buffer(), arena.number());
+    C_Digest(session, arena.buffer(), LEN, arena.buffer(), arena.number());
+    C_DigestEncryptUpdate(session, arena.buffer(), LEN, arena.buffer(), arena.number());
+    C_DecryptDigestUpdate(session, arena.buffer(), LEN, arena.buffer(), arena.number());
+    C_SignEncryptUpdate(session, arena.buffer(), LEN, arena.buffer(), arena.number());
+    C_DecryptVerifyUpdate(session, arena.buffer(), LEN, arena.buffer(), arena.number());
+    C_FindObjects(session, arena.number(), 1, arena.number());
     C_FindObjectsFinal(session);
 };
 
-/// Functions that read an object.
-pub(crate) const NEEDING_AN_OBJECT: &[FunctionCall] = calls! { |session, a|
-    C_GetAttributeValue(session, NONE, a.attribute(), 1);
-    C_GetObjectSize(session, NONE, a.number());
+/// Calls of functions that read an object, with an invalid handle.
+pub(crate) const NEEDING_AN_OBJECT: &[FunctionCall] = calls! { |session, arena|
+    C_GetAttributeValue(session, NO_OBJECT, arena.attribute(), 1);
+    C_GetObjectSize(session, NO_OBJECT, arena.number());
 };
 
-/// Other functions that modules often lack, such as those of PKCS#11 3.x.
-pub(crate) const OPTIONAL: &[FunctionCall] = calls! { |session, a|
-    C_WaitForSlotEvent(CKF_DONT_BLOCK, a.number(), null_mut());
-    C_DigestKey(session, NONE);
+/// Calls of other functions that modules often don't implement, such as those of PKCS#11 3.x.
+pub(crate) const OPTIONAL: &[FunctionCall] = calls! { |session, arena|
+    C_WaitForSlotEvent(CKF_DONT_BLOCK, arena.number(), null_mut());
+    C_DigestKey(session, NO_OBJECT);
     C_SessionCancel(session, CKF_DIGEST);
-    C_MessageEncryptInit(session, a.plain(M::AES_GCM), NONE);
-    C_MessageDecryptInit(session, a.plain(M::AES_GCM), NONE);
-    C_MessageSignInit(session, a.plain(M::ECDSA), NONE);
-    C_MessageVerifyInit(session, a.plain(M::ECDSA), NONE);
-    C_VerifySignatureInit(session, a.plain(M::ECDSA), NONE, a.buffer(), LEN);
-    C_GetSessionValidationFlags(session, CKS_LAST_VALIDATION_OK, a.number());
-    C_EncapsulateKey(session, a.plain(M::ML_KEM), NONE, a.attribute(), 1, a.buffer(), a.number(), a.number());
-    C_DecapsulateKey(session, a.plain(M::ML_KEM), NONE, a.attribute(), 1, a.buffer(), LEN, a.number());
-    C_WrapKeyAuthenticated(session, a.plain(M::AES_GCM), NONE, NONE, a.buffer(), LEN, a.buffer(), a.number());
+    C_MessageEncryptInit(session, arena.plain(M::AES_GCM), NO_OBJECT);
+    C_MessageDecryptInit(session, arena.plain(M::AES_GCM), NO_OBJECT);
+    C_MessageSignInit(session, arena.plain(M::ECDSA), NO_OBJECT);
+    C_MessageVerifyInit(session, arena.plain(M::ECDSA), NO_OBJECT);
+    C_VerifySignatureInit(session, arena.plain(M::ECDSA), NO_OBJECT, arena.buffer(), LEN);
+    C_GetSessionValidationFlags(session, CKS_LAST_VALIDATION_OK, arena.number());
+    C_EncapsulateKey(session, arena.plain(M::ML_KEM), NO_OBJECT, arena.attribute(), 1, arena.buffer(), arena.number(), arena.number());
+    C_DecapsulateKey(session, arena.plain(M::ML_KEM), NO_OBJECT, arena.attribute(), 1, arena.buffer(), LEN, arena.number());
+    C_WrapKeyAuthenticated(session, arena.plain(M::AES_GCM), NO_OBJECT, NO_OBJECT, arena.buffer(), LEN, arena.buffer(), arena.number());
     C_UnwrapKeyAuthenticated(
-        session, a.plain(M::AES_GCM), NONE, a.buffer(), LEN, a.attribute(), 1, a.buffer(), LEN, a.number()
+        session, arena.plain(M::AES_GCM), NO_OBJECT, arena.buffer(), LEN, arena.attribute(), 1, arena.buffer(), LEN, arena.number()
     );
 };
 
 impl Arena {
+    /// Allocates a buffer of [`LEN`] zero bytes.
     fn buffer(&mut self) -> *mut u8 {
         self.bytes(&[0; LEN as usize])
     }
 
+    /// Allocates a `CK_ULONG` for an output length or handle. Its initial value is [`LEN`].
     fn number(&mut self) -> *mut CK_ULONG {
         self.array(vec![LEN])
     }
 
+    /// Allocates a template with one attribute.
     fn attribute(&mut self) -> *mut CK_ATTRIBUTE {
         self.template(&Attributes::new().with(AttributeType::TOKEN, false))
     }

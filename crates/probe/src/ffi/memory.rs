@@ -1,4 +1,4 @@
-//! Lays out templates and mechanisms as C structures.
+//! Converts templates and mechanisms to the C structures that a module expects.
 
 use std::any::Any;
 use std::ffi::c_void;
@@ -10,17 +10,17 @@ use strongroom_twin::digest_mechanism;
 
 use super::narrow;
 
-/// A mechanism as the probe sends it.
+/// A mechanism, together with the variations in its C layout that the probe can choose.
 #[derive(Clone)]
 pub(crate) struct Parameters {
     pub(crate) mechanism: Mechanism,
-    /// True to send OAEP's `source` as 0, which many applications do if there is no label.
+    /// Whether to pass 0 as OAEP's `source`, as many applications do if there is no label.
     pub(crate) omits_source: bool,
-    /// True to send `CK_GCM_PARAMS` without `ulIvBits`, as the text of PKCS#11 2.40 has it.
+    /// Whether to pass `CK_GCM_PARAMS` without `ulIvBits`, as the text of PKCS#11 2.40 defines the structure.
     pub(crate) omits_iv_bits: bool,
 }
 
-/// `CK_GCM_PARAMS` without `ulIvBits`. It's packed where that is.
+/// `CK_GCM_PARAMS` without `ulIvBits`. Like all PKCS#11 structures, it's packed on Windows.
 #[derive(Default)]
 #[repr(C)]
 #[cfg_attr(target_family = "windows", repr(packed))]
@@ -32,13 +32,19 @@ struct ShortGcmParams {
     tag_bits: CK_ULONG,
 }
 
-/// Owns the memory that the arguments of calls point to. A module may write to all of it.
+/// Owns the memory that the arguments of a call point to.
+///
+/// Every pointer that a method returns stays valid until the arena is dropped, and the module may write
+/// through it.
 #[derive(Default)]
 pub(super) struct Arena {
     blocks: Vec<Box<dyn Any>>,
-    /// The block with GCM's IV.
-    iv: Option<usize>,
+    /// The index of the block that holds the IV of AES-GCM, if any.
+    iv_block: Option<usize>,
 }
+
+/// The address of a C value, and its size in bytes.
+type RawValue = (*mut c_void, usize);
 
 impl From<Mechanism> for Parameters {
     fn from(mechanism: Mechanism) -> Self {
@@ -47,39 +53,41 @@ impl From<Mechanism> for Parameters {
 }
 
 impl Arena {
+    /// Moves `values` into the arena, and returns the address of the first.
+    pub(super) fn array<T: 'static>(&mut self, mut values: Vec<T>) -> *mut T {
+        let start = values.as_mut_ptr();
+        self.blocks.push(Box::new(values));
+        start
+    }
+
+    /// Copies bytes into the arena. A NUL follows them, because some modules read labels as C strings.
     pub(super) fn bytes(&mut self, bytes: &[u8]) -> *mut u8 {
-        // Some modules read labels as C strings.
         self.array([bytes, &[0]].concat())
     }
 
+    /// Allocates the `CK_ATTRIBUTE` array for a template.
     pub(super) fn template(&mut self, template: &Attributes) -> *mut CK_ATTRIBUTE {
+        // Even an empty template gets a real allocation, so that its pointer doesn't dangle.
         let mut attributes = Vec::with_capacity(template.len().max(1));
+
         for (attribute, value) in template.iter() {
-            let (pointer, length) = match value {
-                Value::Bool(value) => self.structure(u8::from(*value)),
-                Value::Ulong(value) => self.structure(narrow(*value)),
-                Value::Bytes(bytes) => (self.bytes(bytes).cast(), bytes.len()),
-                Value::Mechanisms(all) => (
-                    self.array(all.iter().copied().map(narrow).collect()).cast(),
-                    all.len() * size_of::<CK_ULONG>(),
-                ),
-                Value::Template(inner) => {
-                    (self.template(inner).cast(), inner.len() * size_of::<CK_ATTRIBUTE>())
-                }
-            };
+            let (pointer, length) = self.attribute_value(value);
             attributes.push(CK_ATTRIBUTE {
                 type_: narrow(attribute.0),
                 pValue: pointer,
                 ulValueLen: length as CK_ULONG,
             });
         }
+
         self.array(attributes)
     }
 
+    /// Allocates a `CK_MECHANISM` without parameters.
     pub(super) fn plain(&mut self, mechanism: MechanismType) -> *mut CK_MECHANISM {
         self.mechanism(&Mechanism::plain(mechanism).into())
     }
 
+    /// Allocates a `CK_MECHANISM` and its parameters.
     pub(super) fn mechanism(&mut self, parameters: &Parameters) -> *mut CK_MECHANISM {
         let (pointer, length) = self.parameter(parameters);
         self.array(vec![CK_MECHANISM {
@@ -89,92 +97,73 @@ impl Arena {
         }])
     }
 
-    /// Takes over an IV that the device has generated.
+    /// Copies the IV of AES-GCM back into `parameters`, because the device may have generated a new one.
     pub(super) fn read_iv(&self, parameters: &mut Parameters) {
-        if let (Some(block), Params::Gcm { iv, .. }) = (self.iv, &mut parameters.mechanism.params) {
-            *iv = self.blocks[block].downcast_ref::<Vec<u8>>().expect("an IV has bytes")[..iv.len()].into();
+        if let Some(index) = self.iv_block
+            && let Params::Gcm { iv, .. } = &mut parameters.mechanism.params
+        {
+            let buffer = self.blocks[index].downcast_ref::<Vec<u8>>().expect("an IV has bytes");
+            *iv = buffer[..iv.len()].into();
         }
     }
 
-    fn parameter(&mut self, parameters: &Parameters) -> (*mut c_void, usize) {
-        let Parameters { mechanism, omits_source, omits_iv_bits } = parameters;
+    fn attribute_value(&mut self, value: &Value) -> RawValue {
+        match value {
+            Value::Bool(value) => self.structure(u8::from(*value)),
+            Value::Ulong(value) => self.structure(narrow(*value)),
+            Value::Bytes(bytes) => (self.bytes(bytes).cast(), bytes.len()),
+            Value::Mechanisms(mechanisms) => {
+                let numbers = mechanisms.iter().copied().map(narrow).collect();
+                (self.array(numbers).cast(), mechanisms.len() * size_of::<CK_ULONG>())
+            }
+            Value::Template(nested) => {
+                (self.template(nested).cast(), nested.len() * size_of::<CK_ATTRIBUTE>())
+            }
+        }
+    }
+
+    /// Allocates the value that `pParameter` of a `CK_MECHANISM` points to.
+    fn parameter(&mut self, parameters: &Parameters) -> RawValue {
+        let mechanism = &parameters.mechanism;
+
         match &mechanism.params {
             Params::None => (null_mut(), 0),
+            // Diffie-Hellman takes the peer's value directly, and the other derivations take a structure.
             Params::Data(data) if mechanism.kind != MechanismType::DH_PKCS_DERIVE => {
-                let (data, length) = self.optional(data);
+                let (data, length) = self.bytes_or_null(data);
                 self.structure(CK_KEY_DERIVATION_STRING_DATA { pData: data, ulLen: length })
             }
             Params::Iv(bytes) | Params::Data(bytes) => (self.bytes(bytes).cast(), bytes.len()),
             Params::IvAndData { iv, data } => {
-                let (data, length) = self.optional(data);
-                self.structure(CK_AES_CBC_ENCRYPT_DATA_PARAMS {
-                    iv: iv[..].try_into().expect("a block of AES"),
-                    pData: data,
-                    length,
-                })
+                let iv = iv[..].try_into().expect("a block of AES");
+                let (data, length) = self.bytes_or_null(data);
+                self.structure(CK_AES_CBC_ENCRYPT_DATA_PARAMS { iv, pData: data, length })
             }
             Params::Ctr { bits, block } => {
                 self.structure(CK_AES_CTR_PARAMS { ulCounterBits: (*bits).into(), cb: *block })
             }
             Params::Gcm { iv, aad, tag_bits } => {
-                self.iv = Some(self.blocks.len());
-                // A device that generates the IV may write a whole block.
-                let room = self.array([&iv[..], &[0; 16]].concat());
-                let length = iv.len() as CK_ULONG;
-                let (aad, aad_length) = self.optional(aad);
-                let tag_bits = (*tag_bits).into();
-                if *omits_iv_bits {
-                    let short = ShortGcmParams { iv: room, iv_length: length, aad, aad_length, tag_bits };
-                    // A module that ignores the length reads the zeros behind it.
-                    let both = self.array(vec![short, ShortGcmParams::default()]);
-                    return (both.cast(), size_of::<ShortGcmParams>());
-                }
-                self.structure(CK_GCM_PARAMS {
-                    pIv: room,
-                    ulIvLen: length,
-                    ulIvBits: length * 8,
-                    pAAD: aad,
-                    ulAADLen: aad_length,
-                    ulTagBits: tag_bits,
-                })
+                self.gcm_params(iv, aad, *tag_bits, parameters.omits_iv_bits)
             }
             Params::Pss { hash, mgf, salt } => self.structure(CK_RSA_PKCS_PSS_PARAMS {
                 hashAlg: narrow(digest_mechanism(*hash).0),
-                mgf: number(*mgf, Hash::from_mgf),
+                mgf: find_constant(*mgf, Hash::from_mgf),
                 sLen: narrow((*salt).into()),
             }),
             Params::Oaep { hash, mgf, label } => {
-                let (label, length) = self.optional(label);
-                let source = if *omits_source { 0 } else { CKZ_DATA_SPECIFIED };
-                self.structure(CK_RSA_PKCS_OAEP_PARAMS {
-                    hashAlg: narrow(digest_mechanism(*hash).0),
-                    mgf: number(*mgf, Hash::from_mgf),
-                    source,
-                    pSourceData: label.cast(),
-                    ulSourceDataLen: length,
-                })
+                self.oaep_params(*hash, *mgf, label, parameters.omits_source)
             }
-            Params::Ecdh { kdf, public, .. } => {
-                let (public, length) = self.optional(public);
-                let kdf = kdf.map_or(CKD_NULL, |kdf| number(kdf, AgreementKdf::from_ck));
-                self.structure(CK_ECDH1_DERIVE_PARAMS {
-                    kdf,
-                    ulSharedDataLen: 0,
-                    pSharedData: null_mut(),
-                    ulPublicDataLen: length,
-                    pPublicData: public,
-                })
-            }
+            Params::Ecdh { kdf, public, .. } => self.ecdh_params(*kdf, public),
             Params::Eddsa { prehash, context } => {
-                let (context, length) = self.optional(context);
+                let (context, length) = self.bytes_or_null(context);
                 self.structure(CK_EDDSA_PARAMS {
                     phFlag: (*prehash).into(),
                     ulContextDataLen: length,
                     pContextData: context,
                 })
             }
-            Params::Context(parameters) => {
-                let (context, length) = self.optional(&parameters.context);
+            Params::Context(params) => {
+                let (context, length) = self.bytes_or_null(&params.context);
                 self.structure(CK_SIGN_ADDITIONAL_CONTEXT {
                     hedgeVariant: CKH_HEDGE_PREFERRED,
                     pContext: context,
@@ -185,23 +174,67 @@ impl Arena {
         }
     }
 
-    fn optional(&mut self, bytes: &[u8]) -> (*mut u8, CK_ULONG) {
-        (if bytes.is_empty() { null_mut() } else { self.bytes(bytes) }, bytes.len() as CK_ULONG)
+    fn gcm_params(&mut self, iv: &[u8], aad: &[u8], tag_bits: u8, omits_iv_bits: bool) -> RawValue {
+        // A device that generates the IV may write a whole block, so the buffer has 16 spare bytes.
+        self.iv_block = Some(self.blocks.len());
+        let iv_length = iv.len() as CK_ULONG;
+        let iv = self.array([iv, &[0; 16]].concat());
+
+        let (aad, aad_length) = self.bytes_or_null(aad);
+        let tag_bits = tag_bits.into();
+
+        if omits_iv_bits {
+            // A module that ignores `ulParameterLen` reads past the short structure, so zeros follow it.
+            let params = ShortGcmParams { iv, iv_length, aad, aad_length, tag_bits };
+            let padded = self.array(vec![params, ShortGcmParams::default()]);
+            return (padded.cast(), size_of::<ShortGcmParams>());
+        }
+
+        self.structure(CK_GCM_PARAMS {
+            pIv: iv,
+            ulIvLen: iv_length,
+            ulIvBits: iv_length * 8,
+            pAAD: aad,
+            ulAADLen: aad_length,
+            ulTagBits: tag_bits,
+        })
     }
 
-    fn structure<T: 'static>(&mut self, value: T) -> (*mut c_void, usize) {
+    fn oaep_params(&mut self, hash: Hash, mgf: Hash, label: &[u8], omits_source: bool) -> RawValue {
+        let (label, length) = self.bytes_or_null(label);
+        self.structure(CK_RSA_PKCS_OAEP_PARAMS {
+            hashAlg: narrow(digest_mechanism(hash).0),
+            mgf: find_constant(mgf, Hash::from_mgf),
+            source: if omits_source { 0 } else { CKZ_DATA_SPECIFIED },
+            pSourceData: label.cast(),
+            ulSourceDataLen: length,
+        })
+    }
+
+    fn ecdh_params(&mut self, kdf: Option<AgreementKdf>, peer_point: &[u8]) -> RawValue {
+        let (peer_point, length) = self.bytes_or_null(peer_point);
+        self.structure(CK_ECDH1_DERIVE_PARAMS {
+            kdf: kdf.map_or(CKD_NULL, |kdf| find_constant(kdf, AgreementKdf::from_ck)),
+            ulSharedDataLen: 0,
+            pSharedData: null_mut(),
+            ulPublicDataLen: length,
+            pPublicData: peer_point,
+        })
+    }
+
+    /// Returns the pointer and length for an optional buffer. The pointer is null if `bytes` is empty.
+    fn bytes_or_null(&mut self, bytes: &[u8]) -> (*mut u8, CK_ULONG) {
+        let pointer = if bytes.is_empty() { null_mut() } else { self.bytes(bytes) };
+        (pointer, bytes.len() as CK_ULONG)
+    }
+
+    fn structure<T: 'static>(&mut self, value: T) -> RawValue {
         (self.array(vec![value]).cast(), size_of::<T>())
-    }
-
-    pub(super) fn array<T: 'static>(&mut self, mut values: Vec<T>) -> *mut T {
-        let start = values.as_mut_ptr();
-        self.blocks.push(Box::new(values));
-        start
     }
 }
 
-/// Returns the `CKG_*` or `CKD_*` that `decode` turns into this value.
-fn number<T: PartialEq + Copy>(value: T, decode: fn(u64) -> Option<T>) -> CK_ULONG {
+/// Returns the `CKG_*` or `CKD_*` constant that `decode` maps to `value`. All such constants are below 32.
+fn find_constant<T: PartialEq + Copy>(value: T, decode: fn(u64) -> Option<T>) -> CK_ULONG {
     (0..32)
         .find(|number| decode(*number) == Some(value))
         .map(narrow)

@@ -1,17 +1,22 @@
-//! Calls a foreign module.
+//! Loads and calls another vendor's PKCS#11 module.
 //!
-//! The probe needs exact return codes, and calls that a safe binding rules out, so it uses the C types.
-//! Nothing here calls `C_InitToken`, `C_InitPIN` or `C_SetPIN`, or logs in as the SO.
+//! The probe uses the C types directly, because it needs exact return codes, and makes invalid calls that a
+//! safe binding would prevent. Nothing here calls `C_InitToken`, `C_InitPIN` or `C_SetPIN`, or logs in as the
+//! security officer.
 
-/// Calls a function of a [`Module`]. The pointers must be valid as PKCS#11 requires, which is why the macro
-/// is private.
+/// Calls a function of a [`Module`] under the watchdog, and converts its return code to a [`CkResult`].
+///
+/// Every pointer argument must be valid as PKCS#11 requires. The macro is private to this directory so that
+/// all its uses can be audited here.
 macro_rules! call {
     ($module:expr, $function:ident($($argument:expr),*)) => {
         match $module.functions.$function {
             Some(function) => $crate::watchdog::watch(stringify!($function), || {
-                // SAFETY: each caller in this folder passes pointers to live memory of the stated length. A
-                // module that breaks its side of the contract harms only the child process.
-                $crate::ffi::checked(unsafe { function($($argument),*) })
+                // SAFETY: `function` comes from the function list of a module that is never unloaded. Every
+                // use of this macro passes pointers that are null where PKCS#11 allows it, or refer to live
+                // memory of the stated length. A module that violates PKCS#11 can corrupt only this child
+                // process.
+                $crate::ffi::to_result(unsafe { function($($argument),*) })
             }),
             None => Err(strongroom_model::ReturnCode::FUNCTION_NOT_SUPPORTED),
         }
@@ -23,6 +28,7 @@ mod memory;
 mod numbers;
 mod session;
 
+use std::env;
 use std::ffi::{OsStr, c_void};
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -40,18 +46,18 @@ pub(crate) use self::session::{Creation, Input, Session};
 use crate::ProbeError;
 
 /// The result of a PKCS#11 function.
-pub(crate) type Rv<T> = Result<T, ReturnCode>;
+pub(crate) type CkResult<T> = Result<T, ReturnCode>;
 
-/// The most slots or mechanisms that are read.
-const MAX_LIST: CK_ULONG = 4096;
+/// The maximum number of slots or mechanisms that the probe reads, whatever count the module reports.
+const MAX_LIST_LEN: CK_ULONG = 4096;
 
-/// A loaded module. It's never unloaded, since it may have threads.
+/// A loaded module. It's never unloaded, because it may have started threads.
 pub(crate) struct Module {
-    /// Those of later versions than the module's are `None`.
+    /// The module's functions. Those that are newer than the module's version of PKCS#11 are `None`.
     functions: CK_FUNCTION_LIST_3_2,
 }
 
-/// A slot with a token.
+/// A slot that contains a token.
 #[derive(Clone, Copy)]
 pub(crate) struct Token<'m> {
     module: &'m Module,
@@ -59,54 +65,63 @@ pub(crate) struct Token<'m> {
 }
 
 impl Module {
+    /// Loads the library at `path`, and copies its newest function list.
     pub(crate) fn load(path: &OsStr) -> Result<Self, ProbeError> {
-        // The loader says that such a file doesn't exist.
-        if architecture(path)
-            .zip(std::env::current_exe().ok().and_then(|own| architecture(own.as_os_str())))
-            .is_some_and(|(its, own)| its != own)
-        {
+        // For a library of another architecture, the loader would misleadingly report a missing file.
+        if is_for_other_architecture(path) {
             return Err(ProbeError::Architecture);
         }
-        // SAFETY: the user has asked to run this library's code.
+
+        // SAFETY: loading runs the library's initializers. The user vouches for this code by naming it as the
+        // module to probe, and it runs only in this child process.
         let library = unsafe { Library::new(path) }.map_err(|error| {
-            ProbeError::Load(std::error::Error::source(&error).unwrap_or(&error).to_string())
+            let cause = std::error::Error::source(&error).unwrap_or(&error);
+            ProbeError::Load(cause.to_string())
         })?;
-        // SAFETY: a library with these symbols has the standard's functions, whose lists begin with their
-        // version.
-        unsafe {
-            let (list, size) = function_list(Box::leak(Box::new(library))).ok_or(ProbeError::NoModule)?;
-            let mut functions: CK_FUNCTION_LIST_3_2 = std::mem::zeroed();
-            ptr::copy_nonoverlapping(list, (&raw mut functions).cast(), size);
-            Ok(Self { functions })
-        }
+        let library = Box::leak(Box::new(library));
+
+        // SAFETY: the user named this library as a PKCS#11 module, so its symbols with PKCS#11's names are
+        // the standard's functions.
+        let (list, size) = unsafe { function_list(library) }.ok_or(ProbeError::NoModule)?;
+
+        // SAFETY: the structure has only a version and optional function pointers, for which zero is valid.
+        let mut functions: CK_FUNCTION_LIST_3_2 = unsafe { std::mem::zeroed() };
+        // SAFETY: `function_list` returned a list of `size` bytes in the library, which stays loaded. The
+        // list of each version is a prefix of `CK_FUNCTION_LIST_3_2`, so it fits into `functions`.
+        unsafe { ptr::copy_nonoverlapping(list, (&raw mut functions).cast(), size) };
+        Ok(Self { functions })
     }
 
-    pub(crate) fn initialize(&self, text: Option<&str>) -> Rv<()> {
-        let Some(text) = text else { return call!(self, C_Initialize(null_mut())) };
-        // NSS's structure has one more pointer, which the second element supplies.
+    /// Calls `C_Initialize`, with `init_args` in `pReserved` if there are any.
+    pub(crate) fn initialize(&self, init_args: Option<&str>) -> CkResult<()> {
+        let Some(init_args) = init_args else { return call!(self, C_Initialize(null_mut())) };
+
+        // NSS's version of the structure has one more pointer. The second element provides zeros for it.
         let mut arguments = [CK_C_INITIALIZE_ARGS::default(); 2];
         arguments[0].flags = CKF_OS_LOCKING_OK;
-        arguments[0].pReserved = format!("{text}\0").leak().as_mut_ptr().cast();
+        arguments[0].pReserved = format!("{init_args}\0").leak().as_mut_ptr().cast();
         call!(self, C_Initialize(arguments.as_mut_ptr().cast()))
     }
 
     pub(crate) fn finalize(&self) {
-        // The process ends anyway.
+        // An error doesn't matter, because the process is about to exit.
         let _ = call!(self, C_Finalize(null_mut()));
     }
 
-    pub(crate) fn info(&self) -> Rv<CK_INFO> {
-        filled(|info| call!(self, C_GetInfo(info)))
+    pub(crate) fn info(&self) -> CkResult<CK_INFO> {
+        read_value(|info| call!(self, C_GetInfo(info)))
     }
 
-    pub(crate) fn tokens(&self) -> Rv<Vec<Token<'_>>> {
-        let slots = list(|slots, count| call!(self, C_GetSlotList(CK_TRUE, slots, count)))?;
+    pub(crate) fn tokens(&self) -> CkResult<Vec<Token<'_>>> {
+        let slots = read_list(|slots, count| call!(self, C_GetSlotList(CK_TRUE, slots, count)))?;
         Ok(slots.into_iter().map(|slot| Token { module: self, slot }).collect())
     }
 
+    /// Returns whether the function list has an entry for `C_LoginUser`.
     pub(crate) fn has_login_user(&self) -> bool {
-        // The braces copy the field, since the structure is packed on Windows.
-        { self.functions.C_LoginUser }.is_some()
+        // The field must be copied before it's borrowed, because the structure is packed on Windows.
+        let function = self.functions.C_LoginUser;
+        function.is_some()
     }
 }
 
@@ -115,52 +130,60 @@ impl<'m> Token<'m> {
         self.module
     }
 
-    pub(crate) fn info(self) -> Rv<CK_TOKEN_INFO> {
-        filled(|info| call!(self.module, C_GetTokenInfo(self.slot, info)))
+    pub(crate) fn info(self) -> CkResult<CK_TOKEN_INFO> {
+        read_value(|info| call!(self.module, C_GetTokenInfo(self.slot, info)))
     }
 
-    pub(crate) fn slot_info(self) -> Rv<CK_SLOT_INFO> {
-        filled(|info| call!(self.module, C_GetSlotInfo(self.slot, info)))
+    pub(crate) fn slot_info(self) -> CkResult<CK_SLOT_INFO> {
+        read_value(|info| call!(self.module, C_GetSlotInfo(self.slot, info)))
     }
 
-    pub(crate) fn mechanisms(self) -> Rv<Vec<MechanismType>> {
-        let all = list(|all, count| call!(self.module, C_GetMechanismList(self.slot, all, count)))?;
-        Ok(all.into_iter().map(widen).map(MechanismType).collect())
+    pub(crate) fn mechanisms(self) -> CkResult<Vec<MechanismType>> {
+        let numbers =
+            read_list(|list, count| call!(self.module, C_GetMechanismList(self.slot, list, count)))?;
+        Ok(numbers.into_iter().map(widen).map(MechanismType).collect())
     }
 
-    pub(crate) fn mechanism_info(self, mechanism: MechanismType) -> Rv<CK_MECHANISM_INFO> {
-        filled(|info| call!(self.module, C_GetMechanismInfo(self.slot, narrow(mechanism.0), info)))
+    pub(crate) fn mechanism_info(self, mechanism: MechanismType) -> CkResult<CK_MECHANISM_INFO> {
+        read_value(|info| call!(self.module, C_GetMechanismInfo(self.slot, narrow(mechanism.0), info)))
     }
 
     /// Opens a read-write session.
-    pub(crate) fn open(self) -> Rv<Session<'m>> {
+    pub(crate) fn open(self) -> CkResult<Session<'m>> {
         self.open_with(CKF_SERIAL_SESSION | CKF_RW_SESSION, false)
     }
 
-    pub(crate) fn open_with(self, flags: CK_FLAGS, has_callback: bool) -> Rv<Session<'m>> {
-        extern "C" fn go_on(_: CK_SESSION_HANDLE, _: CK_NOTIFICATION, _: *mut c_void) -> CK_RV {
+    /// Opens a session with these flags, and optionally with a callback that ignores all notifications.
+    pub(crate) fn open_with(self, flags: CK_FLAGS, has_callback: bool) -> CkResult<Session<'m>> {
+        extern "C" fn ignore(_: CK_SESSION_HANDLE, _: CK_NOTIFICATION, _: *mut c_void) -> CK_RV {
             CKR_OK
         }
-        let (argument, callback): (_, CK_NOTIFY) =
-            if has_callback { (ptr::dangling_mut(), Some(go_on)) } else { (null_mut(), None) };
-        let handle =
-            filled(|handle| call!(self.module, C_OpenSession(self.slot, flags, argument, callback, handle)))?;
+
+        // The module only passes `application` back to the callback, which doesn't dereference it.
+        let callback: CK_NOTIFY = if has_callback { Some(ignore) } else { None };
+        let application = if has_callback { ptr::dangling_mut() } else { null_mut() };
+
+        let handle = read_value(|handle| {
+            call!(self.module, C_OpenSession(self.slot, flags, application, callback, handle))
+        })?;
         Ok(Session { module: self.module, handle })
     }
 }
 
-/// Returns the newest function list of a library, and its size.
+/// Returns the address of a library's newest function list, and the list's size in bytes.
 ///
 /// # Safety
 ///
-/// The symbols with the names of PKCS#11 are its functions.
+/// If the library exports `C_GetInterface` or `C_GetFunctionList`, they must be the functions of PKCS#11.
 unsafe fn function_list(library: &Library) -> Option<(*const u8, usize)> {
     let mut interface = null_mut();
-    let mut list = null_mut();
-    // SAFETY: guaranteed by the caller. Both functions return pointers to static data.
+    // SAFETY: the caller guarantees that this symbol is PKCS#11's `C_GetInterface`. That function returns a
+    // pointer to a static interface, whose function list starts with a `CK_VERSION`.
     unsafe {
-        if let Some(get) = library.get::<CK_C_GetInterface>("C_GetInterface").ok().and_then(|symbol| *symbol)
-            && get(c"PKCS 11".as_ptr().cast_mut().cast(), null_mut(), &raw mut interface, 0) == CKR_OK
+        if let Ok(symbol) = library.get::<CK_C_GetInterface>("C_GetInterface")
+            && let Some(get_interface) = *symbol
+            && get_interface(c"PKCS 11".as_ptr().cast_mut().cast(), null_mut(), &raw mut interface, 0)
+                == CKR_OK
             && let Some(interface) = interface.as_ref()
             && let Some(CK_VERSION { major: 3, minor }) =
                 interface.pFunctionList.cast::<CK_VERSION>().as_ref()
@@ -172,52 +195,85 @@ unsafe fn function_list(library: &Library) -> Option<(*const u8, usize)> {
             };
             return Some((interface.pFunctionList.cast(), size));
         }
-        let get = (*library.get::<CK_C_GetFunctionList>("C_GetFunctionList").ok()?)?;
-        (get(&raw mut list) == CKR_OK && !list.is_null())
-            .then(|| (list.cast_const().cast(), size_of::<CK_FUNCTION_LIST>()))
     }
+
+    let mut list = null_mut();
+    // SAFETY: the caller guarantees that this symbol is PKCS#11's `C_GetFunctionList`, which only writes one
+    // pointer to `list`.
+    let code = unsafe {
+        let get_function_list = (*library.get::<CK_C_GetFunctionList>("C_GetFunctionList").ok()?)?;
+        get_function_list(&raw mut list)
+    };
+    if code != CKR_OK || list.is_null() {
+        return None;
+    }
+    Some((list.cast_const().cast(), size_of::<CK_FUNCTION_LIST>()))
 }
 
-/// Returns the word size, the byte order and the machine in the header of an ELF file, or the machine in that
-/// of a PE file.
-fn architecture(path: &OsStr) -> Option<[u8; 4]> {
+/// Returns whether a library is known to be built for another architecture than this program.
+fn is_for_other_architecture(library: &OsStr) -> bool {
+    let Some(library_architecture) = read_architecture(library) else { return false };
+    let Ok(program) = env::current_exe() else { return false };
+
+    read_architecture(program.as_os_str()).is_some_and(|own| own != library_architecture)
+}
+
+/// Returns four bytes that identify the architecture of an ELF or PE file, or `None` for any other file.
+fn read_architecture(path: &OsStr) -> Option<[u8; 4]> {
     let mut file = File::open(path).ok()?;
     let mut header = [0; 64];
     file.read_exact(&mut header[..20]).ok()?;
-    if !header.starts_with(b"MZ") {
-        return header.starts_with(b"\x7fELF").then(|| [4, 5, 18, 19].map(|at| header[at]));
+
+    // An ELF header has the word size in byte 4, the byte order in byte 5, and the machine in bytes 18 and
+    // 19.
+    if header.starts_with(b"\x7fELF") {
+        return Some([header[4], header[5], header[18], header[19]]);
     }
-    // The header of MS-DOS ends with the offset of the real one.
+    if !header.starts_with(b"MZ") {
+        return None;
+    }
+
+    // A PE file starts with an MS-DOS header, whose last four bytes are the offset of the PE header.
     file.read_exact(&mut header[20..]).ok()?;
-    file.seek(SeekFrom::Start(u32::from_le_bytes(*header.last_chunk()?).into())).ok()?;
+    let pe_offset = u32::from_le_bytes(*header.last_chunk()?);
+    file.seek(SeekFrom::Start(pe_offset.into())).ok()?;
+
+    // The machine follows the PE signature.
     file.read_exact(&mut header[..6]).ok()?;
-    header.starts_with(b"PE\0\0").then_some([b'P', b'E', header[4], header[5]])
+    if !header.starts_with(b"PE\0\0") {
+        return None;
+    }
+    Some([b'P', b'E', header[4], header[5]])
 }
 
-fn checked(code: CK_RV) -> Rv<()> {
+fn to_result(code: CK_RV) -> CkResult<()> {
     if code == CKR_OK { Ok(()) } else { Err(ReturnCode(widen(code))) }
 }
 
-/// Returns the value that a call writes.
-fn filled<T: Default>(call: impl FnOnce(*mut T) -> Rv<()>) -> Rv<T> {
+/// Passes an output pointer to `call`, and returns the value that it writes there.
+fn read_value<T: Default>(call: impl FnOnce(*mut T) -> CkResult<()>) -> CkResult<T> {
     let mut value = T::default();
-    call(&raw mut value).map(|()| value)
+    call(&raw mut value)?;
+    Ok(value)
 }
 
-/// Returns the elements that a call writes to a buffer of this capacity.
-fn written<T: Default + Clone>(
+/// Passes a buffer of `capacity` elements and a pointer to its length to `call`, and returns the elements
+/// that it writes.
+fn read_array<T: Default + Clone>(
     capacity: usize,
-    call: impl FnOnce(*mut T, *mut CK_ULONG) -> Rv<()>,
-) -> Rv<Vec<T>> {
+    call: impl FnOnce(*mut T, *mut CK_ULONG) -> CkResult<()>,
+) -> CkResult<Vec<T>> {
     let mut buffer = vec![T::default(); capacity];
     let mut length = capacity as CK_ULONG;
     call(buffer.as_mut_ptr(), &raw mut length)?;
+
     buffer.truncate(length as usize);
     Ok(buffer)
 }
 
-/// Asks for the length of a list first, because some modules look for their tokens only then.
-fn list(call: impl Fn(*mut CK_ULONG, *mut CK_ULONG) -> Rv<()>) -> Rv<Vec<CK_ULONG>> {
-    let count = filled(|count| call(null_mut(), count))?;
-    written(count.clamp(1, MAX_LIST) as usize, call)
+/// Reads a list of slots or mechanisms. It queries the length first, because some modules look for their
+/// tokens only during that query.
+fn read_list(call: impl Fn(*mut CK_ULONG, *mut CK_ULONG) -> CkResult<()>) -> CkResult<Vec<CK_ULONG>> {
+    let count = read_value(|count| call(null_mut(), count))?;
+    read_array(count.clamp(1, MAX_LIST_LEN) as usize, call)
 }

@@ -1,5 +1,5 @@
-//! Conversions between the module's `CK_ULONG`, which has 32 bits on Windows, and the 64 bits of a twin's
-//! file.
+//! Conversions between the module's `CK_ULONG`, which has 32 bits on Windows, and the 64-bit numbers of a
+//! twin file.
 
 #![allow(
     clippy::useless_conversion,
@@ -10,21 +10,26 @@
 use cryptoki_sys::{CK_ULONG, CK_UNAVAILABLE_INFORMATION};
 use strongroom_model::ck;
 
-/// Widens a number from the module.
+/// Converts a handle, a code or flags from the module to 64 bits.
 pub(crate) fn widen(number: CK_ULONG) -> u64 {
     number.into()
 }
 
-/// Widens a number that may be `CK_UNAVAILABLE_INFORMATION`, so that a twin's file means the same on every
-/// system.
+/// Converts a number that may be `CK_UNAVAILABLE_INFORMATION` to 64 bits. That constant has all bits set at
+/// either width, so that a twin file means the same on every system.
 pub(crate) fn widen_value(number: CK_ULONG) -> u64 {
     if number == CK_UNAVAILABLE_INFORMATION { ck::CK_UNAVAILABLE_INFORMATION } else { widen(number) }
 }
 
-/// Narrows a number for the module.
+/// Converts a number to the module's `CK_ULONG`.
+///
+/// # Panics
+///
+/// If the number doesn't fit.
 pub(super) fn narrow(number: u64) -> CK_ULONG {
     if number == ck::CK_UNAVAILABLE_INFORMATION {
         return CK_UNAVAILABLE_INFORMATION;
     }
+
     number.try_into().expect("each number comes from the module or the standard, or is a small size")
 }

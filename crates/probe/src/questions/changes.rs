@@ -3,75 +3,125 @@
 use strongroom_model::{AttributeType as A, Attributes, ObjectClass, ReturnCode, Value};
 use strongroom_twin::{Answer, Kind, Origin, Question, Storage, Subject, Word};
 
-use super::templates::{kept, settable, with_second_sample};
+use super::templates::{answer_for_value, settable_values, with_second_sample};
 use crate::ffi::Creation;
 use crate::objects::Recipe;
 use crate::prober::{Prober, SPARE_LABEL};
 
-/// Asks about the first kind of a class that the device has. Each question needs a new object, and RSA keys
-/// are slow.
+/// The flags that describe a key's history. The probe doesn't try to change them, because no application
+/// does, and because a device's answer would depend on whether the value differs from the current one.
+const HISTORY_FLAGS: [A; 3] = [A::LOCAL, A::ALWAYS_SENSITIVE, A::NEVER_EXTRACTABLE];
+
+/// The inputs of the questions about one class of objects.
+struct ChangeQuestions {
+    /// The recipe for the object that each question changes or copies.
+    recipe: Recipe,
+    /// The attributes and values to try.
+    values: Vec<(A, Value)>,
+    /// The new value for a label or an ID. It's one of the run's labels, so the cleanup still finds the
+    /// object.
+    spare_label: Value,
+}
+
+/// Asks about the first kind of a class that the device supports. One kind stands for the whole class,
+/// because each question needs a new object, and generating RSA keys is slow.
 pub(super) fn ask(prober: &mut Prober<'_>, class: ObjectClass) {
-    let kinds = Kind::all().filter(|kind| kind.class == class);
-    let mut ways = kinds.flat_map(|kind| [(Origin::Generate, kind), (Origin::Create, kind)]);
-    let Some(recipe) = ways.find_map(|(origin, kind)| prober.recipe(origin, kind)) else { return };
-    let name = Value::from(prober.label(SPARE_LABEL).into_bytes());
-    let mut values = settable(prober, &recipe);
-    // No application changes these, and devices answer by whether the value is new.
-    values
-        .retain(|(attribute, _)| ![A::LOCAL, A::ALWAYS_SENSITIVE, A::NEVER_EXTRACTABLE].contains(attribute));
-    let beginning_with = |prober: &Prober<'_>, flag, value: bool| {
-        let is_possible = values.contains(&(flag, value.into()))
-            && prober.answers.accepts(
-                Subject::Template(Storage::Any, recipe.origin, recipe.kind),
-                Question::Flag(flag, value),
-            );
-        is_possible.then(|| recipe.with(flag, value))
-    };
-    for (subject, permission) in
-        [(Subject::Set(recipe.kind), A::MODIFIABLE), (Subject::Copy(recipe.kind), A::COPYABLE)]
-    {
-        let exists = prober.ask(subject, Word::Plain, |prober| {
-            let answer = change(prober, subject, &recipe, A::LABEL, &name)?;
+    let Some(recipe) = find_recipe(prober, class) else { return };
+    let kind = recipe.kind;
+
+    let mut values = settable_values(prober, &recipe);
+    values.retain(|(attribute, _)| !HISTORY_FLAGS.contains(attribute));
+    let spare_label = prober.label(SPARE_LABEL).into_bytes().into();
+
+    let questions = ChangeQuestions { recipe, values, spare_label };
+    questions.ask(prober, Subject::Set(kind), A::MODIFIABLE);
+    questions.ask(prober, Subject::Copy(kind), A::COPYABLE);
+}
+
+impl ChangeQuestions {
+    /// Asks about changes or about copies. `permission` is the flag that allows the function on an object.
+    fn ask(&self, prober: &mut Prober<'_>, subject: Subject, permission: A) {
+        let is_supported = prober.ask(subject, Word::Plain, |prober| {
+            // Any other error concerns only the label, and shows that the function exists.
+            let answer = try_change(prober, subject, &self.recipe, A::LABEL, &self.spare_label)?;
             Some(if answer.code() == Some(ReturnCode::FUNCTION_NOT_SUPPORTED) { answer } else { Answer::Ok })
         });
-        if !exists {
-            continue;
+        if !is_supported {
+            return;
         }
-        for (attribute, value) in &values {
-            let value = if [A::LABEL, A::ID].contains(attribute) { &name } else { value };
+
+        for (attribute, value) in &self.values {
+            let value = if [A::LABEL, A::ID].contains(attribute) { &self.spare_label } else { value };
             prober.ask(subject, Question::for_attribute(*attribute, value), |prober| {
-                let opposite = if let Value::Bool(value) = value {
-                    beginning_with(prober, *attribute, !value)
-                } else {
-                    None
-                };
-                if *attribute == A::TOKEN && opposite.is_none() {
-                    return None;
-                }
-                with_second_sample(prober, recipe.kind, *attribute, value, |prober, value| {
-                    change(prober, subject, opposite.as_ref().unwrap_or(&recipe), *attribute, value)
-                })
+                self.try_value(prober, subject, *attribute, value)
             });
         }
+
         prober.ask(subject, Word::Prohibited, |prober| {
-            let locked = beginning_with(prober, permission, false)?;
-            change(prober, subject, &locked, A::LABEL, &name).filter(|answer| *answer != Answer::Ignored)
+            let locked = self.recipe_with_flag(prober, permission, false)?;
+            let answer = try_change(prober, subject, &locked, A::LABEL, &self.spare_label);
+            answer.filter(|answer| *answer != Answer::Ignored)
         });
+    }
+
+    /// Tries to give an attribute a new value.
+    fn try_value(
+        &self,
+        prober: &mut Prober<'_>,
+        subject: Subject,
+        attribute: A,
+        value: &Value,
+    ) -> Option<Answer> {
+        // If possible, a flag starts with the opposite value, so that the call really changes it.
+        let opposite = match value {
+            Value::Bool(value) => self.recipe_with_flag(prober, attribute, !value),
+            _ => None,
+        };
+        if attribute == A::TOKEN && opposite.is_none() {
+            return None;
+        }
+
+        let recipe = opposite.as_ref().unwrap_or(&self.recipe);
+        with_second_sample(prober, recipe.kind, attribute, value, |prober, value| {
+            try_change(prober, subject, recipe, attribute, value)
+        })
+    }
+
+    /// Returns the recipe with a flag set to `value`, if that is safe to try and the device accepts it.
+    fn recipe_with_flag(&self, prober: &Prober<'_>, flag: A, value: bool) -> Option<Recipe> {
+        let is_safe = self.values.contains(&(flag, value.into()));
+        let is_accepted =
+            prober.answers.accepts(self.recipe.subject(Storage::Any), Question::Flag(flag, value));
+        if !is_safe || !is_accepted {
+            return None;
+        }
+
+        Some(self.recipe.with(flag, value))
     }
 }
 
-fn change(
+/// Returns the recipe for the first kind of a class that the device can generate or import.
+fn find_recipe(prober: &mut Prober<'_>, class: ObjectClass) -> Option<Recipe> {
+    Kind::all().filter(|kind| kind.class == class).find_map(|kind| {
+        prober.recipe(Origin::Generate, kind).or_else(|| prober.recipe(Origin::Create, kind))
+    })
+}
+
+/// Creates an object from `recipe`, and tries to set an attribute on the object or on a copy of it.
+fn try_change(
     prober: &mut Prober<'_>,
     subject: Subject,
     recipe: &Recipe,
     attribute: A,
     value: &Value,
 ) -> Option<Answer> {
-    let object = prober.make(recipe)?.ok()?;
+    let object = prober.create_object(recipe)?.ok()?;
+
     let template = Attributes::new().with(attribute, value.clone());
-    let changed = match subject {
+    let changed_object = match subject {
         Subject::Set(_) => prober.call(|session| session.set(object, &template)).map(|()| object),
         _ => prober.create(&Creation::Copy(object), &[template]).map(|handles| handles[0]),
     };
-    Some(kept(prober, changed, attribute, value))
+
+    Some(answer_for_value(prober, changed_object, attribute, value))
 }

@@ -1,13 +1,15 @@
 //! The catalog of questions.
 //!
-//! A question belongs here only if a twin can recognize it in a call. None misuses the device: there are no
-//! vendor-defined values, no oversized input for raw RSA, and no attempts at limits of sessions or memory.
+//! A question belongs here only if a twin can recognize it in an application's call. No question may misuse
+//! the device, so there are no vendor-defined values, no oversized input for raw RSA, and no attempts to
+//! exhaust sessions or memory.
 
 mod changes;
 mod mechanisms;
 mod operations;
 mod templates;
 mod token;
+mod trial;
 
 use std::fmt;
 
@@ -15,55 +17,51 @@ use strongroom_model::{KeyType, ObjectClass};
 use strongroom_twin::{Kind, Origin};
 
 use self::mechanisms::{FAMILIES, Family};
-pub(crate) use self::token::{identity, mechanism_answer, module_facts, token_facts};
+pub(crate) use self::token::{identity, mechanism_answer, module_properties, token_properties};
 use crate::prober::Prober;
 
-/// Questions that share their keys. No object outlasts its group.
+/// A set of questions that share their keys. All objects are deleted at the end of each group.
 #[derive(Clone, Copy)]
 pub(crate) enum Group {
+    /// The token's properties, its list of mechanisms, and its functions.
     Token,
+    /// Cryptographic operations with one family of mechanisms.
     Operations(&'static Family),
+    /// The templates and defaults of one kind of new object.
     Templates(Origin, Kind),
+    /// Changing and copying the objects of one class.
     Changes(ObjectClass),
-    /// The last group, so that no child logs in twice.
+    /// Calls after a logout. This group comes last, so that no child has to log in twice.
     LoggedOut,
 }
 
 impl Group {
-    /// Returns the groups in their order. Later ones build on the answers of earlier ones.
+    /// Returns the groups in the order in which they are asked. Later groups build on the answers of earlier
+    /// groups.
     pub(crate) fn all(quick: bool) -> Vec<Self> {
         use KeyType::{Aes, Ec, GenericSecret, Rsa};
+        use ObjectClass::{Certificate, Data, PrivateKey, PublicKey, SecretKey};
+
         let mut groups = vec![Self::Token];
         groups.extend(FAMILIES.iter().map(Self::Operations));
-        groups.extend(
-            Kind::all()
-                .filter(|kind| kind.generator().is_some())
-                .map(|kind| Self::Templates(Origin::Generate, kind)),
-        );
+
+        let generated = Kind::all().filter(|kind| kind.generator().is_some());
+        let unwrapped = [Aes, GenericSecret, Ec, Rsa].map(Kind::key);
+        let derived = [Aes, GenericSecret].map(Kind::key);
+        groups.extend(generated.map(|kind| Self::Templates(Origin::Generate, kind)));
         groups.extend(Kind::all().map(|kind| Self::Templates(Origin::Create, kind)));
-        groups.extend(
-            [Aes, GenericSecret, Ec, Rsa]
-                .map(|key_type| Self::Templates(Origin::Unwrap, Kind::key(key_type))),
-        );
-        groups.extend(
-            [Aes, GenericSecret].map(|key_type| Self::Templates(Origin::Derive, Kind::key(key_type))),
-        );
+        groups.extend(unwrapped.map(|kind| Self::Templates(Origin::Unwrap, kind)));
+        groups.extend(derived.map(|kind| Self::Templates(Origin::Derive, kind)));
+
         if !quick {
-            groups.extend(
-                [
-                    ObjectClass::SecretKey,
-                    ObjectClass::PublicKey,
-                    ObjectClass::PrivateKey,
-                    ObjectClass::Certificate,
-                    ObjectClass::Data,
-                ]
-                .map(Self::Changes),
-            );
+            groups.extend([SecretKey, PublicKey, PrivateKey, Certificate, Data].map(Self::Changes));
         }
+
         groups.push(Self::LoggedOut);
         groups
     }
 
+    /// Asks all questions of the group that have no answer yet.
     pub(crate) fn ask(self, prober: &mut Prober<'_>) {
         match self {
             Self::Token => token::ask(prober),

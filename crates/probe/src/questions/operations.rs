@@ -1,22 +1,26 @@
-//! Carries out the trials of mechanisms.
+//! Questions about cryptographic operations. This file runs the trials of each mechanism on the device.
 
 use strongroom_crypto::Key;
 use strongroom_model::{AttributeType as A, Attributes, KeyType, MechanismType, ObjectClass};
 use strongroom_twin::{Answer, Kind, Measure, Operation, Origin, Question, Subject, Word};
 
-use super::mechanisms::{FAMILIES, Family, Trial, filler, key_size};
+use super::mechanisms::{FAMILIES, Family, key_size};
+use super::trial::{Trial, sample_data};
 use crate::ffi::{Creation, Input};
 use crate::objects::KeySpec;
 use crate::prober::Prober;
 
-/// The longest data that the questions of single lengths have, and that of `too-long`.
-const LONG: usize = 1024;
-const VERY_LONG: usize = 65536;
-const BLOCK: usize = 16;
+/// The longest data in the questions of the form `length=N`, in bytes.
+const LONG_DATA_LEN: usize = 1024;
+/// The length of the data in the question `too-long`, in bytes.
+const TOO_LONG_DATA_LEN: usize = 65536;
+/// The granularity of the search for the maximum length. Multiples of it suit every block cipher.
+const LENGTH_STEP: usize = 16;
 
-/// The output of an operation, or its refusal.
+/// The output of an operation, or the answer that describes its rejection.
 type Output = Result<Vec<u8>, Answer>;
 
+/// Asks about every operation with every mechanism of a family.
 pub(super) fn ask(prober: &mut Prober<'_>, family: &Family) {
     for &mechanism in family.mechanisms {
         let baselines = prober.baselines(family, mechanism);
@@ -33,256 +37,336 @@ fn ask_operation(
     baselines: &[Trial],
 ) {
     let subject = Subject::Use(operation, mechanism);
-    let exists = prober.ask(subject, Word::Plain, |prober| {
-        let mut answers = baselines.iter().map(|trial| prober.answer(operation, trial));
-        let first = answers.next()?;
-        if first == Some(Answer::Ok) || answers.any(|answer| answer == Some(Answer::Ok)) {
-            Some(Answer::Ok)
-        } else {
-            first
-        }
-    });
-    let mut works = |trial: &Trial| {
-        exists && prober.ask(subject, trial.question, |prober| prober.answer(operation, trial))
-    };
-    let working: Vec<_> = baselines.iter().filter(|trial| works(trial)).collect();
-    let Some(&baseline) = working.first() else { return };
-    for trial in baseline.variations(operation) {
-        works(&trial);
+    if !prober.ask(subject, Word::Plain, |prober| prober.try_baselines(operation, baselines)) {
+        return;
     }
-    if prober.answers.accepts(subject, Question::Number(Measure::Length, LONG as u64)) {
-        ask_limit(prober, subject, operation, baseline);
+
+    // Every baseline is a question of its own. The first that works is the starting point for the variations.
+    let mut first_working = None;
+    for trial in baselines {
+        if ask_trial(prober, operation, trial) {
+            first_working.get_or_insert(trial);
+        }
+    }
+    let Some(baseline) = first_working else { return };
+
+    for trial in baseline.variations(operation) {
+        ask_trial(prober, operation, &trial);
+    }
+
+    if prober.answers.accepts(subject, Question::Number(Measure::Length, LONG_DATA_LEN as u64)) {
+        ask_max_length(prober, operation, baseline);
     }
     if mechanism == MechanismType::AES_GCM && matches!(operation, Operation::Encrypt | Operation::Wrap) {
-        prober.ask(subject, Word::GeneratesIv, |prober| {
-            let mut trial = baseline.clone();
-            prober.perform(operation, &mut trial)?.ok()?;
-            Some(Answer::Bool(trial.parameters.mechanism != baseline.parameters.mechanism))
-        });
+        ask_generates_iv(prober, operation, baseline);
     }
 }
 
-/// Finds the most data that one call takes, by bisection.
-fn ask_limit(prober: &mut Prober<'_>, subject: Subject, operation: Operation, baseline: &Trial) {
-    let answer =
-        |prober: &mut Prober<'_>, length| prober.answer(operation, &Trial { length, ..baseline.clone() });
-    prober.ask(subject, Word::TooLong, |prober| answer(prober, VERY_LONG));
+/// Asks the question of a trial, and returns whether the device accepts it.
+fn ask_trial(prober: &mut Prober<'_>, operation: Operation, trial: &Trial) -> bool {
+    let subject = Subject::Use(operation, trial.mechanism());
+    prober.ask(subject, trial.question, |prober| prober.try_trial(operation, trial))
+}
+
+/// Asks whether the device limits the data in one call, and finds that limit by bisection.
+fn ask_max_length(prober: &mut Prober<'_>, operation: Operation, baseline: &Trial) {
+    let subject = Subject::Use(operation, baseline.mechanism());
+    prober.ask(subject, Word::TooLong, |prober| {
+        prober.try_trial(operation, &baseline.with_data_len(TOO_LONG_DATA_LEN))
+    });
     if !prober.answers.refuses(subject, Word::TooLong) {
         return;
     }
+
     prober.ask(subject, Word::MaxData, |prober| {
-        let lengths: Vec<_> = (LONG..VERY_LONG).step_by(BLOCK).collect();
-        let accepted = lengths.partition_point(|length| answer(prober, *length) == Some(Answer::Ok));
-        Some(Answer::Number(*lengths[..accepted].last()? as u64))
+        let lengths: Vec<_> = (LONG_DATA_LEN..TOO_LONG_DATA_LEN).step_by(LENGTH_STEP).collect();
+        let accepted_count = lengths.partition_point(|length| {
+            prober.try_trial(operation, &baseline.with_data_len(*length)) == Some(Answer::Ok)
+        });
+
+        let max_length = lengths[..accepted_count].last()?;
+        Some(Answer::Number(*max_length as u64))
+    });
+}
+
+/// Asks whether the device overwrites the caller's AES-GCM IV with one that it generates.
+fn ask_generates_iv(prober: &mut Prober<'_>, operation: Operation, baseline: &Trial) {
+    prober.ask(Subject::Use(operation, baseline.mechanism()), Word::GeneratesIv, |prober| {
+        let mut trial = baseline.clone();
+        prober.perform(operation, &mut trial)?.ok()?;
+        Some(Answer::Bool(trial.parameters.mechanism != baseline.parameters.mechanism))
     });
 }
 
 impl Prober<'_> {
-    /// Returns a call that is known to unwrap or derive a kind.
+    /// Returns a call that can unwrap or derive a key of `kind`, according to the answers so far.
     pub(crate) fn working_creation(&mut self, origin: Origin, kind: Kind) -> Option<Creation> {
-        let (operation, question) = if origin == Origin::Unwrap {
-            (Operation::Unwrap, Question::Target(kind))
-        } else {
-            (Operation::Derive, Question::PLAIN)
+        let (operation, question) = match origin {
+            Origin::Unwrap => (Operation::Unwrap, Question::Target(kind)),
+            _ => (Operation::Derive, Question::PLAIN),
         };
-        let mut all = FAMILIES
+
+        let (family, mechanism) = FAMILIES
             .iter()
-            .flat_map(|family| family.mechanisms.iter().map(move |mechanism| (family, *mechanism)));
-        let (family, mechanism) =
-            all.find(|(_, mechanism)| self.answers.accepts(Subject::Use(operation, *mechanism), question))?;
+            .flat_map(|family| family.mechanisms.iter().map(move |mechanism| (family, *mechanism)))
+            .find(|(_, mechanism)| self.answers.accepts(Subject::Use(operation, *mechanism), question))?;
+
+        let subject = Subject::Use(operation, mechanism);
         let baselines = self.baselines(family, mechanism);
-        let baseline = baselines
-            .iter()
-            .find(|trial| self.answers.accepts(Subject::Use(operation, mechanism), trial.question))?;
-        self.creation_by(operation, &mut baseline.asking(question))
+        let baseline = baselines.iter().find(|trial| self.answers.accepts(subject, trial.question))?;
+        self.creation_for_trial(operation, &mut baseline.for_question(question))
     }
 
-    /// Returns the usual ways to use a mechanism, with the layout of `CK_GCM_PARAMS` that the device takes.
+    /// Returns the baselines of a mechanism. For AES-GCM, they have the layout of `CK_GCM_PARAMS` that the
+    /// device accepts.
     fn baselines(&mut self, family: &Family, mechanism: MechanismType) -> Vec<Trial> {
-        let usual = family.baselines(mechanism, &mut self.material);
+        let baselines = family.baselines(mechanism, &mut self.material);
         if mechanism != MechanismType::AES_GCM {
-            return usual;
+            return baselines;
         }
-        let mut short = usual.clone();
-        for trial in &mut short {
+
+        let mut without_iv_bits = baselines.clone();
+        for trial in &mut without_iv_bits {
             trial.parameters.omits_iv_bits = true;
         }
+
         if self.cache.omits_iv_bits.is_none() {
             let subject = Subject::Use(Operation::Encrypt, mechanism);
-            let omits = self.during(subject, Question::PLAIN, |prober| {
-                let mut works = |trials: &[Trial]| {
-                    trials.iter().any(|trial| prober.answer(Operation::Encrypt, trial) == Some(Answer::Ok))
-                };
-                Some(!works(&usual) && works(&short))
+            let needs_short_layout = self.run_question(subject, Question::PLAIN, |prober| {
+                let full_layout_works = prober.any_trial_works(Operation::Encrypt, &baselines);
+                Some(!full_layout_works && prober.any_trial_works(Operation::Encrypt, &without_iv_bits))
             });
-            self.cache.omits_iv_bits = Some(omits == Some(true));
+            self.cache.omits_iv_bits = Some(needs_short_layout == Some(true));
         }
-        if self.cache.omits_iv_bits == Some(true) { short } else { usual }
+
+        if self.cache.omits_iv_bits == Some(true) { without_iv_bits } else { baselines }
     }
 
-    fn answer(&mut self, operation: Operation, trial: &Trial) -> Option<Answer> {
-        Some(self.perform(operation, &mut trial.clone())?.err().unwrap_or(Answer::Ok))
+    /// Returns [`Answer::Ok`] if any baseline works, or else the answer for the first baseline.
+    fn try_baselines(&mut self, operation: Operation, baselines: &[Trial]) -> Option<Answer> {
+        let (first, others) = baselines.split_first()?;
+
+        let first_answer = self.try_trial(operation, first);
+        if first_answer != Some(Answer::Ok) && self.any_trial_works(operation, others) {
+            return Some(Answer::Ok);
+        }
+        first_answer
     }
 
-    /// Returns `None` if the device can't make the trial's keys or input.
+    fn any_trial_works(&mut self, operation: Operation, trials: &[Trial]) -> bool {
+        trials.iter().any(|trial| self.try_trial(operation, trial) == Some(Answer::Ok))
+    }
+
+    /// Performs a trial, and returns the device's answer without the output.
+    fn try_trial(&mut self, operation: Operation, trial: &Trial) -> Option<Answer> {
+        match self.perform(operation, &mut trial.clone())? {
+            Ok(_) => Some(Answer::Ok),
+            Err(rejection) => Some(rejection),
+        }
+    }
+
+    /// Performs a trial. Returns `None` if the device can't create the keys or the input for it.
+    ///
+    /// If the device generates an IV, it's stored in the trial's parameters.
     fn perform(&mut self, operation: Operation, trial: &mut Trial) -> Option<Output> {
         let key = self.key_for(operation, trial)?;
-        let data = filler(trial.length);
-        let input = Input { data: &data, signature: &[], is_multi_part: trial.is(Word::MultiPart) };
-        let forward = match operation {
+
+        match operation {
             Operation::Digest | Operation::Sign | Operation::SignRecover | Operation::Encrypt => {
-                return Some(self.run(operation, trial, key, Some(&input)));
+                let data = sample_data(trial.data_len);
+                let input = Input { data: &data, signature: &[], is_multi_part: trial.asks(Word::MultiPart) };
+                Some(self.run_operation(operation, trial, key, Some(&input)))
             }
-            Operation::Verify => Operation::Sign,
-            Operation::VerifyRecover => Operation::SignRecover,
-            Operation::Decrypt => Operation::Encrypt,
-            Operation::Wrap => {
-                let attributes = [
-                    Attributes::new(),
-                    Attributes::new().with(A::EXTRACTABLE, !trial.is(Word::Unextractable)),
-                ];
-                let [_, target] =
-                    self.key(&KeySpec { key_type: target(trial).key_type?, size: None, attributes })?;
-                return Some(
-                    self.call(|session| session.wrap(&mut trial.parameters, key, target))
-                        .map_err(Answer::Refused),
-                );
-            }
-            _ => return self.make_key(operation, trial),
-        };
-        let Some(output) = self.input_from(forward, trial) else {
-            // Without input, only a refusal by the `Init` function is an answer.
-            return Some(self.run(operation, trial, key, None)).filter(Result::is_err);
-        };
-        let input = if operation == Operation::Verify {
-            Input { signature: &output, ..input }
-        } else {
-            Input { data: &output, ..input }
-        };
-        Some(self.run(operation, trial, key, Some(&input)))
+            Operation::Verify => self.perform_reverse(operation, Operation::Sign, trial, key),
+            Operation::VerifyRecover => self.perform_reverse(operation, Operation::SignRecover, trial, key),
+            Operation::Decrypt => self.perform_reverse(operation, Operation::Encrypt, trial, key),
+            Operation::Wrap => self.perform_wrap(trial, key),
+            _ => self.perform_key_creation(operation, trial),
+        }
     }
 
-    fn run(
+    /// Performs an operation that verifies or decrypts the output of the operation `forward`.
+    fn perform_reverse(
+        &mut self,
+        operation: Operation,
+        forward: Operation,
+        trial: &mut Trial,
+        key: u64,
+    ) -> Option<Output> {
+        let Some(forward_output) = self.input_from(forward, trial) else {
+            // Without input, only the `Init` function can run. Its failure is an answer, but its success
+            // isn't.
+            return self.run_operation(operation, trial, key, None).err().map(Err);
+        };
+
+        let message = sample_data(trial.data_len);
+        let is_multi_part = trial.asks(Word::MultiPart);
+        let input = if operation == Operation::Verify {
+            Input { data: &message, signature: &forward_output, is_multi_part }
+        } else {
+            Input { data: &forward_output, signature: &[], is_multi_part }
+        };
+        Some(self.run_operation(operation, trial, key, Some(&input)))
+    }
+
+    fn perform_wrap(&mut self, trial: &mut Trial, wrapping_key: u64) -> Option<Output> {
+        let is_extractable = !trial.asks(Word::Unextractable);
+        let attributes = [Attributes::new(), Attributes::new().with(A::EXTRACTABLE, is_extractable)];
+        let [_, target] =
+            self.key(&KeySpec { key_type: trial.target().key_type?, size: None, attributes })?;
+
+        let wrapped = self.call(|session| session.wrap(&mut trial.parameters, wrapping_key, target));
+        Some(wrapped.map_err(Answer::Refused))
+    }
+
+    /// Performs an operation whose result is a key. Only an encapsulation also has an output.
+    fn perform_key_creation(&mut self, operation: Operation, trial: &mut Trial) -> Option<Output> {
+        let creation = self.creation_for_trial(operation, trial)?;
+        let (origin, kind) = match operation {
+            Operation::Unwrap => (Origin::Unwrap, trial.target()),
+            _ => (Origin::Derive, Kind::key(KeyType::Aes)),
+        };
+
+        let output = match self.find_templates(&creation, origin, kind) {
+            Ok(templates) if operation == Operation::Encapsulate => {
+                self.create_with_ciphertext(&creation, &templates).map(|(_, ciphertext)| ciphertext)
+            }
+            Ok(_) => Ok(Vec::new()),
+            Err(code) => Err(code),
+        };
+        Some(output.map_err(Answer::Refused))
+    }
+
+    /// Runs an operation that has an `Init` function, and records whether that function or a later one
+    /// failed.
+    fn run_operation(
         &mut self,
         operation: Operation,
         trial: &mut Trial,
         key: u64,
         input: Option<&Input<'_>>,
     ) -> Output {
-        let mut has_begun = false;
+        let mut init_succeeded = false;
         let result = self.call_in_new_session(|session| {
-            let result = session.run(operation, &mut trial.parameters, key, input);
-            has_begun = result.is_ok();
-            result?
+            let init_result = session.run(operation, &mut trial.parameters, key, input);
+            init_succeeded = init_result.is_ok();
+            init_result.flatten()
         });
-        result.map_err(if has_begun { Answer::Later } else { Answer::Refused })
+
+        result.map_err(if init_succeeded { Answer::Later } else { Answer::Refused })
     }
 
-    /// Performs an operation whose result is a key.
-    fn make_key(&mut self, operation: Operation, trial: &mut Trial) -> Option<Output> {
-        let creation = self.creation_by(operation, trial)?;
-        let (origin, kind) = if operation == Operation::Unwrap {
-            (Origin::Unwrap, target(trial))
-        } else {
-            (Origin::Derive, Kind::key(KeyType::Aes))
-        };
-        let output = self.find_templates(&creation, origin, kind).and_then(|templates| match operation {
-            Operation::Encapsulate => {
-                self.create_with_output(&creation, &templates).map(|(_, ciphertext)| ciphertext)
-            }
-            _ => Ok(Vec::new()),
-        });
-        Some(output.map_err(Answer::Refused))
-    }
-
-    fn creation_by(&mut self, operation: Operation, trial: &mut Trial) -> Option<Creation> {
+    /// Returns the call with which a trial derives, encapsulates, decapsulates or unwraps a key.
+    fn creation_for_trial(&mut self, operation: Operation, trial: &mut Trial) -> Option<Creation> {
         let key = self.key_for(operation, trial)?;
-        Some(match operation {
+
+        let creation = match operation {
             Operation::Derive => Creation::Derive(trial.parameters.clone(), key),
             Operation::Encapsulate => Creation::Encapsulate(trial.parameters.clone(), key),
-            Operation::Decapsulate => Creation::Decapsulate(
-                trial.parameters.clone(),
-                key,
-                self.input_from(Operation::Encapsulate, trial)?,
-            ),
+            Operation::Decapsulate => {
+                let parameters = trial.parameters.clone();
+                Creation::Decapsulate(parameters, key, self.input_from(Operation::Encapsulate, trial)?)
+            }
             _ => {
+                // Wrapping comes first, because it can change the IV in the parameters.
                 let wrapped = self.input_from(Operation::Wrap, trial)?;
                 Creation::Unwrap(trial.parameters.clone(), key, wrapped)
             }
-        })
+        };
+        Some(creation)
     }
 
-    /// Returns the signature or the ciphertext that a trial of the reverse operation needs.
+    /// Runs the operation `forward` to get the signature or ciphertext for a trial of the reverse operation.
+    /// The result is shortened or corrupted if the trial's question requires that.
     fn input_from(&mut self, forward: Operation, trial: &mut Trial) -> Option<Vec<u8>> {
-        let mut whole = if trial.is(Word::MultiPart) { trial.asking(Word::Plain) } else { trial.clone() };
-        // What has no answer may have crashed the module.
-        let subject = Subject::Use(forward, trial.parameters.mechanism.kind);
-        let output = self
-            .answers
-            .accepts(subject, Word::Plain)
-            .then(|| self.perform(forward, &mut whole)?.ok())
-            .flatten();
-        let mut output = output.or_else(|| self.encrypt_in_software(forward, trial))?;
-        trial.parameters = whole.parameters;
+        let mut forward_trial =
+            if trial.asks(Word::MultiPart) { trial.for_question(Word::Plain) } else { trial.clone() };
+
+        // The forward operation runs only if it's known to work. If it has no answer, it may have crashed the
+        // module.
+        let subject = Subject::Use(forward, trial.mechanism());
+        let mut output = if self.answers.accepts(subject, Word::Plain)
+            && let Some(Ok(output)) = self.perform(forward, &mut forward_trial)
+        {
+            output
+        } else {
+            self.encrypt_in_software(forward, trial)?
+        };
+
+        // The reverse operation needs the IV that the device may have generated.
+        trial.parameters = forward_trial.parameters;
+
         match trial.question {
-            Question::Word(Word::TooShort) => drop(output.pop()),
-            Question::Word(Word::Damaged) if trial.is_padded() => output.truncate(trial.length),
+            Question::Word(Word::TooShort) => {
+                output.pop();
+            }
+            // Removing the block of padding leaves a plaintext that ends in invalid padding.
+            Question::Word(Word::Damaged) if trial.is_padded() => output.truncate(trial.data_len),
             Question::Word(Word::Damaged) => *output.last_mut()? ^= 1,
             _ => {}
         }
         Some(output)
     }
 
-    /// Stands in for a device that decrypts or unwraps with RSA, but doesn't encrypt or wrap.
+    /// Encrypts or wraps with the device's RSA public key in software. This provides input for a device that
+    /// can only decrypt or unwrap.
     fn encrypt_in_software(&mut self, forward: Operation, trial: &Trial) -> Option<Vec<u8>> {
-        let plain = match (forward, trial.key_type?) {
-            (Operation::Encrypt, KeyType::Rsa) => filler(trial.length),
-            (Operation::Wrap, KeyType::Rsa) => {
-                self.material.of(Origin::Create, target(trial), None)?.bytes(A::VALUE)?.into()
+        if trial.key_type != Some(KeyType::Rsa) {
+            return None;
+        }
+
+        let plaintext = match forward {
+            Operation::Encrypt => sample_data(trial.data_len),
+            Operation::Wrap => {
+                self.material.content(Origin::Create, trial.target(), None)?.bytes(A::VALUE)?.into()
             }
             _ => return None,
         };
-        let public = self.key_for(forward, trial)?;
-        let parts = [A::MODULUS, A::PUBLIC_EXPONENT]
-            .map(|part| Some((part, self.call(|session| session.get(public, part)).ok()?.into())));
-        let key = Key::from_attributes(
-            ObjectClass::PublicKey,
-            KeyType::Rsa,
-            &parts.into_iter().collect::<Option<_>>()?,
-        )
-        .ok()?;
-        Some(strongroom_crypto::encrypt(&key, &trial.parameters.mechanism, &plain).ok()?.to_vec())
+
+        let handle = self.key_for(forward, trial)?;
+        let modulus = self.call(|session| session.get(handle, A::MODULUS));
+        let exponent = self.call(|session| session.get(handle, A::PUBLIC_EXPONENT));
+        let attributes =
+            Attributes::new().with(A::MODULUS, modulus.ok()?).with(A::PUBLIC_EXPONENT, exponent.ok()?);
+        let public_key = Key::from_attributes(ObjectClass::PublicKey, KeyType::Rsa, &attributes).ok()?;
+
+        let ciphertext =
+            strongroom_crypto::encrypt(&public_key, &trial.parameters.mechanism, &plaintext).ok()?;
+        Some(ciphertext.to_vec())
     }
 
-    /// Returns a key that allows only this operation and its reverse, since some devices refuse more usages.
+    /// Returns the handle of the key for a trial, or 0 for a digest, which needs no key.
     fn key_for(&mut self, operation: Operation, trial: &Trial) -> Option<u64> {
-        use Operation as O;
         let Some(key_type) = trial.key_type else { return Some(0) };
-        let (public, private) = match operation {
-            O::Sign | O::Verify => (Some(A::VERIFY), A::SIGN),
-            O::SignRecover | O::VerifyRecover => (Some(A::VERIFY_RECOVER), A::SIGN_RECOVER),
-            O::Encrypt | O::Decrypt => (Some(A::ENCRYPT), A::DECRYPT),
-            O::Wrap | O::Unwrap => (Some(A::WRAP), A::UNWRAP),
-            O::Encapsulate | O::Decapsulate => (Some(A::ENCAPSULATE), A::DECAPSULATE),
-            _ => (None, A::DERIVE),
-        };
-        let attributes = [public, Some(private)]
-            .map(|usage| usage.map(|usage| (usage, (!trial.is(Word::NoUsage)).into())).into_iter().collect());
+
         let (key_type, size) = match trial.question {
             Question::Key(kind) => (kind.key_type?, None),
             Question::Number(Measure::KeyLength, length) => (key_type, Some(Question::Size(length))),
             _ => (key_type, key_size(key_type)),
         };
+        let attributes = usage_attributes(operation, !trial.asks(Word::NoUsage));
         let [public, private] = self.key(&KeySpec { key_type, size, attributes })?;
-        Some(if matches!(operation, O::Verify | O::VerifyRecover | O::Encrypt | O::Wrap | O::Encapsulate) {
-            public
-        } else {
-            private
-        })
+
+        Some(if uses_public_key(operation) { public } else { private })
     }
 }
 
-/// Returns the kind of key that a trial wraps or unwraps.
-fn target(trial: &Trial) -> Kind {
-    if let Question::Target(kind) = trial.question { kind } else { Kind::key(KeyType::Aes) }
+/// Returns the attributes of the public and the private key that allow or forbid an operation and its
+/// reverse. No other usage is set, because some devices reject keys with several purposes.
+fn usage_attributes(operation: Operation, is_allowed: bool) -> [Attributes; 2] {
+    let usages = match operation {
+        Operation::Sign | Operation::Verify => [A::VERIFY, A::SIGN],
+        Operation::SignRecover | Operation::VerifyRecover => [A::VERIFY_RECOVER, A::SIGN_RECOVER],
+        Operation::Encrypt | Operation::Decrypt => [A::ENCRYPT, A::DECRYPT],
+        Operation::Wrap | Operation::Unwrap => [A::WRAP, A::UNWRAP],
+        Operation::Encapsulate | Operation::Decapsulate => [A::ENCAPSULATE, A::DECAPSULATE],
+        _ => return [Attributes::new(), Attributes::new().with(A::DERIVE, is_allowed)],
+    };
+
+    usages.map(|usage| Attributes::new().with(usage, is_allowed))
+}
+
+fn uses_public_key(operation: Operation) -> bool {
+    use Operation::{Encapsulate, Encrypt, Verify, VerifyRecover, Wrap};
+    matches!(operation, Verify | VerifyRecover | Encrypt | Wrap | Encapsulate)
 }

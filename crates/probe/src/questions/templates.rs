@@ -5,11 +5,12 @@ use strongroom_model::{
 };
 use strongroom_twin::{Answer, Kind, Operation, Origin, Question, Setting, Storage, Subject, Word, point};
 
-use crate::ffi::Rv;
+use crate::ffi::CkResult;
 use crate::material::{Material, sizes};
 use crate::objects::Recipe;
 use crate::prober::{Prober, SPARE_LABEL};
 
+/// The boolean attributes that the probe reads and sets on every kind of object.
 #[rustfmt::skip]
 const FLAGS: [A; 24] = [
     A::TOKEN, A::PRIVATE, A::MODIFIABLE, A::COPYABLE, A::DESTROYABLE, A::TRUSTED, A::LOCAL, A::SENSITIVE,
@@ -17,14 +18,18 @@ const FLAGS: [A; 24] = [
     A::ENCRYPT, A::DECRYPT, A::SIGN, A::VERIFY, A::SIGN_RECOVER, A::VERIFY_RECOVER, A::WRAP, A::UNWRAP,
     A::DERIVE, A::ENCAPSULATE, A::DECAPSULATE,
 ];
-/// The attributes that the device computes, or that determine a key's size.
+
+/// The other attributes that the probe reads from keys. The device computes them, or they define a key's
+/// size.
 #[rustfmt::skip]
-const OF_KEYS: [A; 15] = [
+const KEY_ATTRIBUTES: [A; 15] = [
     A::VALUE, A::VALUE_LEN, A::VALUE_BITS, A::MODULUS, A::MODULUS_BITS, A::PUBLIC_EXPONENT, A::EC_PARAMS,
     A::EC_POINT, A::PRIME, A::BASE, A::PARAMETER_SET, A::CHECK_VALUE, A::PUBLIC_KEY_INFO,
     A::KEY_GEN_MECHANISM, A::DERIVE_TEMPLATE,
 ];
-const OF_OTHERS: [A; 7] = [
+
+/// The other attributes that the probe reads from objects that aren't keys.
+const NON_KEY_ATTRIBUTES: [A; 7] = [
     A::VALUE,
     A::CHECK_VALUE,
     A::PUBLIC_KEY_INFO,
@@ -33,111 +38,153 @@ const OF_OTHERS: [A; 7] = [
     A::NAME_HASH_ALGORITHM,
     A::PRIME_BITS,
 ];
-/// The numbers that depend on the key, so that a twin can't repeat them.
-const SIZES: [A; 5] = [A::VALUE_LEN, A::VALUE_BITS, A::MODULUS_BITS, A::PRIME_BITS, A::PARAMETER_SET];
-const ECDH: Subject = Subject::Use(Operation::Derive, MechanismType::ECDH1_DERIVE);
 
+/// The numeric attributes whose value depends on the individual key, so that a twin can't supply a fixed
+/// value.
+const SIZE_ATTRIBUTES: [A; 5] =
+    [A::VALUE_LEN, A::VALUE_BITS, A::MODULUS_BITS, A::PRIME_BITS, A::PARAMETER_SET];
+
+/// Asks all questions about creating one kind of object.
 pub(super) fn ask(prober: &mut Prober<'_>, origin: Origin, kind: Kind) {
-    let subject = Subject::Template(Storage::Any, origin, kind);
     let Some(recipe) = prober.recipe(origin, kind) else {
-        return ask_hmac_type(prober, subject, origin, kind);
+        ask_hmac_type(prober, origin, kind);
+        return;
     };
+    let is_generated_or_imported = matches!(origin, Origin::Generate | Origin::Create);
+
     ask_defaults(prober, Storage::Any, &recipe);
-    for size in sizes(origin, kind).into_iter().filter(|_| recipe.position == 0) {
-        prober.ask(Subject::Size(origin, kind), size, |prober| {
-            let resized = prober.resized(&recipe, size)?;
-            prober.try_recipe(&resized)
-        });
-    }
-    if let Some(given) = recipe.template().bytes(A::EC_POINT) {
-        for form in [Word::DerPoint, Word::RawPoint] {
-            prober.ask(subject, form, |prober| {
-                prober.try_recipe(&recipe.with(A::EC_POINT, point::convert(given, form)))
-            });
-        }
-    }
-    let is_common = matches!(
-        kind.key_type,
-        None | Some(KeyType::Aes | KeyType::GenericSecret | KeyType::Ec | KeyType::Rsa | KeyType::EcEdwards)
-    );
-    if prober.options.quick && !is_common {
+    ask_sizes(prober, &recipe);
+    ask_point_forms(prober, &recipe);
+    if prober.options.quick && !is_common(kind) {
         return;
     }
-    let is_new = matches!(kind.key_type, Some(KeyType::MlDsa | KeyType::MlKem | KeyType::SlhDsa));
-    let mut values = settable(prober, &recipe);
-    values.extend(redundant(prober, &recipe));
-    values.retain(|(attribute, _)| {
-        attribute.shape() == Some(Shape::Bool) || !recipe.template().contains(*attribute)
-    });
+
+    let values = values_to_try(prober, &recipe);
     for (attribute, value) in &values {
-        // A device seldom refuses its own default, or accepts an attribute that it doesn't have.
-        let is_telling = match prober
-            .answers
-            .get(Subject::Default(Storage::Any, origin, kind), Question::Attribute(*attribute))
-        {
-            Some(Answer::Bool(default)) => *value != Value::Bool(*default),
-            default => default.and_then(Answer::code).is_none(),
-        };
-        // `ask_together` combines the usages that are accepted one by one.
-        let is_usage = Usage::ATTRIBUTES.contains(attribute) && *value == Value::Bool(true);
-        if is_telling || (!prober.options.quick && (is_usage || !is_new)) {
-            ask_value(prober, subject, &recipe, *attribute, value);
+        if is_worth_asking(prober, &recipe, *attribute, value) {
+            ask_value(prober, Storage::Any, &recipe, *attribute, value);
         }
     }
-    ask_required(prober, subject, &recipe);
-    if matches!(origin, Origin::Generate | Origin::Create) {
-        prober.ask(subject, Word::ReadOnly, |prober| prober.read_only(|prober| prober.try_recipe(&recipe)));
+
+    ask_required(prober, &recipe);
+    if is_generated_or_imported {
+        prober.ask(recipe.subject(Storage::Any), Word::ReadOnly, |prober| {
+            prober.in_read_only_session(|prober| prober.try_recipe(&recipe))
+        });
     }
     ask_secret(prober, Storage::Any, &recipe);
     if prober.options.quick {
         return;
     }
+
+    // Combinations can span both templates of a key pair, so they are asked once, with the last template.
     if recipe.position + 1 == recipe.templates.len() {
-        ask_together(prober, &recipe);
+        ask_combinations(prober, &recipe);
     }
-    if is_common && matches!(origin, Origin::Generate | Origin::Create) {
-        ask_stored(prober, &recipe, &values);
+    if is_common(kind) && is_generated_or_imported {
+        ask_token_objects(prober, &recipe, &values);
     }
 }
 
-/// Returns the optional attributes with the values to try. None of them can make an object stay on the
-/// device.
-pub(super) fn settable(prober: &mut Prober<'_>, recipe: &Recipe) -> Vec<(A, Value)> {
-    // A device can store one kind, and have no attribute that shows it.
-    let subject = Subject::Template(Storage::Any, recipe.origin, recipe.kind);
-    let vanishes = |prober: &mut Prober<'_>| {
-        // This may need keys, which must not be in the other session.
-        prober.creation(recipe.origin, recipe.kind)?;
-        Some(prober.end_with_session(|prober| prober.try_recipe(recipe) == Some(Answer::Ok)))
+/// Returns the optional attributes of a kind, with the values to try. Values that could leave an object on
+/// the device against the user's wishes are omitted.
+pub(super) fn settable_values(prober: &mut Prober<'_>, recipe: &Recipe) -> Vec<(A, Value)> {
+    let may_be_indestructible = is_proven_session_object(prober, recipe);
+
+    let mut values = Vec::new();
+    for flag in FLAGS {
+        if flag != A::TOKEN || prober.options.token_objects {
+            values.push((flag, true.into()));
+        }
+        if flag != A::DESTROYABLE || may_be_indestructible {
+            values.push((flag, false.into()));
+        }
+    }
+
+    for attribute in optional_attributes(recipe.kind) {
+        values.push((attribute, prober.material.sample(attribute, recipe.kind)));
+    }
+    values
+}
+
+/// Returns the answer for a call that was meant to give `object` an attribute's value. If the call succeeded,
+/// the attribute is read back, to detect a device that silently ignores it.
+pub(super) fn answer_for_value(
+    prober: &mut Prober<'_>,
+    object: CkResult<u64>,
+    attribute: A,
+    value: &Value,
+) -> Answer {
+    let object = match object {
+        Ok(object) => object,
+        Err(code) => return Answer::Refused(code),
     };
-    let may_be_indestructible = !prober.is_stored(recipe.template())
-        && prober.during(subject, Question::Flag(A::DESTROYABLE, false), vanishes) == Some(true);
-    let flags =
-        FLAGS.into_iter().flat_map(|flag| [(flag, true), (flag, false)]).filter(|setting| match setting {
-            (A::TOKEN, true) => prober.options.token_objects,
-            (A::DESTROYABLE, false) => may_be_indestructible,
-            _ => true,
-        });
-    let others = optional(recipe.kind)
-        .into_iter()
-        .map(|attribute| (attribute, prober.material.sample(attribute, recipe.kind)));
-    flags.map(|(flag, value)| (flag, value.into())).chain(others).collect()
+
+    match prober.call(|session| session.get(object, attribute)) {
+        Ok(actual) if matches_value(&actual, value) => Answer::Ok,
+        _ => Answer::Ignored,
+    }
 }
 
-/// Answers whether a call has succeeded, and whether its object shows the value.
-pub(super) fn kept(prober: &mut Prober<'_>, object: Rv<u64>, attribute: A, value: &Value) -> Answer {
-    let Ok(object) = object else { return Answer::from_result(&object) };
-    let is_kept = prober.call(|session| session.get(object, attribute)).is_ok_and(|shown| match value {
-        Value::Bool(value) => shown.first().is_some_and(|byte| (*byte != 0) == *value),
-        Value::Ulong(value) => shown == value.to_ne_bytes(),
-        Value::Bytes(value) if !value.is_empty() => shown == value[..],
-        _ => !shown.is_empty(),
+/// Calls `try_value` with `value`, and again with a second sample if the device rejects the first.
+///
+/// A twin rejects every value of a rejected attribute, so a rejection counts only if the device rejects both.
+pub(super) fn with_second_sample(
+    prober: &mut Prober<'_>,
+    kind: Kind,
+    attribute: A,
+    value: &Value,
+    try_value: impl Fn(&mut Prober<'_>, &Value) -> Option<Answer>,
+) -> Option<Answer> {
+    let first_answer = try_value(prober, value)?;
+
+    if first_answer.code().is_some()
+        && let Some(sample) = Material::second_sample(attribute, kind)
+        && let Some(second_answer) = try_value(prober, &sample)
+        && second_answer.code().is_none()
+    {
+        return Some(second_answer);
+    }
+    Some(first_answer)
+}
+
+/// Returns whether applications commonly use a kind. The probe asks fewer questions about the other kinds.
+fn is_common(kind: Kind) -> bool {
+    use KeyType::{Aes, Ec, EcEdwards, GenericSecret, Rsa};
+    matches!(kind.key_type, None | Some(Aes | GenericSecret | Ec | Rsa | EcEdwards))
+}
+
+/// Checks that a recipe's objects really disappear with their session. Only then is it safe to create one
+/// that can't be destroyed. A device can store one kind of object without any attribute that reveals it.
+fn is_proven_session_object(prober: &mut Prober<'_>, recipe: &Recipe) -> bool {
+    if prober.is_stored(recipe.template()) {
+        return false;
+    }
+
+    let question = Question::Flag(A::DESTROYABLE, false);
+    let vanishes = prober.run_question(recipe.subject(Storage::Any), question, |prober| {
+        // Preparing the call may create an unwrapping or base key, which must not be in the temporary
+        // session.
+        prober.creation(recipe.origin, recipe.kind)?;
+        Some(prober.vanishes_with_session(|prober| prober.try_recipe(recipe) == Some(Answer::Ok)))
     });
-    if is_kept { Answer::Ok } else { Answer::Ignored }
+    vanishes == Some(true)
 }
 
-fn optional(kind: Kind) -> Vec<A> {
-    let own: &[A] = match kind.class {
+/// Returns whether the bytes that were read from an attribute correspond to the value that was set.
+fn matches_value(actual: &[u8], expected: &Value) -> bool {
+    match expected {
+        Value::Bool(expected) => actual.first().is_some_and(|byte| (*byte != 0) == *expected),
+        Value::Ulong(expected) => actual == expected.to_ne_bytes(),
+        Value::Bytes(expected) if !expected.is_empty() => actual == expected.as_slice(),
+        // Lists, templates and the placeholders for labels aren't compared, so any content counts.
+        _ => !actual.is_empty(),
+    }
+}
+
+/// Returns the optional attributes of a kind that aren't flags.
+fn optional_attributes(kind: Kind) -> Vec<A> {
+    let for_class: &[A] = match kind.class {
         ObjectClass::Certificate => &[
             A::ISSUER,
             A::SERIAL_NUMBER,
@@ -149,218 +196,343 @@ fn optional(kind: Kind) -> Vec<A> {
         ObjectClass::DomainParameters => &[],
         _ => &[A::ALLOWED_MECHANISMS, A::WRAP_TEMPLATE, A::UNWRAP_TEMPLATE],
     };
-    [&[A::LABEL, A::ID, A::SUBJECT, A::START_DATE, A::END_DATE], own].concat()
+
+    [&[A::LABEL, A::ID, A::SUBJECT, A::START_DATE, A::END_DATE], for_class].concat()
 }
 
-/// Returns the attributes that only repeat a key's size. Applications often add them, and devices disagree
-/// about that.
-fn redundant(prober: &Prober<'_>, recipe: &Recipe) -> Vec<(A, Value)> {
-    let first = &recipe.templates[0];
-    let repeated = [A::MODULUS_BITS, A::PUBLIC_EXPONENT, A::EC_PARAMS, A::PARAMETER_SET].into_iter();
-    let mut values: Vec<_> =
-        repeated.filter_map(|attribute| Some((attribute, first.get(attribute)?.clone()))).collect();
+/// Returns the values to add to a recipe one at a time: both values of each flag, and the other attributes
+/// that the recipe doesn't already have.
+fn values_to_try(prober: &mut Prober<'_>, recipe: &Recipe) -> Vec<(A, Value)> {
+    let mut values = settable_values(prober, recipe);
+    values.extend(redundant_values(prober, recipe));
+
+    values.retain(|(attribute, _)| {
+        attribute.shape() == Some(Shape::Bool) || !recipe.template().contains(*attribute)
+    });
     values
-        .extend(first.bytes(A::MODULUS).map(|modulus| (A::MODULUS_BITS, (modulus.len() as u64 * 8).into())));
+}
+
+/// Returns the attributes that only repeat a key's size. Applications often add them, and devices differ in
+/// whether they accept that.
+fn redundant_values(prober: &Prober<'_>, recipe: &Recipe) -> Vec<(A, Value)> {
+    let first_template = &recipe.templates[0];
+    let mut values = Vec::new();
+
+    for attribute in [A::MODULUS_BITS, A::PUBLIC_EXPONENT, A::EC_PARAMS, A::PARAMETER_SET] {
+        if let Some(value) = first_template.get(attribute) {
+            values.push((attribute, value.clone()));
+        }
+    }
+    if let Some(modulus) = first_template.bytes(A::MODULUS) {
+        values.push((A::MODULUS_BITS, Value::Ulong(modulus.len() as u64 * 8)));
+    }
+
     if recipe.kind.class == ObjectClass::SecretKey {
-        let usual = prober.material.sample(A::VALUE_LEN, recipe.kind);
-        values.push((A::VALUE_LEN, first.bytes(A::VALUE).map_or(usual, |value| (value.len() as u64).into())));
+        let length = match first_template.bytes(A::VALUE) {
+            Some(value) => Value::Ulong(value.len() as u64),
+            None => prober.material.sample(A::VALUE_LEN, recipe.kind),
+        };
+        values.push((A::VALUE_LEN, length));
     }
     values
 }
 
-fn ask_value(prober: &mut Prober<'_>, subject: Subject, recipe: &Recipe, attribute: A, value: &Value) {
-    prober.ask(subject, Question::for_attribute(attribute, value), |prober| {
+/// Returns whether the answer for a value is worth the new object that the question needs.
+fn is_worth_asking(prober: &Prober<'_>, recipe: &Recipe, attribute: A, value: &Value) -> bool {
+    // A device seldom rejects its own default, or accepts an attribute that it can't return.
+    let defaults = Subject::Default(Storage::Any, recipe.origin, recipe.kind);
+    let is_predictable = match prober.answers.get(defaults, Question::Attribute(attribute)) {
+        Some(Answer::Bool(default)) => *value == Value::Bool(*default),
+        default => default.and_then(Answer::code).is_some(),
+    };
+    if !is_predictable {
+        return true;
+    }
+    if prober.options.quick {
+        return false;
+    }
+
+    // A full probe also asks the predictable questions, except about post-quantum keys. Usages are always
+    // asked, because `ask_combinations` builds on their answers.
+    let is_post_quantum =
+        matches!(recipe.kind.key_type, Some(KeyType::MlDsa | KeyType::MlKem | KeyType::SlhDsa));
+    let enables_usage = Usage::ATTRIBUTES.contains(&attribute) && *value == Value::Bool(true);
+    enables_usage || !is_post_quantum
+}
+
+/// Asks whether a template can have an attribute with this value.
+fn ask_value(prober: &mut Prober<'_>, storage: Storage, recipe: &Recipe, attribute: A, value: &Value) {
+    prober.ask(recipe.subject(storage), Question::for_attribute(attribute, value), |prober| {
         with_second_sample(prober, recipe.kind, attribute, value, |prober, value| {
-            let object = prober.make(&recipe.with(attribute, value.clone()))?;
-            Some(kept(prober, object, attribute, value))
+            let object = prober.create_object(&recipe.with(attribute, value.clone()))?;
+            Some(answer_for_value(prober, object, attribute, value))
         })
     });
 }
 
-/// Answers a question about an attribute. A twin refuses all values of a refused attribute, so a refusal
-/// counts only if another value is refused, too.
-pub(super) fn with_second_sample(
-    prober: &mut Prober<'_>,
-    kind: Kind,
-    attribute: A,
-    value: &Value,
-    answer: impl Fn(&mut Prober<'_>, &Value) -> Option<Answer>,
-) -> Option<Answer> {
-    let first = answer(prober, value)?;
-    let sample = first.code().and_then(|_| Material::second_sample(attribute, kind));
-    let second = sample.and_then(|sample| answer(prober, &sample));
-    Some(second.filter(|second| second.code().is_none()).unwrap_or(first))
-}
-
-/// Asks whether a device that refuses generic secrets takes them with the key type of an HMAC.
-fn ask_hmac_type(prober: &mut Prober<'_>, subject: Subject, origin: Origin, kind: Kind) {
+/// Asks whether a device that rejects generic secrets accepts them with the key type of an HMAC.
+fn ask_hmac_type(prober: &mut Prober<'_>, origin: Origin, kind: Kind) {
+    let subject = Subject::Template(Storage::Any, origin, kind);
     if kind.key_type != Some(KeyType::GenericSecret) || !prober.answers.refuses(subject, Word::Plain) {
         return;
     }
+
     prober.ask(subject, Word::HmacType, |prober| {
-        let creation = prober.creation(origin, kind).filter(|_| origin != Origin::Generate)?;
-        let hmac = Kind { key_type: Some(KeyType::Hmac(Hash::Sha256)), ..kind };
-        // A refusal says no more than that of `plain`.
-        prober.find_templates(&creation, origin, hmac).ok().map(|_| Answer::Ok)
+        // The mechanism determines the type of a generated key.
+        if origin == Origin::Generate {
+            return None;
+        }
+
+        let creation = prober.creation(origin, kind)?;
+        let hmac_kind = Kind { key_type: Some(KeyType::Hmac(Hash::Sha256)), ..kind };
+
+        // A rejection isn't recorded, because it adds nothing to the rejection of `plain`.
+        prober.find_templates(&creation, origin, hmac_kind).ok()?;
+        Some(Answer::Ok)
     });
 }
 
-fn ask_defaults(prober: &mut Prober<'_>, storage: Storage, recipe: &Recipe) {
-    let kind = recipe.kind;
-    let attributes = [
-        &FLAGS[..],
-        &[A::UNIQUE_ID],
-        &optional(kind),
-        if kind.class.is_key() { &OF_KEYS } else { &OF_OTHERS },
-    ]
-    .concat();
-    let mut objects = None;
-    for attribute in
-        attributes.into_iter().filter(|attribute| !(kind.has_secret() && attribute.is_key_material()))
-    {
-        prober.ask(
-            Subject::Default(storage, recipe.origin, kind),
-            Question::Attribute(attribute),
-            |prober| {
-                let object =
-                    objects.get_or_insert_with(|| prober.make_kept(recipe)).as_ref()?[recipe.position];
-                let answer = prober
-                    .call(|session| session.get(object, attribute))
-                    .map_or_else(Answer::Refused, |value| classify(attribute, &value));
-                if attribute == A::TOKEN
-                    && answer == Answer::Bool(true)
-                    && !prober.is_stored(recipe.template())
-                {
-                    prober.note_unwanted_storage();
-                }
-                Some(answer)
-            },
-        );
+/// Asks which sizes or curves the device supports.
+fn ask_sizes(prober: &mut Prober<'_>, recipe: &Recipe) {
+    // Only the first template of a call determines the size.
+    if recipe.position != 0 {
+        return;
     }
-    // Some devices refuse a second import of the same key or certificate.
-    prober.release(&objects.flatten().unwrap_or_default());
+
+    for size in sizes(recipe.origin, recipe.kind) {
+        prober.ask(Subject::Size(recipe.origin, recipe.kind), size, |prober| {
+            let resized = prober.resized(recipe, size)?;
+            prober.try_recipe(&resized)
+        });
+    }
 }
 
-fn classify(attribute: A, value: &[u8]) -> Answer {
-    match (attribute.shape(), value.try_into().map(u64::from_ne_bytes)) {
-        _ if value.is_empty() => Answer::Empty,
-        (Some(Shape::Bool), _) => Answer::Bool(value[0] != 0),
-        (Some(Shape::Ulong), Ok(number)) if number == 0 || !SIZES.contains(&attribute) => {
-            Answer::Number(number)
-        }
-        _ if attribute == A::EC_POINT && point::form(value) == Word::DerPoint => Answer::Der,
-        _ if attribute == A::EC_POINT => Answer::Raw,
+/// Asks in which forms the device accepts the `CKA_EC_POINT` of an imported key.
+fn ask_point_forms(prober: &mut Prober<'_>, recipe: &Recipe) {
+    let Some(ec_point) = recipe.template().bytes(A::EC_POINT) else { return };
+
+    for form in [Word::DerPoint, Word::RawPoint] {
+        prober.ask(recipe.subject(Storage::Any), form, |prober| {
+            prober.try_recipe(&recipe.with(A::EC_POINT, point::convert(ec_point, form)))
+        });
+    }
+}
+
+/// Reads all attributes of an object that is created from the smallest template.
+fn ask_defaults(prober: &mut Prober<'_>, storage: Storage, recipe: &Recipe) {
+    let subject = Subject::Default(storage, recipe.origin, recipe.kind);
+
+    // All questions share one object, which is created only if a question is still unanswered.
+    let mut handles = None;
+    for attribute in attributes_to_read(recipe.kind) {
+        prober.ask(subject, Question::Attribute(attribute), |prober| {
+            let handles = handles.get_or_insert_with(|| prober.create_and_keep(recipe)).as_ref()?;
+            Some(read_default(prober, recipe, handles[recipe.position], attribute))
+        });
+    }
+
+    // The object is deleted now, because some devices reject a second import of the same key or certificate.
+    prober.release(&handles.flatten().unwrap_or_default());
+}
+
+/// Returns the attributes whose defaults the probe reads. Key material is left to [`ask_secret`].
+fn attributes_to_read(kind: Kind) -> Vec<A> {
+    let computed: &[A] = if kind.class.is_key() { &KEY_ATTRIBUTES } else { &NON_KEY_ATTRIBUTES };
+    let mut attributes = [&FLAGS[..], &[A::UNIQUE_ID], &optional_attributes(kind), computed].concat();
+
+    if kind.has_secret() {
+        attributes.retain(|attribute| !attribute.is_key_material());
+    }
+    attributes
+}
+
+/// Reads one attribute of an object that was created from `recipe`.
+fn read_default(prober: &mut Prober<'_>, recipe: &Recipe, object: u64, attribute: A) -> Answer {
+    let answer = match prober.call(|session| session.get(object, attribute)) {
+        Ok(value) => describe_value(attribute, &value),
+        Err(code) => Answer::Refused(code),
+    };
+
+    let is_token_object = attribute == A::TOKEN && answer == Answer::Bool(true);
+    if is_token_object && !prober.is_stored(recipe.template()) {
+        prober.record_unwanted_storage();
+    }
+    answer
+}
+
+/// Returns the answer that describes an attribute's value, without anything specific to the individual
+/// object.
+fn describe_value(attribute: A, value: &[u8]) -> Answer {
+    if value.is_empty() {
+        return Answer::Empty;
+    }
+    if attribute == A::EC_POINT {
+        return if point::form(value) == Word::DerPoint { Answer::Der } else { Answer::Raw };
+    }
+
+    match attribute.shape() {
+        Some(Shape::Bool) => Answer::Bool(value[0] != 0),
+        Some(Shape::Ulong) => match value.try_into().map(u64::from_ne_bytes) {
+            Ok(number) if number == 0 || !SIZE_ATTRIBUTES.contains(&attribute) => Answer::Number(number),
+            _ => Answer::Present,
+        },
         _ => Answer::Present,
     }
 }
 
-/// Asks which attributes of the smallest template the device needs.
-fn ask_required(prober: &mut Prober<'_>, subject: Subject, recipe: &Recipe) {
+/// Asks which attributes of the smallest template the device really needs.
+fn ask_required(prober: &mut Prober<'_>, recipe: &Recipe) {
     for (attribute, _) in recipe.template().iter() {
-        let smaller = match attribute {
-            // A twin couldn't tell which kind such a template is for.
-            A::CLASS | A::KEY_TYPE if matches!(recipe.origin, Origin::Create | Origin::Unwrap) => continue,
-            A::TOKEN if !prober.options.token_objects => continue,
-            // With other mechanisms, the answer would depend on the length of their result.
-            A::VALUE_LEN if recipe.origin == Origin::Derive && !prober.answers.accepts(ECDH, Word::Plain) => {
-                continue;
-            }
-            // After a crash, only a label or an ID tells that a stored object is the probe's.
-            A::LABEL if prober.is_stored(recipe.template()) => {
-                if !prober.answers.accepts(subject, Question::Attribute(A::ID)) {
-                    continue;
-                }
-                let with_id = recipe.with(A::ID, Blob::new());
-                // The device may take only shorter IDs.
-                let works = |prober: &mut Prober<'_>| prober.try_recipe(&with_id);
-                if prober.during(subject, Question::Without(attribute), works) != Some(Answer::Ok) {
-                    continue;
-                }
-                with_id.without(A::LABEL)
-            }
-            _ => recipe.without(attribute),
-        };
-        prober.ask(subject, Question::Without(attribute), |prober| prober.try_recipe(&smaller));
+        if let Some(smaller) = recipe_without(prober, recipe, attribute) {
+            prober.ask(recipe.subject(Storage::Any), Question::Without(attribute), |prober| {
+                prober.try_recipe(&smaller)
+            });
+        }
     }
 }
 
+/// Returns a recipe that omits an attribute, or `None` if trying it would be unsafe or useless.
+fn recipe_without(prober: &mut Prober<'_>, recipe: &Recipe, attribute: A) -> Option<Recipe> {
+    const ECDH: Subject = Subject::Use(Operation::Derive, MechanismType::ECDH1_DERIVE);
+
+    match attribute {
+        // Without these attributes, a twin couldn't determine which kind the template is for.
+        A::CLASS | A::KEY_TYPE if matches!(recipe.origin, Origin::Create | Origin::Unwrap) => None,
+        // The device's default might be a token object.
+        A::TOKEN if !prober.options.token_objects => None,
+        // With a derivation other than ECDH, the answer would depend on the length of the mechanism's output.
+        A::VALUE_LEN if recipe.origin == Origin::Derive && !prober.answers.accepts(ECDH, Word::Plain) => None,
+        // After a crash, only a label or an ID shows that a stored object is the probe's.
+        A::LABEL if prober.is_stored(recipe.template()) => {
+            Some(recipe_with_id(prober, recipe)?.without(A::LABEL))
+        }
+        _ => Some(recipe.without(attribute)),
+    }
+}
+
+/// Returns a recipe whose `CKA_ID` is one of the run's labels, if the device accepts such an ID.
+fn recipe_with_id(prober: &mut Prober<'_>, recipe: &Recipe) -> Option<Recipe> {
+    let subject = recipe.subject(Storage::Any);
+    if !prober.answers.accepts(subject, Question::Attribute(A::ID)) {
+        return None;
+    }
+
+    // The device may have accepted only the second sample, which is shorter than the run's labels.
+    let with_id = recipe.with(A::ID, Blob::new());
+    let answer =
+        prober.run_question(subject, Question::Without(A::LABEL), |prober| prober.try_recipe(&with_id));
+    if answer != Some(Answer::Ok) {
+        return None;
+    }
+    Some(with_id)
+}
+
+/// Asks whether key material can be read, for each combination of `CKA_SENSITIVE` and `CKA_EXTRACTABLE`.
 fn ask_secret(prober: &mut Prober<'_>, storage: Storage, recipe: &Recipe) {
-    let secret = if recipe.kind.key_type == Some(KeyType::Rsa) { A::PRIVATE_EXPONENT } else { A::VALUE };
-    let protections = [(false, true), (false, false), (true, true), (true, false)];
     let Recipe { origin, kind, .. } = *recipe;
-    for (sensitive, extractable) in protections.into_iter().filter(|_| kind.has_secret()) {
+    if !kind.has_secret() {
+        return;
+    }
+
+    let secret = if kind.key_type == Some(KeyType::Rsa) { A::PRIVATE_EXPONENT } else { A::VALUE };
+    let template = recipe.subject(Storage::Any);
+    let together = Subject::Together(origin, kind);
+
+    for (sensitive, extractable) in [(false, true), (false, false), (true, true), (true, false)] {
         let question = Question::protection(sensitive, extractable);
-        let protected = recipe.with(A::SENSITIVE, sensitive).with(A::EXTRACTABLE, extractable);
-        let alone = [Question::Flag(A::SENSITIVE, sensitive), Question::Flag(A::EXTRACTABLE, extractable)];
-        let together = Subject::Together(origin, kind);
-        if alone
-            .into_iter()
-            .any(|flag| prober.answers.refuses(Subject::Template(Storage::Any, origin, kind), flag))
-            || prober.answers.refuses(together, question)
-        {
+        let is_rejected = prober.answers.refuses(template, Question::Flag(A::SENSITIVE, sensitive))
+            || prober.answers.refuses(template, Question::Flag(A::EXTRACTABLE, extractable))
+            || prober.answers.refuses(together, question);
+        if is_rejected {
             continue;
         }
+
+        let protected = recipe.with(A::SENSITIVE, sensitive).with(A::EXTRACTABLE, extractable);
         prober.ask(Subject::Secret(storage, origin, kind), question, |prober| {
-            let key = prober.make(&protected)?;
-            prober.ask(together, question, |_| Some(Answer::from_result(&key)));
-            let key = key.ok()?;
+            // Creating the key also answers whether the two flags can be combined.
+            let created = prober.create_object(&protected)?;
+            prober.ask(together, question, |_| Some(Answer::from_result(&created)));
+
+            let key = created.ok()?;
             Some(Answer::from_result(&prober.call(|session| session.get(key, secret))))
         });
     }
 }
 
-/// Asks for all permissions at once, and if the device refuses that, for each two.
-fn ask_together(prober: &mut Prober<'_>, recipe: &Recipe) {
+/// Asks whether the device accepts all permissions at once. If it doesn't, every pair of them is asked.
+fn ask_combinations(prober: &mut Prober<'_>, recipe: &Recipe) {
     let subject = Subject::Together(recipe.origin, recipe.kind);
-    let all = prober.answers.permissions(recipe.origin, recipe.kind);
-    let with = |settings: &[Setting]| {
-        let mut changed = recipe.clone();
-        for setting in settings {
-            changed.templates[setting.position(recipe.templates.len())]
-                .set(setting.attribute(), setting.value);
-        }
-        changed
-    };
-    if all.len() < 2 || prober.ask(subject, Word::All, |prober| prober.try_recipe(&with(&all))) {
+    let permissions = prober.answers.permissions(recipe.origin, recipe.kind);
+    if permissions.len() < 2 {
         return;
     }
-    for (at, &one) in all.iter().enumerate() {
-        for &other in &all[at + 1..] {
-            prober.ask(subject, Question::both(one, other), |prober| prober.try_recipe(&with(&[one, other])));
+
+    if prober.ask(subject, Word::All, |prober| prober.try_recipe(&with_settings(recipe, &permissions))) {
+        return;
+    }
+
+    for (index, &first) in permissions.iter().enumerate() {
+        for &second in &permissions[index + 1..] {
+            prober.ask(subject, Question::both(first, second), |prober| {
+                prober.try_recipe(&with_settings(recipe, &[first, second]))
+            });
         }
     }
 }
 
-/// Asks about token objects. A device's storage often has fewer attributes than its memory, and unique names.
-fn ask_stored(prober: &mut Prober<'_>, recipe: &Recipe, values: &[(A, Value)]) {
-    let [general, subject] =
-        [Storage::Any, Storage::Token].map(|storage| Subject::Template(storage, recipe.origin, recipe.kind));
+/// Returns a copy of a recipe in which each setting is applied to its own template.
+fn with_settings(recipe: &Recipe, settings: &[Setting]) -> Recipe {
+    let mut changed = recipe.clone();
+    for setting in settings {
+        let position = setting.position(recipe.templates.len());
+        changed.templates[position].set(setting.attribute(), setting.value);
+    }
+    changed
+}
+
+/// Asks how token objects differ from session objects. Devices often store fewer attributes than they keep in
+/// memory, and require unique labels or IDs.
+fn ask_token_objects(prober: &mut Prober<'_>, recipe: &Recipe, values: &[(A, Value)]) {
+    let general = recipe.subject(Storage::Any);
     if !prober.options.token_objects || !prober.answers.accepts(general, Question::Flag(A::TOKEN, true)) {
         return;
     }
+
     let stored = recipe.with(A::TOKEN, true);
-    for attribute in [A::LABEL, A::ID].into_iter().filter(|_| recipe.origin == Origin::Generate) {
-        if prober.answers.refuses(general, Question::Attribute(attribute)) {
-            continue;
-        }
-        prober.ask(subject, Question::Same(attribute), |prober| {
-            let named = stored.with(attribute, prober.label(SPARE_LABEL).into_bytes());
-            prober.make(&named)?.ok()?;
-            prober.try_recipe(&named)
-        });
+    if recipe.origin == Origin::Generate {
+        ask_duplicate_names(prober, &stored);
     }
+
+    // If the basic recipe already creates stored objects, the general answers describe them.
     if prober.is_stored(recipe.template()) {
         return;
     }
+
     ask_defaults(prober, Storage::Token, &stored);
     ask_secret(prober, Storage::Token, &stored);
     for (attribute, value) in values {
         let may_differ =
             [A::PRIVATE, A::SENSITIVE].contains(attribute) || attribute.shape() != Some(Shape::Bool);
-        // A refused template can leave a token object without a label, so only those that worked in a session
-        // are tried.
+
+        // A rejected template can leave an unlabeled token object behind, so only the values that worked for
+        // session objects are tried.
         if may_differ && prober.answers.accepts(general, Question::for_attribute(*attribute, value)) {
-            ask_value(prober, subject, &stored, *attribute, value);
+            ask_value(prober, Storage::Token, &stored, *attribute, value);
         }
+    }
+}
+
+/// Asks whether two token objects can have the same label, or the same ID.
+fn ask_duplicate_names(prober: &mut Prober<'_>, recipe: &Recipe) {
+    for attribute in [A::LABEL, A::ID] {
+        if prober.answers.refuses(recipe.subject(Storage::Any), Question::Attribute(attribute)) {
+            continue;
+        }
+
+        prober.ask(recipe.subject(Storage::Token), Question::Same(attribute), |prober| {
+            let named = recipe.with(attribute, prober.label(SPARE_LABEL).into_bytes());
+            prober.create_object(&named)?.ok()?;
+            prober.try_recipe(&named)
+        });
     }
 }

@@ -5,22 +5,76 @@ use cryptoki_sys::{
     CKF_PROTECTED_AUTHENTICATION_PATH, CKF_REMOVABLE_DEVICE, CKF_RNG, CKF_RW_SESSION, CKF_SERIAL_SESSION,
 };
 use strongroom_crypto::random;
-use strongroom_model::{AttributeType as A, Attributes, Function, KeyType, ReturnCode};
+use strongroom_model::{AttributeType as A, Attributes, Function, KeyType, ObjectClass, ReturnCode};
 use strongroom_twin::{Answer, Kind, MechanismInfo, Origin, Question, Storage, Subject, Word};
 
 use crate::ffi::{
-    FunctionCall, NEEDING_AN_OBJECT, NEEDING_AN_OPERATION, OPTIONAL, Rv, Session, Token, widen, widen_value,
+    CkResult, FunctionCall, NEEDING_AN_OBJECT, NEEDING_AN_OPERATION, OPTIONAL, Token, widen, widen_value,
 };
 use crate::prober::Prober;
 
-const MISSING: ReturnCode = ReturnCode::FUNCTION_NOT_SUPPORTED;
-const DIGEST: FunctionCall = (Function::C_DigestInit, |session| session.begin_digest());
-const RANDOM: FunctionCall = (Function::C_GenerateRandom, |session| session.generate_random());
-const SEARCH: FunctionCall = (Function::C_FindObjectsInit, |session| {
-    session.begin_search(&Attributes::new().with(A::LABEL, &b"strongroom-probe"[..]))
-});
+const NOT_SUPPORTED: ReturnCode = ReturnCode::FUNCTION_NOT_SUPPORTED;
 
-/// Returns the facts that tell kinds of devices apart. The label and the serial number stay out of the file.
+const START_DIGEST: FunctionCall = (Function::C_DigestInit, |session| session.start_digest());
+const START_SEARCH: FunctionCall = (Function::C_FindObjectsInit, |session| {
+    session.start_search(&Attributes::new().with(A::LABEL, &b"strongroom-probe"[..]))
+});
+const GET_STATE: FunctionCall = (Function::C_GetOperationState, |session| session.get_operation_state());
+const LOG_OUT: FunctionCall = (Function::C_Logout, |session| session.logout());
+const GENERATE_RANDOM: FunctionCall = (Function::C_GenerateRandom, |session| session.generate_random());
+/// The seed is random and secret, in case the device's generator relies on it.
+const SEED_RANDOM: FunctionCall =
+    (Function::C_SeedRandom, |session| session.seed_random(&mut random::blob(32)));
+
+/// Asks the questions that need no object.
+pub(super) fn ask(prober: &mut Prober<'_>) {
+    ask_properties(prober);
+    ask_mechanisms(prober);
+    ask_supported_functions(prober);
+    ask_overlapping_operations(prober);
+    ask_session_flags(prober);
+}
+
+/// Logs out, and asks which calls work without a login.
+pub(super) fn ask_logged_out(prober: &mut Prober<'_>) {
+    // A logout would also end the login of the application that owns it.
+    if !prober.owns_login {
+        return;
+    }
+
+    // The recipes must be found before the logout.
+    let aes = Kind::key(KeyType::Aes);
+    let candidates = [
+        (Origin::Generate, aes),
+        (Origin::Create, aes),
+        (Origin::Create, Kind::new(ObjectClass::PublicKey, Some(KeyType::Ec))),
+        (Origin::Create, Kind::new(ObjectClass::PublicKey, Some(KeyType::Rsa))),
+        (Origin::Create, Kind::DATA),
+    ];
+    let mut recipes: Vec<_> =
+        candidates.into_iter().filter_map(|(origin, kind)| prober.recipe(origin, kind)).collect();
+    // Without a login, the probe might be unable to delete a stored object.
+    recipes.retain(|recipe| !prober.is_stored(recipe.template()));
+
+    let subject = Subject::Function(Function::C_Logout);
+    let logged_out = prober.run_question(subject, Question::PLAIN, |prober| prober.log_out().ok());
+    if logged_out.is_none() {
+        return;
+    }
+
+    ask_call(prober, LOG_OUT, Word::Twice);
+    for call in [START_DIGEST, GENERATE_RANDOM, START_SEARCH] {
+        ask_call(prober, call, Word::LoggedOut);
+    }
+    for recipe in recipes {
+        prober.ask(recipe.subject(Storage::Any), Word::LoggedOut, |prober| {
+            prober.try_recipe(&recipe.with(A::PRIVATE, false))
+        });
+    }
+}
+
+/// Returns the properties that identify a type of device. The label and the serial number identify an
+/// individual token, and are never written to the file.
 pub(crate) fn identity(info: &CK_TOKEN_INFO) -> [(Word, Answer); 3] {
     [
         (Word::Manufacturer, Answer::text(&info.manufacturerID)),
@@ -29,98 +83,51 @@ pub(crate) fn identity(info: &CK_TOKEN_INFO) -> [(Word, Answer); 3] {
     ]
 }
 
-pub(super) fn ask(prober: &mut Prober<'_>) {
-    ask_facts(prober);
-    ask_mechanisms(prober);
-    ask_functions(prober);
-    let token = prober.token;
-    for (word, flags) in [
-        (Word::ReadOnly, CKF_SERIAL_SESSION),
-        (Word::NotSerial, CKF_RW_SESSION),
-        (Word::Callback, CKF_SERIAL_SESSION | CKF_RW_SESSION),
-    ] {
-        prober.ask(Subject::Function(Function::C_OpenSession), word, |prober| {
-            Some(Answer::from_result(&prober.call(|_| token.open_with(flags, word == Word::Callback))))
-        });
-    }
-}
-
-pub(super) fn ask_logged_out(prober: &mut Prober<'_>) {
-    if !prober.owns_login {
-        return;
-    }
-    let [aes, ec, rsa] =
-        [KeyType::Aes, KeyType::Ec, KeyType::Rsa].map(|key_type| Kind::key(key_type).generated()[0]);
-    let wanted = [
-        (Origin::Generate, aes),
-        (Origin::Create, aes),
-        (Origin::Create, ec),
-        (Origin::Create, rsa),
-        (Origin::Create, Kind::DATA),
-    ];
-    let mut recipes: Vec<_> =
-        wanted.into_iter().filter_map(|(origin, kind)| prober.recipe(origin, kind)).collect();
-    // Without a login, the probe might be unable to delete a stored object.
-    recipes.retain(|recipe| !prober.is_stored(recipe.template()));
-    if prober
-        .during(Subject::Function(Function::C_Logout), Question::PLAIN, |prober| prober.log_out().ok())
-        .is_none()
-    {
-        return;
-    }
-    ask_call(prober, (Function::C_Logout, |session| session.logout()), Word::Twice, |_| Ok(()));
-    for call in [DIGEST, RANDOM, SEARCH] {
-        ask_call(prober, call, Word::LoggedOut, |_| Ok(()));
-    }
-    for recipe in recipes {
-        prober.ask(Subject::Template(Storage::Any, recipe.origin, recipe.kind), Word::LoggedOut, |prober| {
-            prober.try_recipe(&recipe.with(A::PRIVATE, false))
-        });
-    }
-}
-
-/// Returns all that `CK_TOKEN_INFO` contributes to the file.
-pub(crate) fn token_facts(info: &CK_TOKEN_INFO) -> Vec<(Word, Answer)> {
-    let flag = |flag| Answer::Bool(info.flags & flag != 0);
-    let stated = [
+/// Returns the answers that follow from a `CK_TOKEN_INFO`.
+pub(crate) fn token_properties(info: &CK_TOKEN_INFO) -> Vec<(Word, Answer)> {
+    let mut properties = Vec::from(identity(info));
+    properties.extend([
         (Word::MaxSessions, Answer::Number(widen_value(info.ulMaxSessionCount))),
-        (Word::Rng, flag(CKF_RNG)),
-        (Word::DualOperations, flag(CKF_DUAL_CRYPTO_OPERATIONS)),
-    ];
-    let mut facts: Vec<_> = identity(info).into_iter().chain(stated).collect();
+        (Word::Rng, Answer::Bool(info.flags & CKF_RNG != 0)),
+        (Word::DualOperations, Answer::Bool(info.flags & CKF_DUAL_CRYPTO_OPERATIONS != 0)),
+    ]);
 
-    // These facts need format 3, which older modules can't read, so they're left out if they add nothing.
+    // The next two properties need file format 3, which older modules can't read. They are omitted unless
+    // they differ from the default.
     if info.ulMaxRwSessionCount != info.ulMaxSessionCount {
-        facts.push((Word::MaxRwSessions, Answer::Number(widen_value(info.ulMaxRwSessionCount))));
+        properties.push((Word::MaxRwSessions, Answer::Number(widen_value(info.ulMaxRwSessionCount))));
     }
     if info.flags & CKF_PROTECTED_AUTHENTICATION_PATH != 0 {
-        facts.push((Word::PinPad, Answer::Bool(true)));
+        properties.push((Word::PinPad, Answer::Bool(true)));
     }
-    facts
+    properties
 }
 
-/// Returns what the slot and the module say, as far as they answer.
-pub(crate) fn module_facts(token: Token<'_>) -> Vec<(Word, Answer)> {
-    let mut facts = Vec::new();
+/// Returns the answers that follow from `C_GetSlotInfo` and `C_GetInfo`. A call that fails contributes
+/// nothing.
+pub(crate) fn module_properties(token: Token<'_>) -> Vec<(Word, Answer)> {
+    let mut properties = Vec::new();
     if let Ok(slot) = token.slot_info() {
-        facts.push((Word::Hardware, Answer::Bool(slot.flags & CKF_HW_SLOT != 0)));
+        properties.push((Word::Hardware, Answer::Bool(slot.flags & CKF_HW_SLOT != 0)));
 
-        // This fact needs format 3, which older modules can't read, so it's left out if it's false.
+        // `removable` needs file format 3, which older modules can't read, so it's omitted if it's false.
         if slot.flags & CKF_REMOVABLE_DEVICE != 0 {
-            facts.push((Word::Removable, Answer::Bool(true)));
+            properties.push((Word::Removable, Answer::Bool(true)));
         }
     }
 
     if let Ok(module) = token.module().info() {
         let version = module.cryptokiVersion;
-        facts.push((Word::Cryptoki, Answer::Version(version.major, version.minor)));
+        properties.push((Word::Cryptoki, Answer::Version(version.major, version.minor)));
     }
-    facts
+    properties
 }
 
-/// Returns the answer for a listed mechanism.
-pub(crate) fn mechanism_answer(info: Rv<CK_MECHANISM_INFO>) -> Answer {
+/// Returns the answer for a listed mechanism. If `C_GetMechanismInfo` failed, the answer only says that the
+/// mechanism is listed.
+pub(crate) fn mechanism_answer(info: CkResult<CK_MECHANISM_INFO>) -> Answer {
     let Ok(info) = info else { return Answer::Ok };
+
     Answer::Mechanism(Box::new(MechanismInfo {
         min_key: widen_value(info.ulMinKeySize),
         max_key: widen_value(info.ulMaxKeySize),
@@ -128,17 +135,23 @@ pub(crate) fn mechanism_answer(info: Rv<CK_MECHANISM_INFO>) -> Answer {
     }))
 }
 
-fn ask_facts(prober: &mut Prober<'_>) {
+fn ask_properties(prober: &mut Prober<'_>) {
     let token = prober.token;
-    let of_token = prober.call(|_| token.info()).map(|info| token_facts(&info)).unwrap_or_default();
-    let of_module = prober.during(Subject::Token, Word::Cryptoki.into(), |_| Some(module_facts(token)));
-    for (word, fact) in of_token.into_iter().chain(of_module.into_iter().flatten()) {
-        prober.ask(Subject::Token, word, |_| Some(fact));
+    let from_token = prober.call(|_| token.info()).map(|info| token_properties(&info));
+    let from_module =
+        prober.run_question(Subject::Token, Word::Cryptoki.into(), |_| Some(module_properties(token)));
+
+    let properties = [from_token.unwrap_or_default(), from_module.unwrap_or_default()];
+    for (word, answer) in properties.into_iter().flatten() {
+        prober.ask(Subject::Token, word, |_| Some(answer));
     }
 }
 
 fn ask_mechanisms(prober: &mut Prober<'_>) {
     let token = prober.token;
+
+    // The question `others` encloses the individual mechanisms, so it gets an answer only once the whole list
+    // has been recorded.
     prober.ask(Subject::Mechanisms, Word::Others, |prober| {
         for mechanism in prober.call(|_| token.mechanisms()).ok()? {
             prober.ask(Subject::Mechanisms, Question::Mechanism(mechanism), |prober| {
@@ -149,59 +162,89 @@ fn ask_mechanisms(prober: &mut Prober<'_>) {
     });
 }
 
-fn ask_functions(prober: &mut Prober<'_>) {
-    for (calls, mistake) in [
-        (NEEDING_AN_OPERATION, Some(Word::Idle)),
-        (NEEDING_AN_OBJECT, Some(Word::NoObject)),
-        (OPTIONAL, None),
-    ] {
-        for &(name, call) in calls {
-            let exists = prober.ask(Subject::Function(name), Word::Plain, |prober| {
-                Some(if prober.call_in_new_session(call) == Err(MISSING) {
-                    Answer::Refused(MISSING)
-                } else {
-                    Answer::Ok
-                })
-            });
-            if let Some(mistake) = mistake.filter(|_| exists) {
-                ask_call(prober, (name, call), mistake, |_| Ok(()));
+/// Asks which functions the module implements, and which codes they return for common mistakes.
+fn ask_supported_functions(prober: &mut Prober<'_>) {
+    for (calls, mistake) in [(NEEDING_AN_OPERATION, Word::Idle), (NEEDING_AN_OBJECT, Word::NoObject)] {
+        for &call in calls {
+            if ask_is_supported(prober, call) {
+                ask_call(prober, call, mistake);
             }
         }
     }
-    // A call could count as a failed login.
+    for &call in OPTIONAL {
+        ask_is_supported(prober, call);
+    }
+
+    // `C_LoginUser` is never called, because the call could count as a failed login. Only its absence from
+    // the function list gives an answer.
     prober.ask(Subject::Function(Function::C_LoginUser), Word::Plain, |prober| {
-        (!prober.token.module().has_login_user()).then_some(Answer::Refused(MISSING))
+        if prober.token.module().has_login_user() { None } else { Some(Answer::Refused(NOT_SUPPORTED)) }
     });
-    ask_call(prober, RANDOM, Word::Plain, |_| Ok(()));
-    // The seed is secret, in case a device relies on it.
-    ask_call(
-        prober,
-        (Function::C_SeedRandom, |session| session.seed_random(&mut random::blob(32))),
-        Word::Plain,
-        |_| Ok(()),
-    );
-    ask_call(
-        prober,
-        (Function::C_GetOperationState, |session| session.operation_state()),
-        Word::Plain,
-        DIGEST.1,
-    );
-    ask_call(prober, DIGEST, Word::Twice, DIGEST.1);
-    ask_call(prober, DIGEST, Word::DuringSearch, SEARCH.1);
-    ask_call(prober, SEARCH, Word::Twice, SEARCH.1);
-    ask_call(prober, SEARCH, Word::DuringDigest, DIGEST.1);
+
+    ask_call(prober, GENERATE_RANDOM, Word::Plain);
+    ask_call(prober, SEED_RANDOM, Word::Plain);
+    ask_call_after(prober, Some(START_DIGEST), GET_STATE, Word::Plain);
 }
 
-/// Asks about a call in a new session, after `prepare` has succeeded there.
-fn ask_call(
+/// Asks whether a session can start a digest or a search while another is active.
+fn ask_overlapping_operations(prober: &mut Prober<'_>) {
+    ask_call_after(prober, Some(START_DIGEST), START_DIGEST, Word::Twice);
+    ask_call_after(prober, Some(START_SEARCH), START_DIGEST, Word::DuringSearch);
+    ask_call_after(prober, Some(START_SEARCH), START_SEARCH, Word::Twice);
+    ask_call_after(prober, Some(START_DIGEST), START_SEARCH, Word::DuringDigest);
+}
+
+/// Asks which variants of `C_OpenSession` the device accepts.
+fn ask_session_flags(prober: &mut Prober<'_>) {
+    let token = prober.token;
+    let variants = [
+        (Word::ReadOnly, CKF_SERIAL_SESSION),
+        (Word::NotSerial, CKF_RW_SESSION),
+        (Word::Callback, CKF_SERIAL_SESSION | CKF_RW_SESSION),
+    ];
+
+    for (word, flags) in variants {
+        prober.ask(Subject::Function(Function::C_OpenSession), word, |prober| {
+            let session = prober.call(|_| token.open_with(flags, word == Word::Callback));
+            Some(Answer::from_result(&session))
+        });
+    }
+}
+
+/// Asks whether the module implements a function. Any result other than `CKR_FUNCTION_NOT_SUPPORTED` shows
+/// that it does.
+fn ask_is_supported(prober: &mut Prober<'_>, (function, call): FunctionCall) -> bool {
+    prober.ask(Subject::Function(function), Word::Plain, |prober| match prober.call_in_new_session(call) {
+        Err(NOT_SUPPORTED) => Some(Answer::Refused(NOT_SUPPORTED)),
+        _ => Some(Answer::Ok),
+    })
+}
+
+/// Makes a call in a new session, and records its result as the answer to `word`.
+fn ask_call(prober: &mut Prober<'_>, call: FunctionCall, word: Word) {
+    ask_call_after(prober, None, call, word);
+}
+
+/// Like [`ask_call`], but first makes the call `setup` in the same session. If that fails, the question gets
+/// no answer.
+fn ask_call_after(
     prober: &mut Prober<'_>,
-    (name, call): FunctionCall,
+    setup: Option<FunctionCall>,
+    (function, call): FunctionCall,
     word: Word,
-    prepare: fn(&Session<'_>) -> Rv<()>,
 ) {
-    prober.ask(Subject::Function(name), word, |prober| {
-        let result =
-            prober.call_in_new_session(|session| prepare(session).ok().map(|()| call(session)).transpose());
-        result.transpose().as_ref().map(Answer::from_result)
+    prober.ask(Subject::Function(function), word, |prober| {
+        let result = prober.call_in_new_session(|session| {
+            if let Some((_, setup)) = setup
+                && setup(session).is_err()
+            {
+                return Ok(None);
+            }
+
+            call(session)?;
+            Ok(Some(Answer::Ok))
+        });
+
+        result.unwrap_or_else(|code| Some(Answer::Refused(code)))
     });
 }

@@ -1,0 +1,100 @@
+//! Creates the probe's objects. Each gets one of the run's labels, and is recorded for deletion.
+
+use strongroom_model::{AttributeType as A, Attributes, ReturnCode};
+
+use super::{LABEL_COUNT, Prober, SPARE_LABEL};
+use crate::ProbeError;
+use crate::ffi::{CkResult, Creation};
+use crate::own_objects::OwnObject;
+
+impl Prober<'_> {
+    /// Creates an object for each template. An empty `CKA_LABEL` or `CKA_ID` is a placeholder, which is
+    /// replaced with one of the run's labels.
+    pub(crate) fn create(&mut self, creation: &Creation, templates: &[Attributes]) -> CkResult<Vec<u64>> {
+        self.create_with_ciphertext(creation, templates).map(|(handles, _)| handles)
+    }
+
+    /// Like [`Self::create`], but also returns the ciphertext of an encapsulation.
+    pub(crate) fn create_with_ciphertext(
+        &mut self,
+        creation: &Creation,
+        templates: &[Attributes],
+    ) -> CkResult<(Vec<u64>, Vec<u8>)> {
+        let label = self.allocate_label();
+        let templates: Vec<_> =
+            templates.iter().map(|template| self.fill_in_label(template, label)).collect();
+        let is_stored = templates.iter().any(|template| self.is_stored(template));
+
+        if let Creation::Derive(_, key) | Creation::Unwrap(_, key, _) = creation {
+            self.check_key(*key);
+        }
+
+        match self.call(|session| session.create(creation, &templates)) {
+            Ok((handles, ciphertext)) => {
+                self.register_objects(&handles, label, is_stored);
+                Ok((handles, ciphertext))
+            }
+            Err(ReturnCode::DEVICE_MEMORY) if !self.health_check_proves_space(is_stored) => {
+                self.halt(ProbeError::NoSpace)
+            }
+            Err(code) => {
+                // A failed call can leave half of a key pair on the token.
+                if is_stored && let Err(error) = self.delete_by_label(label) {
+                    self.halt(error);
+                }
+                Err(code)
+            }
+        }
+    }
+
+    /// Returns the lowest label number that no object has. Stops the probe if undeletable objects have used
+    /// up all labels.
+    fn allocate_label(&mut self) -> usize {
+        let free_label = (SPARE_LABEL + 1..LABEL_COUNT)
+            .find(|label| self.own_objects.iter().all(|object| object.label != *label));
+        let Some(label) = free_label else {
+            self.halt(ProbeError::Undeletable(self.label(LABEL_COUNT - 1), ReturnCode::ACTION_PROHIBITED))
+        };
+
+        self.used_labels = self.used_labels.max(label + 1);
+        label
+    }
+
+    /// Returns a copy of a template in which an empty label or ID is replaced with the label of this number.
+    fn fill_in_label(&self, template: &Attributes, label: usize) -> Attributes {
+        let mut template = template.clone();
+        for attribute in [A::LABEL, A::ID] {
+            if template.bytes(attribute) == Some(&[]) {
+                template.set(attribute, self.label(label).into_bytes());
+            }
+        }
+        template
+    }
+
+    /// Returns whether a successful health check proves that the device has space for some object, stored or
+    /// not according to `is_stored`.
+    ///
+    /// [`Self::call`] runs the health check after `CKR_DEVICE_MEMORY`. If the check proves that there is
+    /// space, the code only means that the requested object is too large, which is a valid answer.
+    fn health_check_proves_space(&self, is_stored: bool) -> bool {
+        let Some((_, templates)) = &self.health_check else { return false };
+        !is_stored || self.is_stored(&templates[0])
+    }
+
+    /// Records new objects for deletion. Stops the probe if the device returned a foreign object's handle.
+    fn register_objects(&mut self, handles: &[u64], label: usize, is_stored: bool) {
+        if handles.iter().any(|handle| self.foreign_objects.contains(handle)) {
+            self.halt(ProbeError::ForeignHandle);
+        }
+
+        for &handle in handles {
+            if !self.is_own_object(handle) {
+                self.own_objects.push(OwnObject::new(&self.session, &self.prefix, handle, label, is_stored));
+            }
+        }
+    }
+
+    pub(super) fn is_own_object(&self, handle: u64) -> bool {
+        self.own_objects.iter().any(|object| object.handle == handle)
+    }
+}

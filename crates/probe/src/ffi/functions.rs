@@ -67,11 +67,20 @@ pub(crate) const OPTIONAL: &[FunctionCall] = calls! { |session, arena|
     C_MessageVerifyInit(session, arena.plain(M::ECDSA), NO_OBJECT);
     C_VerifySignatureInit(session, arena.plain(M::ECDSA), NO_OBJECT, arena.buffer(), LEN);
     C_GetSessionValidationFlags(session, CKS_LAST_VALIDATION_OK, arena.number());
-    C_EncapsulateKey(session, arena.plain(M::ML_KEM), NO_OBJECT, arena.attribute(), 1, arena.buffer(), arena.number(), arena.number());
-    C_DecapsulateKey(session, arena.plain(M::ML_KEM), NO_OBJECT, arena.attribute(), 1, arena.buffer(), LEN, arena.number());
-    C_WrapKeyAuthenticated(session, arena.plain(M::AES_GCM), NO_OBJECT, NO_OBJECT, arena.buffer(), LEN, arena.buffer(), arena.number());
+    C_EncapsulateKey(
+        session, arena.plain(M::ML_KEM), NO_OBJECT, arena.attribute(), 1, arena.buffer(), arena.number(),
+        arena.number()
+    );
+    C_DecapsulateKey(
+        session, arena.plain(M::ML_KEM), NO_OBJECT, arena.attribute(), 1, arena.buffer(), LEN, arena.number()
+    );
+    C_WrapKeyAuthenticated(
+        session, arena.plain(M::AES_GCM), NO_OBJECT, NO_OBJECT, arena.buffer(), LEN, arena.buffer(),
+        arena.number()
+    );
     C_UnwrapKeyAuthenticated(
-        session, arena.plain(M::AES_GCM), NO_OBJECT, arena.buffer(), LEN, arena.attribute(), 1, arena.buffer(), LEN, arena.number()
+        session, arena.plain(M::AES_GCM), NO_OBJECT, arena.buffer(), LEN, arena.attribute(), 1,
+        arena.buffer(), LEN, arena.number()
     );
 };
 

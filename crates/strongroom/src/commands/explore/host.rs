@@ -14,7 +14,7 @@ use strongroom_wire::token_gate::RUN_VARIABLE;
 use crate::commands::run::kit_clusters::{ClusterOptions, KitClusters};
 use crate::commands::run::kms_seed::SeedFile;
 use crate::commands::softhsm::homes;
-use crate::commands::softhsm::run_folder::{Options, Report, RunFolder, ignored_options};
+use crate::commands::softhsm::run_directory::{Options, Report, RunFolder, ignored_options};
 use crate::commands::{run, trace, up};
 use crate::config::secrets::Secrets;
 use crate::daemon::{self, StartOptions};

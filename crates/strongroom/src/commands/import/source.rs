@@ -8,7 +8,7 @@ use strongroom_softhsm_files::{BuildDefaults, Config, TokenDirectory};
 use zeroize::Zeroizing;
 
 use crate::args::{ImportSoftHsm, PinArg};
-use crate::commands::softhsm::unseen;
+use crate::commands::softhsm::hidden_changes;
 use crate::error::{CliError, ErrorCode};
 use crate::input::password;
 use crate::seed::cluster_name_from_label;
@@ -98,7 +98,7 @@ fn open(token: &Token, arguments: &ImportSoftHsm, piped: &[Zeroizing<String>]) -
             .unwrap_or_else(|| "softhsm".into()),
         label: token.label().to_owned(),
         checksum: token.checksum(),
-        warning: unseen::describe(&TokenDirectory::new(token.path()), token.label())
+        warning: hidden_changes::describe(&TokenDirectory::new(token.path()), token.label())
             .map(|unseen| format!("{unseen} The import has only what SoftHSM sees.")),
         pin,
         is_pin_unseen: !matches!(arguments.pin, Some(PinArg::Given(_))),

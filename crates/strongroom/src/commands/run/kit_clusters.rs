@@ -14,7 +14,7 @@ use strongroom_model::{Hash, Profile, hex};
 use strongroom_wire::token_gate::RUN_VARIABLE;
 
 use crate::args::NewCluster;
-use crate::commands::softhsm::run_folder::RunFolder;
+use crate::commands::softhsm::run_directory::RunFolder;
 use crate::commands::up::DEFAULT_NODES;
 
 const EXTENSION: &str = "cluster";

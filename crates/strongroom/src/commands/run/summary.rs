@@ -8,7 +8,7 @@ use strongroom_daemon_home::Home;
 
 use super::kit_clusters::{ClusterOptions, KitClusters};
 use crate::commands::fault;
-use crate::commands::softhsm::run_folder::{RunFolder, ignored_options};
+use crate::commands::softhsm::run_directory::{RunFolder, ignored_options};
 use crate::error::CliError;
 
 const UNUSED: &str = "no program has used the cluster. If the build tool has reported cached or up-to-date tests, make it \

@@ -4,12 +4,12 @@
 mod bookmark;
 pub(super) mod daemon;
 mod dpkg;
+pub(super) mod hidden_changes;
 pub(super) mod homes;
-pub(super) mod run_folder;
+pub(super) mod run_directory;
 mod strict;
 mod switch;
 mod tokens;
-pub(super) mod unseen;
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal};

@@ -10,7 +10,7 @@ use strongroom_os::places;
 use strongroom_os::process::Foreground;
 use strongroom_softhsm_files::{Config, Header, Switch, TokenDirectory, header};
 
-use super::{failure, file_failure, lossy, own_path, switch, unseen};
+use super::{failure, file_failure, hidden_changes, lossy, own_path, switch};
 use crate::config::{client_toml, secrets};
 use crate::error::CliError;
 use crate::output::Column::{Fixed, Optional, Wrapped};
@@ -35,7 +35,7 @@ pub(super) fn check_none_is_real(switches: &[Switch]) -> Result<(), CliError> {
 /// Describes each token that SoftHSM won't see as it is now.
 pub(super) fn unseen_by_softhsm(switches: &[Switch]) -> Vec<String> {
     let tokens = known(switches, std::env::var_os("SOFTHSM2_CONF").map(PathBuf::from));
-    tokens.filter_map(|(directory, header)| unseen::describe(&directory, &header.name())).collect()
+    tokens.filter_map(|(directory, header)| hidden_changes::describe(&directory, &header.name())).collect()
 }
 
 /// Returns the tokens of a named configuration, and of those of the builds, the user and the caller of
@@ -72,7 +72,8 @@ pub(super) fn describe(text: Text, switch: &Switch) -> (Text, Vec<Value>) {
     };
     let mut described = Vec::new();
     for (directory, token) in &tokens {
-        let warning = unseen::describe(directory, &token.name()).filter(|_| directory.is_of_softhsm());
+        let warning =
+            hidden_changes::describe(directory, &token.name()).filter(|_| directory.is_of_softhsm());
         described.push(json!({
             "slot": token.slot(),
             "label": token.name(),

@@ -9,7 +9,7 @@ use strongroom_wire::token_gate::{CLUSTER, Run};
 use super::Daemon;
 use super::lifetime::RunState;
 use crate::commands::explore::own_clusters;
-use crate::commands::softhsm::run_folder::{self, Options, Report, RunFolder};
+use crate::commands::softhsm::run_directory::{self, Options, Report, RunFolder};
 use crate::commands::softhsm::{bookmark, failure, lossy};
 use crate::commands::{console, fault};
 use crate::error::CliError;
@@ -70,7 +70,7 @@ impl Membership {
         let goes_on = |run: &Run| {
             run.exploration
                 .as_ref()
-                .is_none_or(|folder| run_folder::number_file(folder, daemon.slot()).exists())
+                .is_none_or(|folder| run_directory::number_file(folder, daemon.slot()).exists())
         };
 
         match bookmark::read(daemon.named.path()).filter(goes_on) {
@@ -114,12 +114,12 @@ fn apply(
 
     match (exploration, options.plan.clone()) {
         (Some(exploration), None) => {
-            own_clusters::load(exploration, run_folder::number(exploration, slot)?, home, CLUSTER, true)?;
-            service.share_counts(run_folder::counts(exploration, slot)?);
+            own_clusters::load(exploration, run_directory::number(exploration, slot)?, home, CLUSTER, true)?;
+            service.share_counts(run_directory::counts(exploration, slot)?);
         }
         (_, Some((source, text))) => {
             fault::send(home, CLUSTER, FaultPlanCommand::Load { source, text: text.into_bytes() })?;
-            service.share_counts(run_folder::counts(&folder.0, slot)?);
+            service.share_counts(run_directory::counts(&folder.0, slot)?);
         }
         (None, None) => {}
     }

@@ -30,7 +30,7 @@ use strongroom_os::terminal::END_OF_INPUT;
 use strongroom_wire::token_gate::RUN_VARIABLE;
 
 use super::fault::FaultPlanFile;
-use super::softhsm::run_folder::{Options, RunFolder};
+use super::softhsm::run_directory::{Options, RunFolder};
 use super::{console, trace, up};
 use crate::commands::Tool;
 use crate::config::client_toml;

@@ -1,5 +1,8 @@
-//! `import.json`: the tokens that an import has begun, until it has finished all. If it's interrupted, the
-//! next one skips those that are finished, and still reports the objects that were refused.
+//! The journal of an import, `import.json` in the home directory.
+//!
+//! The journal has an entry for each token that an import has started to copy, until the import has finished
+//! all its tokens. After an interruption, the next import uses the entries to skip the finished tokens, and
+//! to still report their rejected objects.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,49 +18,56 @@ use super::source::Source;
 use crate::error::{CliError, ErrorCode};
 use crate::system::files;
 
-/// The tokens, by the names of their clusters. Its user holds the lock of the secrets.
+/// The content of the journal. The caller must hold the lock of `secrets.json` while it uses a journal.
 pub(super) struct Journal {
     path: PathBuf,
+    /// The entries, by the name of the cluster that the token is imported into.
     entries: BTreeMap<String, Entry>,
 }
 
 #[derive(Serialize, Deserialize)]
 struct Entry {
+    /// Detects a token that has changed since it was imported.
     token_checksum: u64,
+    /// Distinguishes the cluster from a later one with the same name.
     cluster_serial: String,
+    /// The JSON report about the token, or null while the token is still being imported.
     report: Value,
 }
 
 impl Journal {
-    /// Reads the journal. A damaged one counts as empty, so the import refuses to touch its clusters.
+    /// Reads the journal. A corrupt journal is treated as empty, which is safe: without an entry, an import
+    /// never overwrites a cluster that has objects.
     pub(super) fn load(home: &Home) -> Result<Self, CliError> {
         let path = home.path().join("import.json");
         let entries = files::read(&path)?.and_then(|content| serde_json::from_slice(&content).ok());
         Ok(Self { path, entries: entries.unwrap_or_default() })
     }
 
-    /// Returns the report of a finished token, unless it has changed since, or the cluster has another
-    /// number of objects.
-    pub(super) fn report(&self, source: &Source, cluster: &ClusterStatus) -> Option<Value> {
+    /// Returns the saved report if a previous import has finished this token.
+    ///
+    /// Returns `None` if, since then, the token has changed, the cluster has been replaced, or the number of
+    /// objects in the cluster has changed.
+    pub(super) fn finished_report(&self, source: &Source, cluster: &ClusterStatus) -> Option<Value> {
         let entry = self.entries.get(&source.cluster)?;
-        let is_same = entry.token_checksum == source.checksum
+        let is_current = entry.token_checksum == source.checksum
             && entry.cluster_serial == cluster.serial
             && entry.report["imported"] == cluster.objects;
-        is_same.then(|| entry.report.clone())
+        if is_current { Some(entry.report.clone()) } else { None }
     }
 
-    /// Returns whether an import has begun to fill this very cluster.
-    pub(super) fn has_begun(&self, cluster: &ClusterStatus) -> bool {
+    /// Returns whether an import has started to fill the cluster, and not just one with the same name.
+    pub(super) fn has_started(&self, cluster: &ClusterStatus) -> bool {
         self.entries.get(&cluster.name).is_some_and(|entry| entry.cluster_serial == cluster.serial)
     }
 
-    /// Records that an import fills a cluster.
-    pub(super) fn begin(&mut self, source: &Source, cluster_serial: String) -> Result<(), CliError> {
-        self.add(source, cluster_serial, Value::Null)
+    /// Records that the import is about to copy a token's objects into its cluster.
+    pub(super) fn record_start(&mut self, source: &Source, cluster_serial: String) -> Result<(), CliError> {
+        self.record_report(source, cluster_serial, Value::Null)
     }
 
-    /// Records that a cluster has all objects of its token.
-    pub(super) fn add(
+    /// Records the report about a token whose objects have all been copied or rejected.
+    pub(super) fn record_report(
         &mut self,
         source: &Source,
         cluster_serial: String,
@@ -68,9 +78,10 @@ impl Journal {
         self.save()
     }
 
-    /// Forgets the tokens of an import that has ended.
+    /// Removes the entries of a completed import, and deletes the file if no other entries remain.
     pub(super) fn close(mut self, sources: &[Source]) -> Result<(), CliError> {
         self.entries.retain(|cluster, _| sources.iter().all(|source| source.cluster != *cluster));
+
         if self.entries.is_empty() && fs::remove_file(&self.path).is_ok() {
             return Ok(());
         }

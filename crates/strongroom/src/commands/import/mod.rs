@@ -1,4 +1,4 @@
-//! `strongroom import ...`.
+//! `strongroom import softhsm`: copies each SoftHSM token, with all its objects, into a new cluster.
 
 mod journal;
 mod objects;
@@ -13,83 +13,98 @@ use strongroom_model::{FIRST_OFFICER, FIRST_USER};
 
 use self::journal::Journal;
 use self::source::Source;
+use self::target::Target;
 use crate::args::{ImportCommand, ImportSoftHsm};
 use crate::config::secrets;
-use crate::daemon;
+use crate::daemon::{self, StartOptions};
 use crate::error::CliError;
 use crate::output::{Output, Text};
 use crate::system::libraries;
 
-/// What to change in applications, after the path of the module.
-const NEXT: &str = "In applications, replace libsofthsm2.so with this module, and remove `serial`, `model` and \
-                    `manufacturer` from PKCS#11 URIs. The PINs stay valid";
+/// Tells the user how to switch applications to the new clusters. The path of the module is printed below it.
+const NEXT_STEPS: &str = "In applications, replace libsofthsm2.so with this module, and remove `serial`, \
+                          `model` and `manufacturer` from PKCS#11 URIs. The PINs stay valid";
 
-/// Imports tokens of other software.
+/// Runs a subcommand of `strongroom import`.
 pub(crate) fn run(command: &ImportCommand) -> Result<Output, CliError> {
     match command {
-        ImportCommand::Softhsm(arguments) => softhsm(arguments),
+        ImportCommand::Softhsm(arguments) => import_softhsm(arguments),
     }
 }
 
-fn softhsm(arguments: &ImportSoftHsm) -> Result<Output, CliError> {
+fn import_softhsm(arguments: &ImportSoftHsm) -> Result<Output, CliError> {
     let module = libraries::find_module()?;
-    // All tokens are read before the first cluster is created.
-    let sources = source::find(arguments)?;
+
+    // All tokens are decrypted first, so that a wrong PIN is reported before any cluster is created.
+    let sources = source::read_selected(arguments)?;
+
     let home = super::enter_home(&arguments.home)?;
-    home.prepare().map_err(CliError::from)?;
-    let _alone = secrets::lock(&home)?;
-    let import = |status: Status| import(&home, &status, &sources, arguments);
-    let clusters = match daemon::status(&home)? {
-        Some(status) => import(status)?,
-        None => daemon::start_and_run(&home, daemon::StartOptions::default(), import)?,
+    home.prepare()?;
+    let _lock = secrets::lock(&home)?;
+
+    let reports = match daemon::status(&home)? {
+        Some(status) => import_all(&home, &status, &sources, arguments.nodes)?,
+        None => daemon::start_and_run(&home, StartOptions::default(), |status| {
+            import_all(&home, &status, &sources, arguments.nodes)
+        })?,
     };
-    let has_colon = sources.iter().any(|source| source.pin.contains(':'));
-    let next =
-        if has_colon { format!("{NEXT}, but write `app:` before one with a colon") } else { NEXT.into() };
+
     let warnings: Vec<_> = sources.iter().filter_map(|source| source.warning.as_ref()).collect();
     let data = json!({
         "home": home.path(),
         "module": module,
         "config": home.client_config(),
-        "clusters": clusters,
-        "message": next,
+        "clusters": reports,
+        "message": next_steps(&sources),
         "warnings": warnings,
     });
     Ok(warnings.into_iter().fold(text::describe(&data), Text::warning).with_json(data))
 }
 
-/// Creates a cluster from each token, after it has checked that none of their names is taken.
-fn import(
-    home: &Home,
-    status: &Status,
-    sources: &[Source],
-    arguments: &ImportSoftHsm,
-) -> Result<Vec<Value>, CliError> {
+/// Creates a cluster from each token, and returns a JSON report for each.
+fn import_all(home: &Home, status: &Status, sources: &[Source], nodes: u16) -> Result<Vec<Value>, CliError> {
     let mut journal = Journal::load(home)?;
-    let finished: Vec<Option<Value>> = sources
+
+    // A cluster name that is already taken fails the import before any cluster is created.
+    let saved_reports: Vec<Option<Value>> = sources
         .iter()
-        .map(|source| target::check(home, status, source, &journal))
+        .map(|source| target::check_existing(home, status, source, &journal))
         .collect::<Result<_, _>>()?;
-    let mut clusters = Vec::new();
-    for (source, finished) in sources.iter().zip(finished) {
-        let is_skipped = finished.is_some();
-        let mut report = match finished {
+
+    let mut reports = Vec::new();
+    for (source, saved_report) in sources.iter().zip(saved_reports) {
+        let is_skipped = saved_report.is_some();
+        let mut report = match saved_report {
             Some(report) => report,
-            None => target::create(home, source, arguments.nodes)?.fill(source, &mut journal).map_err(
-                |error| {
-                    let name = &source.cluster;
-                    error.with_advice(&format!(
-                        "The cluster {name} is incomplete. Run the command again, which starts it over"
-                    ))
-                },
-            )?,
+            None => import_token(home, source, nodes, &mut journal)?,
         };
-        let pin = (!source.is_pin_unseen).then(|| format!("{FIRST_USER}:{}", *source.pin));
+
+        let pin = if source.is_pin_hidden { None } else { Some(format!("{FIRST_USER}:{}", *source.pin)) };
         report["crypto_user"] = json!({ "username": FIRST_USER, "pin": pin });
         report["officer"] = json!({ "username": FIRST_OFFICER, "password_file": home.secrets() });
         report["skipped"] = is_skipped.into();
-        clusters.push(report);
+        reports.push(report);
     }
+
     journal.close(sources)?;
-    Ok(clusters)
+    Ok(reports)
+}
+
+fn import_token(home: &Home, source: &Source, nodes: u16, journal: &mut Journal) -> Result<Value, CliError> {
+    let target = Target::create(home, source, nodes)?;
+    target.fill(source, journal).map_err(|error| {
+        let name = &source.cluster;
+        error.with_advice(&format!(
+            "The cluster {name} is incomplete. Run the command again, which starts it over"
+        ))
+    })
+}
+
+fn next_steps(sources: &[Source]) -> String {
+    // The module would read a PIN that contains a colon as `user:password`.
+    if sources.iter().any(|source| source.pin.contains(':')) {
+        format!("{NEXT_STEPS}, but write `app:` before one with a colon")
+    } else {
+        NEXT_STEPS.into()
+    }
 }

@@ -1,4 +1,4 @@
-//! Creates the objects of a token in a cluster, as an application does with `C_CreateObject`.
+//! Copies the objects of a SoftHSM token into a cluster, with the same request that `C_CreateObject` sends.
 
 use std::collections::BTreeMap;
 
@@ -14,9 +14,11 @@ use crate::attributes::{class_name, hex};
 use crate::error::CliError;
 use crate::session::Session;
 
-/// What PKCS#11 doesn't let a client set: the history of a key, and sizes that follow from its value. Only an officer can set
-/// `CKA_TRUSTED`.
-const NOT_SET: [A; 8] = [
+/// The attributes that are omitted from the template of a new object.
+///
+/// PKCS#11 doesn't let a client set the history of a key, or the sizes that follow from its value. Only an
+/// officer can set `CKA_TRUSTED`, which [`mark_trusted`] does afterward.
+const OMITTED_ATTRIBUTES: [A; 8] = [
     A::LOCAL,
     A::KEY_GEN_MECHANISM,
     A::ALWAYS_SENSITIVE,
@@ -27,8 +29,8 @@ const NOT_SET: [A; 8] = [
     A::TRUSTED,
 ];
 
-/// The errors that don't come from the object, so that the next one would fail, too.
-const FAILURES: [ReturnCode; 6] = [
+/// The errors that abort the import. The object isn't their cause, so the next object would fail too.
+const FATAL_ERRORS: [ReturnCode; 6] = [
     ReturnCode::DEVICE_ERROR,
     ReturnCode::DEVICE_MEMORY,
     ReturnCode::FUNCTION_FAILED,
@@ -37,38 +39,68 @@ const FAILURES: [ReturnCode; 6] = [
     ReturnCode::USER_NOT_LOGGED_IN,
 ];
 
-/// The result of an import.
+/// The result of importing the objects of one token.
 #[derive(Default)]
-pub(super) struct Imported {
-    /// The number of objects that are in the cluster.
+pub(super) struct ImportedObjects {
+    /// The number of objects that were created in the cluster.
     pub(super) count: usize,
-    /// The objects that aren't, each with the reason.
-    pub(super) refused: Vec<Json>,
-    /// The attributes that have another value than in the token, with the number of objects.
+    /// A JSON description of each object that wasn't created, with the reason.
+    pub(super) rejected: Vec<Json>,
+    /// For each attribute, the number of objects in which its value differs from that in SoftHSM's token.
     pub(super) changed: BTreeMap<A, usize>,
-    /// The objects that an officer has to mark as trusted.
+    /// The new objects that had `CKA_TRUSTED` in SoftHSM's token.
     pub(super) trusted: Vec<Handle>,
 }
 
-/// Creates the objects. An object that the cluster's rules don't allow doesn't stop the others.
-pub(super) fn import(session: &Session, objects: &[Object]) -> Result<Imported, CliError> {
-    let mut imported = Imported::default();
+/// The reason why an object wasn't imported.
+enum ObjectError {
+    /// The object is corrupt, or the cluster's rules don't allow it. The import continues.
+    Rejected { reason: String },
+    /// The cluster has failed, and the import stops.
+    Fatal(CliError),
+}
+
+/// Creates the objects in the cluster. The crypto user must be logged in.
+///
+/// A rejected object is recorded in the result, and doesn't keep the other objects from being imported.
+pub(super) fn import(session: &Session, objects: &[Object]) -> Result<ImportedObjects, CliError> {
+    let mut imported = ImportedObjects::default();
     for object in objects {
-        match import_one(session, object, &mut imported) {
+        match import_object(session, object, &mut imported) {
             Ok(()) => {}
-            Err(SkipReason::Refused(reason)) => imported.refused.push(describe(object, &reason)),
-            Err(SkipReason::Failed(error)) => {
-                let done = format!("{} of {} objects were imported", imported.count, objects.len());
-                return Err(error.after_success(&done));
+            Err(ObjectError::Rejected { reason }) => {
+                imported.rejected.push(describe_rejected(object, &reason));
+            }
+            Err(ObjectError::Fatal(error)) => {
+                let progress = format!("{} of {} objects were imported", imported.count, objects.len());
+                return Err(error.after_success(&progress));
             }
         }
     }
     Ok(imported)
 }
 
-fn import_one(session: &Session, object: &Object, imported: &mut Imported) -> Result<(), SkipReason> {
+/// Sets `CKA_TRUSTED` on the objects that had it in SoftHSM's token. The officer must be logged in.
+pub(super) fn mark_trusted(session: &Session, imported: &mut ImportedObjects) -> Result<(), CliError> {
+    for &handle in &imported.trusted {
+        let request = Request::SetAttributes { handle, template: Attributes::new().with(A::TRUSTED, true) };
+        match session.try_call_for_object(handle, &request) {
+            Ok(_) => {}
+            Err(error) if FATAL_ERRORS.contains(&error.code) => return Err(error.into()),
+            // An object that can't be modified stays untrusted, and the report lists the difference.
+            Err(_) => *imported.changed.entry(A::TRUSTED).or_default() += 1,
+        }
+    }
+    Ok(())
+}
+
+fn import_object(
+    session: &Session,
+    object: &Object,
+    imported: &mut ImportedObjects,
+) -> Result<(), ObjectError> {
     if let Some(damage) = &object.damage {
-        return Err(SkipReason::Refused(format!("it's damaged: {damage}")));
+        return Err(ObjectError::Rejected { reason: format!("it's damaged: {damage}") });
     }
 
     let handle = create(session, &object.attributes)?;
@@ -76,81 +108,88 @@ fn import_one(session: &Session, object: &Object, imported: &mut Imported) -> Re
     if object.attributes.bool(A::TRUSTED) == Some(true) {
         imported.trusted.push(handle);
     }
-    for attribute in changed(session, handle, &object.attributes).map_err(SkipReason::Failed)? {
+
+    for attribute in changed_attributes(session, handle, &object.attributes).map_err(ObjectError::Fatal)? {
         *imported.changed.entry(attribute).or_default() += 1;
     }
     Ok(())
 }
 
-/// Marks objects as trusted. The officer is logged in.
-pub(super) fn trust(session: &Session, imported: &mut Imported) -> Result<(), CliError> {
-    for handle in &imported.trusted {
-        let request =
-            Request::SetAttributes { handle: *handle, template: Attributes::new().with(A::TRUSTED, true) };
-        match session.try_call_for_object(*handle, &request) {
-            Ok(_) => {}
-            Err(error) if FAILURES.contains(&error.code) => return Err(error.into()),
-            // The object can't be changed.
-            Err(_) => *imported.changed.entry(A::TRUSTED).or_default() += 1,
-        }
-    }
-    Ok(())
-}
-
-/// Why an object isn't in the cluster.
-enum SkipReason {
-    /// The cluster's rules don't allow it.
-    Refused(String),
-    Failed(CliError),
-}
-
-fn create(session: &Session, attributes: &Attributes) -> Result<Handle, SkipReason> {
+fn create(session: &Session, attributes: &Attributes) -> Result<Handle, ObjectError> {
     if attributes.is_empty() {
-        return Err(SkipReason::Refused(
-            "it's empty: SoftHSM was interrupted while it created it".to_owned(),
-        ));
+        let reason = "it's empty: SoftHSM was interrupted while it created it".to_owned();
+        return Err(ObjectError::Rejected { reason });
     }
-    let is_set = |(attribute, _): &(A, &Value)| !NOT_SET.contains(attribute) && attribute.shape().is_some();
-    let mut template: Attributes =
-        attributes.iter().filter(is_set).map(|(attribute, value)| (attribute, value.clone())).collect();
-    if let Some(stated) = attributes.ulong(A::KEY_TYPE).and_then(KeyType::from_ck) {
-        template.set(A::KEY_TYPE, real_key_type(stated, attributes).to_ck());
-    }
-    let size: usize =
-        template.iter().map(|(_, value)| if let Value::Bytes(value) = value { value.len() } else { 0 }).sum();
-    // A longer message couldn't be sent.
+
+    // The node can't be left to reject an oversized object, because the request would be too long to send.
+    let template = template(attributes);
+    let size: usize = template.iter().map(|(_, value)| byte_len(value)).sum();
     if size > limits::MAX_OBJECT {
-        let message = format!("it has {size} bytes, and an object can have {}", limits::MAX_OBJECT);
-        return Err(SkipReason::Refused(message));
+        let reason = format!("it has {size} bytes, and an object can have {}", limits::MAX_OBJECT);
+        return Err(ObjectError::Rejected { reason });
     }
+
     match session.try_call(&Request::Create { template }) {
-        Ok(response) => Ok(response.into_object().map_err(|error| SkipReason::Failed(error.into()))?.handle),
-        Err(error) if FAILURES.contains(&error.code) => Err(SkipReason::Failed(error.into())),
-        Err(error) => Err(SkipReason::Refused(CliError::from(error).to_string())),
+        Ok(response) => Ok(response.into_object().map_err(|error| ObjectError::Fatal(error.into()))?.handle),
+        Err(error) if FATAL_ERRORS.contains(&error.code) => Err(ObjectError::Fatal(error.into())),
+        Err(error) => Err(ObjectError::Rejected { reason: CliError::from(error).to_string() }),
     }
 }
 
-/// Returns the attributes that the new object lacks or has with another value. `CKA_TRUSTED` comes later.
-fn changed(session: &Session, handle: Handle, attributes: &Attributes) -> Result<Vec<A>, CliError> {
-    let types = attributes.iter().map(|(attribute, _)| attribute);
-    let types: Vec<A> =
-        types.filter(|attribute| !attribute.is_key_material() && *attribute != A::TRUSTED).collect();
+/// Builds the template for a new object from the attributes that Strongroom knows and a client may set.
+fn template(attributes: &Attributes) -> Attributes {
+    let mut template: Attributes = attributes
+        .iter()
+        .filter(|(attribute, _)| !OMITTED_ATTRIBUTES.contains(attribute) && attribute.shape().is_some())
+        .map(|(attribute, value)| (attribute, value.clone()))
+        .collect();
+
+    if let Some(stored_type) = attributes.ulong(A::KEY_TYPE).and_then(KeyType::from_ck) {
+        template.set(A::KEY_TYPE, real_key_type(stored_type, attributes).to_ck());
+    }
+    template
+}
+
+fn byte_len(value: &Value) -> usize {
+    if let Value::Bytes(bytes) = value { bytes.len() } else { 0 }
+}
+
+/// Reads a new object back, and returns the attributes that are missing or differ from the original ones.
+/// Key material isn't compared, and neither is `CKA_TRUSTED`, which is set later.
+fn changed_attributes(session: &Session, handle: Handle, original: &Attributes) -> Result<Vec<A>, CliError> {
+    let types: Vec<A> = original
+        .iter()
+        .map(|(attribute, _)| attribute)
+        .filter(|attribute| !attribute.is_key_material() && *attribute != A::TRUSTED)
+        .collect();
+
     let request = Request::GetAttributes { handle, types: types.clone() };
-    let answers = session.call_for_object(handle, &request)?.into_attributes()?;
-    let differs = |(attribute, answer): &(A, AttributeResult)| match (attributes.get(*attribute), answer) {
-        (Some(Value::Bytes(before)), AttributeResult::Value(Value::Bytes(now)))
-            if *attribute == A::EC_POINT =>
-        {
-            bare_point(before) != bare_point(now)
+    let results = session.call_for_object(handle, &request)?.into_attributes()?;
+
+    let mut changed = Vec::new();
+    for (attribute, result) in types.into_iter().zip(results) {
+        if original.get(attribute).is_some_and(|value| differs(attribute, value, &result)) {
+            changed.push(attribute);
         }
-        // A value that SoftHSM lacks can follow from the key.
-        (Some(before), AttributeResult::Value(now)) => before != now && !is_empty(before),
-        // SoftHSM also stores it with domain parameters, which have no such attribute.
-        (_, AttributeResult::Invalid) if *attribute == A::KEY_GEN_MECHANISM => false,
-        (Some(before), AttributeResult::Invalid) => !is_empty(before),
+    }
+    Ok(changed)
+}
+
+/// Returns whether the imported value of an attribute differs from its value in SoftHSM's token.
+fn differs(attribute: A, original: &Value, imported: &AttributeResult) -> bool {
+    match (original, imported) {
+        // The same point can be stored with or without its DER wrapping.
+        (Value::Bytes(original), AttributeResult::Value(Value::Bytes(imported)))
+            if attribute == A::EC_POINT =>
+        {
+            bare_point(original) != bare_point(imported)
+        }
+        // If SoftHSM has left a value empty, the cluster may have computed it from the key.
+        (_, AttributeResult::Value(imported)) => original != imported && !is_empty(original),
+        // SoftHSM also stores `CKA_KEY_GEN_MECHANISM` with domain parameters, which have no such attribute.
+        (_, AttributeResult::Invalid) => attribute != A::KEY_GEN_MECHANISM && !is_empty(original),
         _ => false,
-    };
-    Ok(types.into_iter().zip(answers).filter(differs).map(|(attribute, _)| attribute).collect())
+    }
 }
 
 fn is_empty(value: &Value) -> bool {
@@ -162,23 +201,22 @@ fn is_empty(value: &Value) -> bool {
     }
 }
 
-fn name(class: ObjectClass) -> &'static str {
+fn describe_rejected(object: &Object, reason: &str) -> Json {
+    let attributes = &object.attributes;
+    let class = attributes.ulong(A::CLASS).and_then(ObjectClass::from_ck);
+    json!({
+        "object": object.name,
+        "class": class.map(reported_class_name),
+        "label": String::from_utf8_lossy(attributes.bytes(A::LABEL).unwrap_or_default()),
+        "id": hex(attributes.bytes(A::ID).unwrap_or_default()),
+        "reason": reason,
+    })
+}
+
+fn reported_class_name(class: ObjectClass) -> &'static str {
     match class {
         ObjectClass::Data => "data",
         ObjectClass::DomainParameters => "domain-parameters",
         class => class_name(class),
     }
-}
-
-/// Describes an object that isn't in the cluster.
-fn describe(object: &Object, reason: &str) -> Json {
-    let text = |attribute| object.attributes.bytes(attribute).unwrap_or_default();
-    let class = object.attributes.ulong(A::CLASS).and_then(ObjectClass::from_ck);
-    json!({
-        "object": object.name,
-        "class": class.map(name),
-        "label": String::from_utf8_lossy(text(A::LABEL)),
-        "id": hex(text(A::ID)),
-        "reason": reason,
-    })
 }

@@ -1,9 +1,9 @@
-//! Finds and decrypts the tokens of SoftHSM.
+//! Finds the SoftHSM tokens that an import selects, reads their PINs, and decrypts their objects.
 
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
-use strongroom_softhsm::{Object, Token, TokenError, Tokens, read};
+use strongroom_softhsm::{Object, Token, TokenError, Tokens};
 use strongroom_softhsm_files::{BuildDefaults, Config, TokenDirectory};
 use zeroize::Zeroizing;
 
@@ -14,42 +14,49 @@ use crate::input::password;
 use crate::seed::cluster_name_from_label;
 use crate::system::files;
 
-/// The option of `softhsm2.conf` that names the directory of the tokens.
-const TOKENDIR: &str = "directories.tokendir";
-/// A token with all its objects, and the cluster that it becomes.
+/// The setting in `softhsm2.conf` that names the directory of the tokens.
+const TOKENDIR_SETTING: &str = "directories.tokendir";
+
+/// A decrypted SoftHSM token that is ready to be imported.
 pub(super) struct Source {
+    /// The name of the cluster that the token is imported into.
     pub(super) cluster: String,
     pub(super) label: String,
+    /// Changes whenever the content of the token changes.
     pub(super) checksum: u64,
+    /// The token's user PIN, which becomes the password of the cluster's crypto user.
     pub(super) pin: Zeroizing<String>,
-    /// Whether that PIN wasn't on the command line, and so must not be printed.
-    pub(super) is_pin_unseen: bool,
-    /// The officer's PIN if it's given.
+    /// Whether the user PIN came from a prompt or from standard input. Such a PIN must not be printed.
+    pub(super) is_pin_hidden: bool,
+    /// The token's SO PIN, if `--so-pin` was passed. It becomes the password of the cluster's officer.
     pub(super) officer_pin: Option<Zeroizing<String>>,
     pub(super) objects: Vec<Object>,
-    /// What programs have changed in SoftHSM's place, which the import lacks.
+    /// A warning about changes that programs have made in SoftHSM mode. The import doesn't include them.
     pub(super) warning: Option<String>,
 }
 
-/// Reads the tokens that the options select.
-pub(super) fn find(arguments: &ImportSoftHsm) -> Result<Vec<Source>, CliError> {
-    let folder = folder(arguments)?;
-    let tokens = select(read(&folder).map_err(refused)?, &arguments.tokens, &folder)?;
-    if let (Some(_), [_, _, ..]) = (&arguments.cluster, &tokens[..]) {
+/// Reads and decrypts the tokens that the options select.
+pub(super) fn read_selected(arguments: &ImportSoftHsm) -> Result<Vec<Source>, CliError> {
+    let directory = tokens_directory(arguments)?;
+    let all_tokens = strongroom_softhsm::read(&directory).map_err(token_error)?;
+    let tokens = select(all_tokens, &arguments.tokens, &directory)?;
+    if arguments.cluster.is_some() && tokens.len() > 1 {
         let message =
-            format!("--cluster is for one token: choose it with --token. There are {}", names(&tokens));
+            format!("--cluster is for one token: choose it with --token. There are {}", list_tokens(&tokens));
         return Err(CliError::new(ErrorCode::Usage, message));
     }
-    let piped = piped_pins(arguments, &tokens)?;
+
+    let piped_pins = read_piped_pins(arguments, &tokens)?;
     let sources: Vec<Source> =
-        tokens.iter().map(|token| open(token, arguments, &piped)).collect::<Result<_, _>>()?;
-    for (at, source) in sources.iter().enumerate() {
-        if sources[..at].iter().any(|earlier| earlier.cluster == source.cluster) {
+        tokens.iter().map(|token| decrypt(token, arguments, &piped_pins)).collect::<Result<_, _>>()?;
+
+    for (index, source) in sources.iter().enumerate() {
+        if sources[..index].iter().any(|earlier| earlier.cluster == source.cluster) {
             let message = format!(
                 "several tokens would become the cluster {}: import each by itself, with --token SERIAL and \
                  --cluster NAME. There are {}",
                 source.cluster,
-                names(&tokens)
+                list_tokens(&tokens)
             );
             return Err(CliError::new(ErrorCode::Usage, message));
         }
@@ -57,78 +64,118 @@ pub(super) fn find(arguments: &ImportSoftHsm) -> Result<Vec<Source>, CliError> {
     Ok(sources)
 }
 
-/// Reads the PINs on standard input, unless that is a terminal.
-fn piped_pins(arguments: &ImportSoftHsm, tokens: &[Token]) -> Result<Vec<Zeroizing<String>>, CliError> {
+/// Reads a line for each token and each PIN option that has the value `-`. Reads nothing if standard input is
+/// a terminal, where the user is prompted instead.
+fn read_piped_pins(arguments: &ImportSoftHsm, tokens: &[Token]) -> Result<Vec<Zeroizing<String>>, CliError> {
     if io::stdin().is_terminal() {
         return Ok(Vec::new());
     }
-    let options =
-        [&arguments.pin, &arguments.so_pin].into_iter().filter(|pin| matches!(pin, Some(PinArg::Stdin)));
-    let lines = (0..options.count() * tokens.len())
-        .map(|_| password::next_line().map(|line| password::trimmed(&line)));
-    let pins: Result<Vec<_>, CliError> = lines.collect();
-    pins.map_err(|error| error.with_advice(&format!("Give a line for each PIN of {}", names(tokens))))
+
+    let pin_options = [&arguments.pin, &arguments.so_pin];
+    let pins_per_token = pin_options.iter().filter(|option| matches!(option, Some(PinArg::Stdin))).count();
+
+    let mut pins = Vec::new();
+    for _ in 0..pins_per_token * tokens.len() {
+        let line = password::next_line().map_err(|error| {
+            error.with_advice(&format!("Give a line for each PIN of {}", list_tokens(tokens)))
+        })?;
+        pins.push(password::trimmed(&line));
+    }
+    Ok(pins)
 }
 
-fn open(token: &Token, arguments: &ImportSoftHsm, piped: &[Zeroizing<String>]) -> Result<Source, CliError> {
-    let read_pin =
-        |option: Option<&PinArg>, kind: &str, fits: fn(&Token, &[u8]) -> bool| match (option, piped) {
-            (Some(PinArg::Given(pin)), _) => pin.read_new(),
-            // Slots have random numbers, so the lines can have any order. A wrong PIN locks nothing here.
-            (Some(PinArg::Stdin), [first, ..]) => {
-                Ok(piped.iter().find(|pin| fits(token, pin.as_bytes())).unwrap_or(first).clone())
-            }
-            _ => password::ask(&format!("the {kind} PIN of the SoftHSM token {:?}", token.label()))
-                .map_err(|error| error.with_advice("Use `--pin -` to read it from standard input")),
-        };
-    let pin = read_pin(arguments.pin.as_ref(), "user", Token::is_user_pin)?;
-    let objects = token.open(pin.as_bytes()).map_err(refused)?;
-    let officer_pin =
-        arguments.so_pin.as_ref().map(|pin| read_pin(Some(pin), "SO", Token::is_officer_pin)).transpose()?;
-    if officer_pin.as_ref().is_some_and(|pin| !token.is_officer_pin(pin.as_bytes())) {
-        let message = format!("the SO PIN of the SoftHSM token {:?} is wrong", token.label());
-        return Err(CliError::new(ErrorCode::Password, message));
-    }
+fn decrypt(
+    token: &Token,
+    arguments: &ImportSoftHsm,
+    piped_pins: &[Zeroizing<String>],
+) -> Result<Source, CliError> {
+    let pin = read_pin(token, "user", Token::is_user_pin, arguments.pin.as_ref(), piped_pins)?;
+    let objects = token.open(pin.as_bytes()).map_err(token_error)?;
 
+    let officer_pin =
+        arguments.so_pin.as_ref().map(|option| read_officer_pin(token, option, piped_pins)).transpose()?;
+
+    let cluster = match &arguments.cluster {
+        Some(name) => name.clone(),
+        None => cluster_name_from_label(token.label()).unwrap_or_else(|| "softhsm".into()),
+    };
     Ok(Source {
-        cluster: arguments
-            .cluster
-            .clone()
-            .or_else(|| cluster_name_from_label(token.label()))
-            .unwrap_or_else(|| "softhsm".into()),
+        cluster,
         label: token.label().to_owned(),
         checksum: token.checksum(),
         warning: hidden_changes::describe(&TokenDirectory::new(token.path()), token.label())
-            .map(|unseen| format!("{unseen} The import has only what SoftHSM sees.")),
+            .map(|changes| format!("{changes} The import has only what SoftHSM sees.")),
         pin,
-        is_pin_unseen: !matches!(arguments.pin, Some(PinArg::Given(_))),
+        is_pin_hidden: !matches!(arguments.pin, Some(PinArg::Given(_))),
         officer_pin,
         objects,
     })
 }
 
-/// Returns the tokens with these labels or serial numbers, or all if none is named. An unreadable token can be any of those that are
-/// missing.
-fn select(found: Tokens, wanted: &[String], folder: &Path) -> Result<Vec<Token>, CliError> {
-    let Tokens { tokens, mut unreadable } = found;
-    let is_one = |token: &Token, wanted: &String| token.label() == wanted || token.serial() == wanted;
-    let missing = wanted.iter().find(|wanted| !tokens.iter().any(|token| is_one(token, wanted)));
-    if (wanted.is_empty() || missing.is_some())
-        && let Some(error) = unreadable.pop()
-    {
-        return Err(refused(error));
+fn read_officer_pin(
+    token: &Token,
+    option: &PinArg,
+    piped_pins: &[Zeroizing<String>],
+) -> Result<Zeroizing<String>, CliError> {
+    let pin = read_pin(token, "SO", Token::is_officer_pin, Some(option), piped_pins)?;
+    if !token.is_officer_pin(pin.as_bytes()) {
+        let message = format!("the SO PIN of the SoftHSM token {:?} is wrong", token.label());
+        return Err(CliError::new(ErrorCode::Password, message));
     }
-    if let Some(missing) = missing {
-        let (folder, names) = (folder.display(), names(&tokens));
-        let message = format!("{folder} has no token {missing:?}. There are {names}");
-        return Err(CliError::new(ErrorCode::Usage, message));
-    }
-    let is_wanted = |token: &Token| wanted.is_empty() || wanted.iter().any(|wanted| is_one(token, wanted));
-    Ok(tokens.into_iter().filter(is_wanted).collect())
+    Ok(pin)
 }
 
-/// Lists tokens for a message.
-fn names(tokens: &[Token]) -> String {
+/// Takes a token's PIN from the option's value, from the piped lines, or from a prompt that names `role`.
+/// The PIN that is returned can still be wrong.
+fn read_pin(
+    token: &Token,
+    role: &str,
+    is_correct: fn(&Token, &[u8]) -> bool,
+    option: Option<&PinArg>,
+    piped_pins: &[Zeroizing<String>],
+) -> Result<Zeroizing<String>, CliError> {
+    match option {
+        Some(PinArg::Given(pin)) => pin.read_new(),
+        Some(PinArg::Stdin) if !piped_pins.is_empty() => {
+            // SoftHSM numbers its slots randomly, so the user can't know the order of the tokens, and every
+            // line is tried. The PINs are checked against the token's files, so a wrong one locks nothing.
+            let correct_pin = piped_pins.iter().find(|pin| is_correct(token, pin.as_bytes()));
+            Ok(correct_pin.unwrap_or(&piped_pins[0]).clone())
+        }
+        _ => password::ask(&format!("the {role} PIN of the SoftHSM token {:?}", token.label()))
+            .map_err(|error| error.with_advice("Use `--pin -` to read it from standard input")),
+    }
+}
+
+/// Returns the tokens whose label or serial number is in `names`, or all tokens if `names` is empty.
+fn select(all_tokens: Tokens, names: &[String], directory: &Path) -> Result<Vec<Token>, CliError> {
+    let Tokens { mut tokens, mut unreadable } = all_tokens;
+    let missing = names.iter().find(|name| !tokens.iter().any(|token| has_name(token, name)));
+
+    // An unreadable token matters only if all tokens are selected, or if it could be the missing one.
+    if (names.is_empty() || missing.is_some())
+        && let Some(error) = unreadable.pop()
+    {
+        return Err(token_error(error));
+    }
+    if let Some(missing) = missing {
+        let message =
+            format!("{} has no token {missing:?}. There are {}", directory.display(), list_tokens(&tokens));
+        return Err(CliError::new(ErrorCode::Usage, message));
+    }
+
+    if !names.is_empty() {
+        tokens.retain(|token| names.iter().any(|name| has_name(token, name)));
+    }
+    Ok(tokens)
+}
+
+fn has_name(token: &Token, name: &str) -> bool {
+    token.label() == name || token.serial() == name
+}
+
+/// Formats the labels and serial numbers of tokens for an error message.
+fn list_tokens(tokens: &[Token]) -> String {
     let names: Vec<String> = tokens
         .iter()
         .map(|token| format!("{:?} (serial number {})", token.label(), token.serial()))
@@ -136,22 +183,24 @@ fn names(tokens: &[Token]) -> String {
     names.join(", ")
 }
 
-/// Returns the directory of the tokens.
-fn folder(arguments: &ImportSoftHsm) -> Result<PathBuf, CliError> {
-    if let Some(folder) = &arguments.tokendir {
-        return Ok(folder.clone());
+/// Returns the directory with SoftHSM's tokens, from `--tokendir` or else from SoftHSM's configuration.
+fn tokens_directory(arguments: &ImportSoftHsm) -> Result<PathBuf, CliError> {
+    if let Some(directory) = &arguments.tokendir {
+        return Ok(directory.clone());
     }
+
     let config = arguments.config.clone().unwrap_or_else(|| BuildDefaults::default().config_path());
     let text = files::read_text(&config).map_err(|error| {
         error.with_advice("Name SoftHSM's configuration with --config, or its tokens with --tokendir")
     })?;
+
     Config::parse(text.as_bytes()).tokendir.ok_or_else(|| {
-        let message = format!("{} has no line `{TOKENDIR} = DIR`: use --tokendir", config.display());
+        let message = format!("{} has no line `{TOKENDIR_SETTING} = DIR`: use --tokendir", config.display());
         CliError::new(ErrorCode::FileContent, message)
     })
 }
 
-fn refused(error: TokenError) -> CliError {
+fn token_error(error: TokenError) -> CliError {
     let code = match &error {
         TokenError::Damaged { .. } => ErrorCode::FileContent,
         TokenError::NoPin(_) | TokenError::WrongPin(_) => ErrorCode::Password,

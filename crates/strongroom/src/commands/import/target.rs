@@ -1,7 +1,8 @@
-//! The cluster that a token becomes.
+//! Creates and fills the cluster that a SoftHSM token is imported into.
 //!
-//! While it's being filled, it has a data object that marks it as unfinished. If the command fails, the next one finds the mark
-//! and begins anew, so no object is imported twice.
+//! While the cluster is being filled, it contains a marker: a data object labeled "unfinished import". If the
+//! command is interrupted, the next import finds the marker and reinitializes the cluster, so that no object
+//! is imported twice.
 
 use serde_json::{Value, json};
 use strongroom_daemon_control::{ClusterStatus, CreateCluster, Status};
@@ -13,27 +14,134 @@ use strongroom_text::CommandTarget;
 use strongroom_wire::{Extras, Request};
 
 use super::journal::Journal;
-use super::objects::{self, Imported};
+use super::objects::{self, ImportedObjects};
 use super::source::Source;
 use crate::commands::up::request_cluster;
 use crate::config::client_toml;
 use crate::config::secrets::{ClusterSecrets, Secrets, UserSecret};
 use crate::daemon;
 use crate::error::{CliError, ErrorCode};
-use crate::input::password;
-use crate::input::password::blob;
+use crate::input::password::{self, blob};
 use crate::session::Session;
 
-/// The cluster that a token becomes.
+/// The cluster that a token is imported into.
 pub(super) struct Target {
     slot: usize,
     session: Session,
     officer: UserSecret,
 }
 
-/// Checks that there is no cluster with the name, or one that an interrupted import has left. Returns the
-/// report of that import if it has finished this token.
-pub(super) fn check(
+impl Target {
+    /// Creates the cluster without users, or reuses the cluster that an interrupted import has left behind.
+    pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Self, CliError> {
+        let status = daemon::running_status(home)?;
+        let existing = status.clusters.iter().find(|cluster| cluster.name == source.cluster);
+
+        // The passwords are saved before the cluster gets them, so that a crash can't lose them.
+        let mut secrets = Secrets::load(home)?;
+        let officer = choose_officer(home, source, existing, secrets.of(&source.cluster))?;
+        secrets.set(&source.cluster, ClusterSecrets::new(officer.clone(), vec![crypto_user(source)]));
+        secrets.save(home)?;
+
+        if existing.is_none() {
+            let request = CreateCluster {
+                name: source.cluster.clone(),
+                nodes,
+                profile: Profile::Standard,
+                cloudhsm_options: CloudHsmOptions::default(),
+                officer_password: None,
+                crypto_users: Vec::new(),
+                uninitialized: true,
+                password_reset: None,
+                own_ca: false,
+            };
+            request_cluster(home, &mut secrets, request, None, None)?;
+        }
+
+        // SoftHSM returns `CKA_EC_POINT` of Edwards and Montgomery keys in DER. The token's applications
+        // expect that encoding, also for keys that they create later.
+        let slot = client_toml::assign_slot(home, &source.cluster)?;
+        client_toml::edit_cluster(home, &source.cluster, |file, slot| file.set(slot, "ec_point", "der"))?;
+
+        Ok(Self { slot, session: Session::from_saved_config(home, &source.cluster)?, officer })
+    }
+
+    /// Creates the token's users and objects in the cluster, and returns the JSON report about the token.
+    /// Anything that an interrupted import has left in the cluster is deleted first.
+    pub(super) fn fill(&self, source: &Source, journal: &mut Journal) -> Result<Value, CliError> {
+        self.initialize(&source.label)?;
+        let (_, serial) = self.session.label_and_serial()?;
+        journal.record_start(source, serial)?;
+        let marker = self.session.call(&Request::Create { template: marker_attributes() })?.into_object()?;
+
+        let user = crypto_user(source);
+        self.log_in_officer()?;
+        self.execute(&Request::InitPin {
+            user: Some(user.username.clone()),
+            password: blob(&user.password),
+        })?;
+        self.session.log_out()?;
+
+        self.session.log_in(Role::CryptoUser, user.username.clone(), &user.password, None)?;
+        let mut imported = objects::import(&self.session, &source.objects)?;
+        if !imported.trusted.is_empty() {
+            self.session.log_out()?;
+            self.log_in_officer()?;
+            objects::mark_trusted(&self.session, &mut imported)?;
+        }
+
+        // The report is saved before the marker is deleted. After an interruption, the next import therefore
+        // finds at least one of the two, and recognizes the cluster as its own.
+        let report = self.report(source, &imported);
+        let (_, serial) = self.session.label_and_serial()?;
+        let (token_serial, _) = strongroom_model::split_serial(&serial);
+        journal.record_report(source, token_serial.to_owned(), report.clone())?;
+        self.execute(&Request::Destroy { handle: marker.handle })?;
+        Ok(report)
+    }
+
+    /// Initializes the token like `C_InitToken`, which creates the officer and deletes all objects.
+    fn initialize(&self, label: &str) -> Result<(), CliError> {
+        let request = Request::InitToken { password: blob(&self.officer.password), label: label.to_owned() };
+        match self.execute(&request) {
+            // The last request of an interrupted import may still have been running, and have won the race
+            // against this one. An import sends one request at a time, so a single retry is enough.
+            Err(error) if error.has_return_code(ReturnCode::FUNCTION_FAILED) => self.execute(&request),
+            result => result,
+        }
+    }
+
+    /// Builds the JSON report about a token. The report is saved in the journal, so it contains no secrets.
+    fn report(&self, source: &Source, imported: &ImportedObjects) -> Value {
+        let changed: Vec<Value> = imported
+            .changed
+            .iter()
+            .map(|(attribute, count)| json!({ "attribute": attribute.to_string(), "objects": count }))
+            .collect();
+
+        json!({
+            "cluster": source.cluster,
+            "slot": self.slot,
+            "token_label": source.label,
+            "imported": imported.count,
+            "refused": imported.rejected,
+            "changed": changed,
+        })
+    }
+
+    fn log_in_officer(&self) -> Result<(), CliError> {
+        Ok(self.session.log_in(Role::Admin, self.officer.username.clone(), &self.officer.password, None)?)
+    }
+
+    fn execute(&self, request: &Request) -> Result<(), CliError> {
+        self.session.execute(&Extras::default(), request)
+    }
+}
+
+/// Fails if the token's cluster already exists, unless an interrupted import has left it behind.
+///
+/// Returns the saved report if that import had finished this token, and `None` if the token must be imported.
+pub(super) fn check_existing(
     home: &Home,
     status: &Status,
     source: &Source,
@@ -44,27 +152,22 @@ pub(super) fn check(
     if is_unfinished(home, cluster, source, journal)? {
         return Ok(None);
     }
-    let (secrets, user) = (Secrets::load(home)?, user(source)?);
-    let saved = secrets.of(name).filter(|saved| saved.crypto_users.contains(&user));
-    match journal.report(source, cluster) {
-        Some(report) if saved.is_some() => officer(home, source, Some(cluster), saved).map(|_| Some(report)),
-        _ => {
-            Err(taken(home, name, &format!("cluster {name} already exists, and an import doesn't change it")))
-        }
+
+    // A finished token is skipped only if it was imported with the same PINs.
+    let secrets = Secrets::load(home)?;
+    if let Some(saved) = secrets.of(name)
+        && saved.crypto_users.contains(&crypto_user(source))
+        && let Some(report) = journal.finished_report(source, cluster)
+    {
+        choose_officer(home, source, Some(cluster), Some(saved))?;
+        return Ok(Some(report));
     }
+
+    let problem = format!("cluster {name} already exists, and an import doesn't change it");
+    Err(cluster_exists_error(home, name, &problem))
 }
 
-/// Returns the error for a cluster that is in the way.
-fn taken(home: &Home, name: &str, problem: &str) -> CliError {
-    let message = format!(
-        "{problem}: choose other tokens with --token, or another name with --token and --cluster, or delete \
-         it with all its keys: `{}`",
-        CommandTarget::of_home(home.path()).command(&format!("cluster delete --cluster {name}"))
-    );
-    CliError::new(ErrorCode::ClusterExists, message)
-}
-
-/// Returns true if an import has begun to fill the cluster, and hasn't finished.
+/// Returns whether the cluster is the incomplete result of an interrupted import, and may be reinitialized.
 fn is_unfinished(
     home: &Home,
     cluster: &ClusterStatus,
@@ -74,95 +177,64 @@ fn is_unfinished(
     if cluster.profile != Profile::Standard {
         return Ok(false);
     }
+
+    // An import that was interrupted before it created the marker leaves an empty cluster.
     if cluster.objects == 0 {
-        // The import may have ended before it created the mark.
         let secrets = Secrets::load(home)?;
-        let users = secrets.of(&cluster.name).map(|known| known.crypto_users.as_slice()).unwrap_or_default();
-        return Ok(!cluster.initialized || *users == [user(source)?]);
+        let users = secrets.of(&cluster.name).map(|saved| saved.crypto_users.as_slice()).unwrap_or_default();
+        return Ok(!cluster.initialized || *users == [crypto_user(source)]);
     }
-    // Anybody can create an object that looks like the mark, and the import would then empty the cluster.
-    if !journal.has_begun(cluster) {
+
+    // Any client can create an object that looks like the marker. Without the journal's confirmation, such an
+    // object would make the import erase the cluster.
+    if !journal.has_started(cluster) {
         return Ok(false);
     }
+
     client_toml::assign_slot(home, &cluster.name)?;
-    let find = Request::Find { template: mark(), after: None, limit: 1 };
-    let found = Session::from_saved_config(home, &cluster.name)?.call(&find)?.into_found()?;
+    let request = Request::Find { template: marker_attributes(), after: None, limit: 1 };
+    let found = Session::from_saved_config(home, &cluster.name)?.call(&request)?.into_found()?;
     Ok(!found.objects.is_empty())
 }
 
-/// Creates the cluster without users, unless an interrupted import has left it.
-pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Target, CliError> {
-    let status = daemon::running_status(home)?;
-    let left = status.clusters.iter().find(|cluster| cluster.name == source.cluster);
-    let mut secrets = Secrets::load(home)?;
-    let officer = officer(home, source, left, secrets.of(&source.cluster))?;
-    // Saved first, so that a crash can't lose them.
-    let users = ClusterSecrets::new(officer.clone(), vec![user(source)?]);
-    secrets.set(&source.cluster, users);
-    secrets.save(home)?;
-
-    if left.is_none() {
-        let request = CreateCluster {
-            name: source.cluster.clone(),
-            nodes,
-            profile: Profile::Standard,
-            cloudhsm_options: CloudHsmOptions::default(),
-            officer_password: None,
-            crypto_users: Vec::new(),
-            uninitialized: true,
-            password_reset: None,
-            own_ca: false,
-        };
-        request_cluster(home, &mut secrets, request, None, None)?;
-    }
-
-    let slot = client_toml::assign_slot(home, &source.cluster)?;
-    // Applications read public keys on Edwards and Montgomery curves in SoftHSM's form, also new ones.
-    client_toml::edit_cluster(home, &source.cluster, |file, slot| file.set(slot, "ec_point", "der"))?;
-    Ok(Target { slot, session: Session::from_saved_config(home, &source.cluster)?, officer })
-}
-
-/// Returns the officer of the new cluster, or of one that an interrupted import has left.
-fn officer(
+/// Returns the officer's name and password: those that an interrupted import has saved for the `existing`
+/// cluster, or else new ones. Fails if that cluster's officer has a different password than `--so-pin`.
+fn choose_officer(
     home: &Home,
     source: &Source,
-    left: Option<&ClusterStatus>,
+    existing: Option<&ClusterStatus>,
     saved: Option<&ClusterSecrets>,
 ) -> Result<UserSecret, CliError> {
-    let fits = |saved: &UserSecret| source.officer_pin.as_ref().is_none_or(|pin| saved.password == **pin);
-    match left.zip(saved.and_then(|saved| saved.officer.as_ref())) {
-        // Also if the cluster has no officer yet: the daemon may still be hashing this password.
-        Some((_, saved)) if fits(saved) => Ok(saved.clone()),
-        Some((left, _)) if left.initialized => {
+    if let Some(cluster) = existing
+        && let Some(saved_officer) = saved.and_then(|saved| saved.officer.as_ref())
+    {
+        // The saved password is reused even if the cluster has no officer yet, because the daemon may still
+        // be hashing that password for the interrupted import.
+        if source.officer_pin.as_ref().is_none_or(|pin| saved_officer.password == **pin) {
+            return Ok(saved_officer.clone());
+        }
+
+        if cluster.initialized {
             let name = &source.cluster;
-            Err(taken(
-                home,
-                name,
-                &format!("an interrupted import has left the cluster {name} with another SO PIN"),
-            ))
+            let problem = format!("an interrupted import has left the cluster {name} with another SO PIN");
+            return Err(cluster_exists_error(home, name, &problem));
         }
-        _ => {
-            let given = &source.officer_pin;
-            let password = given.clone().unwrap_or_else(|| password::generate(&UserName::first_officer()));
-            Ok(UserSecret {
-                username: UserName::first_officer(),
-                password: password.to_string(),
-                is_unseen: given.is_some(),
-            })
-        }
+    }
+
+    let username = UserName::first_officer();
+    let password = source.officer_pin.clone().unwrap_or_else(|| password::generate(&username));
+    Ok(UserSecret { username, password: password.to_string(), is_unseen: source.officer_pin.is_some() })
+}
+
+fn crypto_user(source: &Source) -> UserSecret {
+    UserSecret {
+        username: UserName::first_user(),
+        password: source.pin.to_string(),
+        is_unseen: source.is_pin_hidden,
     }
 }
 
-fn user(source: &Source) -> Result<UserSecret, CliError> {
-    Ok(UserSecret {
-        username: UserName::first_user(),
-        password: source.pin.to_string(),
-        is_unseen: source.is_pin_unseen,
-    })
-}
-
-/// Returns the object that marks a cluster as unfinished.
-fn mark() -> Attributes {
+fn marker_attributes() -> Attributes {
     Attributes::new()
         .with(A::CLASS, ObjectClass::Data.to_ck())
         .with(A::TOKEN, true)
@@ -171,57 +243,11 @@ fn mark() -> Attributes {
         .with(A::APPLICATION, &b"strongroom import"[..])
 }
 
-impl Target {
-    /// Creates the users and the objects of a token, and returns the report. First it deletes what an
-    /// interrupted import has left.
-    pub(super) fn fill(&self, source: &Source, journal: &mut Journal) -> Result<Value, CliError> {
-        let label = source.label.clone();
-        let initialize = Request::InitToken { password: blob(&self.officer.password), label };
-        match self.done(&initialize) {
-            // The last request of an interrupted import may have won the race. There is only one.
-            Err(error) if error.has_return_code(ReturnCode::FUNCTION_FAILED) => self.done(&initialize)?,
-            result => result?,
-        }
-        journal.begin(source, self.session.label_and_serial()?.1)?;
-        let mark = self.session.call(&Request::Create { template: mark() })?.into_object()?;
-        self.log_in_officer()?;
-        let user = user(source)?;
-        self.done(&Request::InitPin { user: Some(user.username.clone()), password: blob(&user.password) })?;
-        self.session.log_out()?;
-        self.session.log_in(Role::CryptoUser, user.username.clone(), &user.password, None)?;
-        let mut imported = objects::import(&self.session, &source.objects)?;
-        if !imported.trusted.is_empty() {
-            self.session.log_out()?;
-            self.log_in_officer()?;
-            objects::trust(&self.session, &mut imported)?;
-        }
-        let (report, (_, serial)) = (self.report(source, &imported), self.session.label_and_serial()?);
-        // In this order, an interruption leaves the mark or the entry.
-        journal.add(source, strongroom_model::split_serial(&serial).0.to_owned(), report.clone())?;
-        self.done(&Request::Destroy { handle: mark.handle })?;
-        Ok(report)
-    }
-
-    /// Describes the cluster, without secrets.
-    fn report(&self, source: &Source, imported: &Imported) -> Value {
-        let changed = imported.changed.iter();
-        json!({
-            "cluster": source.cluster,
-            "slot": self.slot,
-            "token_label": source.label,
-            "imported": imported.count,
-            "refused": imported.refused,
-            "changed": changed
-                .map(|(attribute, count)| json!({ "attribute": attribute.to_string(), "objects": count }))
-                .collect::<Vec<_>>(),
-        })
-    }
-
-    fn log_in_officer(&self) -> Result<(), CliError> {
-        Ok(self.session.log_in(Role::Admin, self.officer.username.clone(), &self.officer.password, None)?)
-    }
-
-    fn done(&self, request: &Request) -> Result<(), CliError> {
-        self.session.execute(&Extras::default(), request)
-    }
+fn cluster_exists_error(home: &Home, name: &str, problem: &str) -> CliError {
+    let message = format!(
+        "{problem}: choose other tokens with --token, or another name with --token and --cluster, or delete \
+         it with all its keys: `{}`",
+        CommandTarget::of_home(home.path()).command(&format!("cluster delete --cluster {name}"))
+    );
+    CliError::new(ErrorCode::ClusterExists, message)
 }

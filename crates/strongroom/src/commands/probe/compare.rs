@@ -1,8 +1,8 @@
-//! `strongroom probe compare`.
+//! `strongroom probe compare`: lists the probe's questions that two devices or profiles answer differently.
 
 use std::collections::BTreeMap;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use strongroom_explore::report::count;
 use strongroom_twin::{Answer, Answers, Difference, DifferenceKind, Subject, compare};
 
@@ -11,83 +11,104 @@ use crate::config::twin;
 use crate::error::CliError;
 use crate::output::{Output, Text, paragraph};
 
-/// Without `--all`, the most groups of each kind, and the most names in a list.
-const MAX_REFUSALS: usize = 50;
-const MAX_OTHERS: usize = 10;
+/// Without `--all`, the maximum number of lines about calls that only the first device rejects.
+const MAX_REJECTION_LINES: usize = 50;
+/// Without `--all`, the maximum number of lines for each other kind of difference.
+const MAX_OTHER_LINES: usize = 10;
+/// Without `--all`, the number of subjects or questions after which a list within a line is shortened.
 const MAX_NAMES: usize = 4;
 
-pub(super) fn run(devices: [&ProfileArg; 2], shows_all: bool) -> Result<Output, CliError> {
-    let [first, second] = devices.map(|device| match device {
-        ProfileArg::BuiltIn(profile) => Ok(Answers::of_profile(*profile)),
-        ProfileArg::Twin(path) => twin::load(path, false)
-            .inspect(|twin| twin::warn_of_ineffective_rules(path, twin))
-            .map(|twin| twin.answers().clone()),
-    });
-    let comparison = compare(&first?, &second?);
-    let [one, other] = devices;
+/// Compares two devices, each of which is a twin's file or a built-in profile. With `shows_all`, the text
+/// isn't shortened. The JSON is always complete.
+pub(super) fn run(first: &ProfileArg, second: &ProfileArg, shows_all: bool) -> Result<Output, CliError> {
+    // Both files are loaded before an error is returned, so that the warnings about either are printed.
+    let [first_answers, second_answers] = [first, second].map(load_answers);
+    let comparison = compare(&first_answers?, &second_answers?);
     let differences = &comparison.differences;
+
     let mut text = paragraph(format!(
-        "{one} and {other} differ in {} of {}.",
+        "{first} and {second} differ in {} of {}.",
         differences.len(),
         count(comparison.compared, "answer")
     ));
-    for alike in differences.chunk_by(|one, next| one.kind == next.kind) {
-        let heading = match alike[0].kind {
-            DifferenceKind::OnlyFirstRefuses => format!("Only {one} refuses"),
-            DifferenceKind::OnlySecondRefuses => format!("Only {other} refuses"),
-            DifferenceKind::Values => format!("Defaults and values, as {one} / {other}"),
-            DifferenceKind::Codes => format!("Return codes, as {one} / {other}"),
+    for same_kind in differences.chunk_by(|a, b| a.kind == b.kind) {
+        let heading = match same_kind[0].kind {
+            DifferenceKind::OnlyFirstRefuses => format!("Only {first} refuses"),
+            DifferenceKind::OnlySecondRefuses => format!("Only {second} refuses"),
+            DifferenceKind::Values => format!("Defaults and values, as {first} / {second}"),
+            DifferenceKind::Codes => format!("Return codes, as {first} / {second}"),
         };
-        text =
-            section(text.blank_line().paragraph(format!("{heading} ({}):", alike.len())), alike, shows_all);
+        text = text.blank_line().paragraph(format!("{heading} ({}):", same_kind.len()));
+        text = add_differences(text, same_kind, shows_all);
     }
-    let differences =
-        differences.iter().map(|Difference { kind, subject, question, answers: [first, second] }| {
-            json!({
-                "kind": kind.to_string(),
-                "subject": subject.to_string(),
-                "question": question.to_string(),
-                "first": first.to_string(),
-                "second": second.to_string(),
-            })
-        });
-    Ok(text.with_json(
-        json!({ "compared": comparison.compared, "differences": differences.collect::<Vec<_>>() }),
-    ))
+
+    let differences: Vec<Value> = differences.iter().map(difference_json).collect();
+    Ok(text.with_json(json!({ "compared": comparison.compared, "differences": differences })))
 }
 
-/// Adds a line for the questions that differ in the same way for the same subjects.
-fn section(mut text: Text, differences: &[Difference], shows_all: bool) -> Text {
-    let (max_groups, max_names) = match differences[0].kind {
+fn load_answers(device: &ProfileArg) -> Result<Answers, CliError> {
+    match device {
+        ProfileArg::BuiltIn(profile) => Ok(Answers::of_profile(*profile)),
+        ProfileArg::Twin(path) => {
+            let twin = twin::load(path, false)?;
+            twin::warn_of_ineffective_rules(path, &twin);
+            Ok(twin.answers().clone())
+        }
+    }
+}
+
+fn difference_json(Difference { kind, subject, question, answers: [first, second] }: &Difference) -> Value {
+    json!({
+        "kind": kind.to_string(),
+        "subject": subject.to_string(),
+        "question": question.to_string(),
+        "first": first.to_string(),
+        "second": second.to_string(),
+    })
+}
+
+/// Appends differences of one kind. Questions that differ in the same way for the same subjects share a line.
+fn add_differences(mut text: Text, differences: &[Difference], shows_all: bool) -> Text {
+    let (max_lines, max_names) = match differences[0].kind {
         _ if shows_all => (usize::MAX, usize::MAX),
-        DifferenceKind::OnlyFirstRefuses => (MAX_REFUSALS, MAX_NAMES),
-        _ => (MAX_OTHERS, MAX_NAMES),
+        DifferenceKind::OnlyFirstRefuses => (MAX_REJECTION_LINES, MAX_NAMES),
+        _ => (MAX_OTHER_LINES, MAX_NAMES),
     };
+
     let mut differences: Vec<_> = differences.iter().collect();
     differences.sort_by_key(|difference| rank(difference));
-    let by_question = grouped(
-        differences
-            .into_iter()
-            .map(|one| ((rank(one), outcome(one), one.question.to_string()), one.subject.to_string())),
-    );
-    let groups = grouped(
+
+    // The first pass collects the subjects of each question, and the second merges the questions.
+    let by_question = group_in_order(differences.into_iter().map(|difference| {
+        let key = (rank(difference), outcome(difference), difference.question.to_string());
+        (key, difference.subject.to_string())
+    }));
+    let lines = group_in_order(
         by_question.into_iter().map(|((_, outcome, question), subjects)| ((outcome, subjects), question)),
     );
 
-    let list = |names: &[String]| match names.split_at_checked(max_names) {
-        Some((shown, rest)) if rest.len() > 1 => format!("{} and {} more", shown.join(", "), rest.len()),
-        _ => names.join(", "),
-    };
-    for ((outcome, subjects), questions) in groups.iter().take(max_groups) {
-        text = text.wrapped_fields([("-", format!("{}: {} ({outcome})", list(subjects), list(questions)))]);
+    for ((outcome, subjects), questions) in lines.iter().take(max_lines) {
+        let subjects = shortened_list(subjects, max_names);
+        let questions = shortened_list(questions, max_names);
+        text = text.wrapped_fields([("-", format!("{subjects}: {questions} ({outcome})"))]);
     }
-    match groups.len().saturating_sub(max_groups) {
+
+    match lines.len().saturating_sub(max_lines) {
         0 => text,
-        rest => text.detail(format!("--all shows {rest} more.")),
+        omitted => text.detail(format!("--all shows {omitted} more.")),
     }
 }
 
-/// Puts first what stops most applications.
+/// Joins names with commas, and replaces those after `max_names` with their number. A single extra name is
+/// printed, because "and 1 more" would hardly be shorter.
+fn shortened_list(names: &[String], max_names: usize) -> String {
+    match names.split_at_checked(max_names) {
+        Some((listed, rest)) if rest.len() > 1 => format!("{} and {} more", listed.join(", "), rest.len()),
+        _ => names.join(", "),
+    }
+}
+
+/// Returns the sort key of a difference. Differences that break the most applications have the lowest rank.
 fn rank(difference: &Difference) -> u8 {
     match (difference.subject, &difference.answers) {
         (Subject::Mechanisms, [Answer::Mechanism(_), Answer::Mechanism(_)]) => 6,
@@ -100,6 +121,7 @@ fn rank(difference: &Difference) -> u8 {
     }
 }
 
+/// Formats the relevant answers: the error of the only device that rejects the call, or else both answers.
 fn outcome(Difference { kind, answers: [first, second], .. }: &Difference) -> String {
     match kind {
         DifferenceKind::OnlyFirstRefuses => first.to_string(),
@@ -108,13 +130,15 @@ fn outcome(Difference { kind, answers: [first, second], .. }: &Difference) -> St
     }
 }
 
-/// Collects the values of equal keys, in the order of their first appearance.
-fn grouped<K: Ord, V>(pairs: impl Iterator<Item = (K, V)>) -> Vec<(K, Vec<V>)> {
+/// Groups values by their keys. The groups are in the order in which their keys first appear.
+fn group_in_order<K: Ord, V>(pairs: impl Iterator<Item = (K, V)>) -> Vec<(K, Vec<V>)> {
     let mut groups = BTreeMap::new();
-    for (at, (key, value)) in pairs.enumerate() {
-        groups.entry(key).or_insert((at, Vec::new())).1.push(value);
+    for (index, (key, value)) in pairs.enumerate() {
+        let (_, values) = groups.entry(key).or_insert((index, Vec::new()));
+        values.push(value);
     }
+
     let mut groups = Vec::from_iter(groups);
-    groups.sort_by_key(|(_, (at, _))| *at);
+    groups.sort_by_key(|(_, (first_index, _))| *first_index);
     groups.into_iter().map(|(key, (_, values))| (key, values)).collect()
 }

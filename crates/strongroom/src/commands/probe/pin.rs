@@ -1,5 +1,7 @@
-//! Decides which PIN a device gets. A wrong one costs a login attempt, and shows a password to a foreign
-//! library.
+//! Decides which PIN the probe sends to a device.
+//!
+//! Sending the wrong PIN does harm: it uses up one of the device's login attempts, and it can reveal a
+//! cluster's password to another vendor's library.
 
 use std::env;
 use std::ops::RangeInclusive;
@@ -14,96 +16,132 @@ use crate::error::{CliError, ErrorCode};
 use crate::input::password;
 use crate::system::libraries;
 
-/// The variable with the device's PIN.
-const OF_DEVICE: &str = "STRONGROOM_PROBE_PIN";
-/// The variable with which commands log in to a cluster, as `user:password`. The probe takes it, too.
-const OF_COMMANDS: &str = "STRONGROOM_PIN";
-/// The other variables that can have a cluster's PIN.
-const OF_CLUSTERS: [&str; 4] =
+/// The environment variable with the PIN of the probed device.
+const PROBE_PIN_VARIABLE: &str = "STRONGROOM_PROBE_PIN";
+/// The environment variable with which other commands log in to a cluster, as `user:password`. The probe uses
+/// it as a fallback.
+const COMMAND_PIN_VARIABLE: &str = "STRONGROOM_PIN";
+/// The other environment variables that can contain a cluster's PIN.
+const CLUSTER_PIN_VARIABLES: [&str; 4] =
     ["CLOUDHSM_PIN", "PKCS11_PIN", "DESTINATION_STRONGROOM_PIN", "DESTINATION_CLOUDHSM_PIN"];
 
-/// Where the PIN comes from.
+/// Where the probe gets the device's user PIN.
 pub(super) enum PinSource {
-    /// The probe sends none.
-    Nowhere,
+    /// The probe doesn't log in.
+    NoLogin,
+    /// The user enters the PIN at the device.
     PinPad,
-    Variable(&'static str, Zeroizing<String>),
-    /// The prompt. The flag is set if [`OF_COMMANDS`] is ignored.
-    Prompt(bool),
+    Variable {
+        name: &'static str,
+        pin: Zeroizing<String>,
+    },
+    Prompt {
+        /// Whether [`COMMAND_PIN_VARIABLE`] is set, but is ignored because it looks like a cluster's PIN.
+        ignores_cluster_pin: bool,
+    },
 }
 
 impl PinSource {
+    /// Chooses the source of the PIN. Fails if a variable has a PIN for a token with a PIN pad.
     pub(super) fn choose(options: &Options, token: &TokenDescription) -> Result<Self, CliError> {
-        let read =
-            |name| Some((name, env::var(name).ok().map(Zeroizing::new).filter(|pin| !pin.is_empty())?));
-        let of_commands = read(OF_COMMANDS);
-        // Commands accept no other form. Nothing tells whether a cluster, here or elsewhere, has that user.
-        let is_of_cluster = of_commands.as_ref().is_some_and(|(_, pin)| pin.contains(':'))
+        // Other commands accept `STRONGROOM_PIN` only as `user:password`, and there's no way to check whether
+        // some cluster has that user. Any value with a colon is therefore treated as a cluster's PIN, and is
+        // sent only to Strongroom's own module.
+        let command_pin = read_variable(COMMAND_PIN_VARIABLE);
+        let ignores_cluster_pin = command_pin.as_ref().is_some_and(|pin| pin.contains(':'))
             && !is_own_module(options.module.as_ref());
-        Ok(match read(OF_DEVICE).or(of_commands.filter(|_| !is_of_cluster)) {
-            Some((name, _)) if token.has_pin_pad => {
-                let message =
-                    format!("the token has a PIN pad, and could count any other PIN as wrong: unset {name}");
-                return Err(CliError::new(ErrorCode::Password, message));
-            }
-            Some((name, pin)) => Self::Variable(name, pin),
-            None if options.read_only => Self::Nowhere,
-            None if token.has_pin_pad => Self::PinPad,
-            None if token.needs_login => Self::Prompt(is_of_cluster),
-            None => Self::Nowhere,
+
+        if let Some(pin) = read_variable(PROBE_PIN_VARIABLE) {
+            return Self::from_variable(PROBE_PIN_VARIABLE, pin, token);
+        }
+        if !ignores_cluster_pin && let Some(pin) = command_pin {
+            return Self::from_variable(COMMAND_PIN_VARIABLE, pin, token);
+        }
+
+        Ok(if options.read_only {
+            Self::NoLogin
+        } else if token.has_pin_pad {
+            Self::PinPad
+        } else if token.needs_login {
+            Self::Prompt { ignores_cluster_pin }
+        } else {
+            Self::NoLogin
         })
     }
 
-    /// Returns a sentence for the probe's plan.
+    fn from_variable(
+        name: &'static str,
+        pin: Zeroizing<String>,
+        token: &TokenDescription,
+    ) -> Result<Self, CliError> {
+        if token.has_pin_pad {
+            let message =
+                format!("the token has a PIN pad, and could count any other PIN as wrong: unset {name}");
+            return Err(CliError::new(ErrorCode::Password, message));
+        }
+        Ok(Self::Variable { name, pin })
+    }
+
+    /// Explains where the PIN comes from, for the plan that the user confirms.
     pub(super) fn describe(&self) -> String {
         match self {
-            Self::Nowhere => format!("It doesn't log in, unless you set {OF_DEVICE}."),
+            Self::NoLogin => format!("It doesn't log in, unless you set {PROBE_PIN_VARIABLE}."),
             Self::PinPad => {
                 "The PIN pad asks at the start, at the end, and after each crash of the module.".to_owned()
             }
-            Self::Variable(name, _) => format!("It comes from {name}."),
-            Self::Prompt(false) => "The probe asks for it.".to_owned(),
-            Self::Prompt(true) => {
-                format!("The probe asks for it, because {OF_COMMANDS} looks like a cluster's PIN.")
+            Self::Variable { name, .. } => format!("It comes from {name}."),
+            Self::Prompt { ignores_cluster_pin: false } => "The probe asks for it.".to_owned(),
+            Self::Prompt { ignores_cluster_pin: true } => {
+                format!("The probe asks for it, because {COMMAND_PIN_VARIABLE} looks like a cluster's PIN.")
             }
         }
     }
 
-    /// Returns the user's PIN, or an empty one if the token gets none.
+    /// Returns the PIN, or an empty string if the probe sends none. If the token doesn't accept PINs of that
+    /// length, the user has to confirm the PIN first.
     pub(super) fn read(self, token: &TokenDescription) -> Result<Zeroizing<String>, CliError> {
-        let refuse = |message: String| Err(CliError::new(ErrorCode::Password, message));
         let pin = match self {
-            Self::Nowhere | Self::PinPad => return Ok(Zeroizing::default()),
-            Self::Variable(_, pin) => password::trimmed(&pin),
-            Self::Prompt(_) => password::ask(&format!("the User PIN (or set {OF_DEVICE})"))?,
+            Self::NoLogin | Self::PinPad => return Ok(Zeroizing::default()),
+            Self::Variable { pin, .. } => password::trimmed(&pin),
+            Self::Prompt { .. } => password::ask(&format!("the User PIN (or set {PROBE_PIN_VARIABLE})"))?,
         };
         if pin.is_empty() {
-            return refuse("the PIN is empty, so nothing was done".to_owned());
+            return Err(CliError::new(ErrorCode::Password, "the PIN is empty, so nothing was done"));
         }
-        if let Some(lengths) = token.pin_lengths.as_ref().filter(|lengths| !fits(&pin, lengths)) {
+
+        if let Some(lengths) = &token.pin_lengths
+            && !has_valid_length(&pin, lengths)
+        {
             let problem = format!("the token takes PINs of {} to {} bytes", lengths.start(), lengths.end());
             if !super::confirm(&format!("This PIN may be wrong: {problem}. Send it?")) {
-                return refuse(format!("{problem}, so this one wasn't sent: correct it, or answer yes"));
+                let message = format!("{problem}, so this one wasn't sent: correct it, or answer yes");
+                return Err(CliError::new(ErrorCode::Password, message));
             }
         }
         Ok(pin)
     }
 }
 
-/// Keeps all PINs from the environment of a process that loads a foreign module.
-pub(super) fn hide_variables(command: &mut Command) {
-    for name in [OF_DEVICE, OF_COMMANDS].into_iter().chain(OF_CLUSTERS) {
+/// Removes all variables that can contain a PIN from a child process that loads another vendor's module.
+pub(super) fn remove_pin_variables(command: &mut Command) {
+    for name in [PROBE_PIN_VARIABLE, COMMAND_PIN_VARIABLE].into_iter().chain(CLUSTER_PIN_VARIABLES) {
         command.env_remove(name);
     }
 }
 
-/// Goes by the file, because a token can claim any maker.
+fn read_variable(name: &str) -> Option<Zeroizing<String>> {
+    env::var(name).ok().map(Zeroizing::new).filter(|pin| !pin.is_empty())
+}
+
+/// Returns whether a path leads to Strongroom's own module. This compares the paths, because a token can
+/// claim any manufacturer.
 fn is_own_module(module: &Path) -> bool {
     libraries::find_module().is_ok_and(|own| canonical(module).is_ok_and(|module| module == own))
 }
 
-/// A device whose PINs are `user:password` may state the lengths of the password.
-fn fits(pin: &str, lengths: &RangeInclusive<u64>) -> bool {
+/// Checks a PIN against the token's minimum and maximum length. If a device's PINs have the form
+/// `user:password`, its limits may refer to the password alone, so either length is accepted.
+fn has_valid_length(pin: &str, lengths: &RangeInclusive<u64>) -> bool {
     let password = pin.split_once(':').map_or(pin, |(_, password)| password);
     [pin, password].iter().any(|text| lengths.contains(&(text.len() as u64)))
 }

@@ -1,0 +1,149 @@
+//! The messages of `strongroom probe`: what the probe is going to do to the token, and what it has done.
+
+use std::io::{self, Write};
+use std::path::Path;
+
+use serde_json::json;
+use strongroom_explore::report::count;
+use strongroom_probe::{Options, Outcome, ProbeError};
+
+use super::probe_error;
+use crate::error::CliError;
+use crate::output::{Output, Text, paragraph, visible, wrap_beside_heading};
+use crate::system::files::quoted;
+
+/// Prints a message on standard error, with `heading` in the left column. Write errors are ignored, because
+/// the probe's result doesn't depend on these messages.
+pub(super) fn print_line(heading: &str, message: &str) {
+    let line = wrap_beside_heading(&io::stderr(), &format!("{heading:11}"), &visible(message));
+    let _ = io::stderr().write_all(line.as_bytes());
+}
+
+/// Prints what a read-only probe does. If the user hasn't requested that mode, the message gives the reason.
+pub(super) fn print_read_only_plan(is_requested: bool) {
+    let reason = if is_requested { "" } else { ", because the token is write-protected or has one session" };
+    print_line(
+        "reads",
+        &format!("only the token's description and its mechanisms{reason}. It creates and changes nothing."),
+    );
+}
+
+/// Prints what a full probe does to the token, so that the user can decide whether to allow it.
+pub(super) fn print_plan(options: &Options, label_prefix: &str, saved_answers: usize) {
+    // The calls, objects and keys were counted in recordings of probes against the `standard` profile.
+    let (calls, objects, rsa_keys, slow_duration) = if options.quick {
+        ("27,000", "1,300", 80, "15 minutes")
+    } else {
+        ("45,000", "4,200", 140, "25 minutes; --quick shortens that")
+    };
+
+    let kinds = if options.token_objects { "session and token objects" } else { "session objects" };
+    let created_objects = format!(
+        "about {objects} {kinds}, a few at a time, with labels that begin with {label_prefix}. It deletes \
+         them again."
+    );
+    print_line("creates", &created_objects);
+
+    let other_objects = if options.allow_non_empty {
+        "It uses and deletes no other object, but a card with fixed key slots may overwrite one."
+    } else {
+        "If the token has any object, the probe only reads its description and its mechanisms."
+    };
+    print_line("others", other_objects);
+
+    let load = format!(
+        "about {calls}, of which many are refused. They may fill the device's audit log, and one that \
+         crashes a shared device hits all its users. They include C_SeedRandom, and C_Logout after its own \
+         login."
+    );
+    print_line("calls", &load);
+
+    let time = format!(
+        "about a minute on a software token. It generates about {rsa_keys} RSA key pairs: at 10 s each, that \
+         takes {slow_duration}."
+    );
+    print_line("time", &time);
+
+    if saved_answers > 0 {
+        print_line("continues", &format!("an unfinished file with {}", count(saved_answers, "answer")));
+    }
+}
+
+/// Builds the command's result after the answers have been saved to `output`.
+///
+/// Returns an error if the probe has stopped early, or if the number of objects on the token has changed.
+pub(super) fn describe_outcome(
+    outcome: &Outcome,
+    result: Result<(), ProbeError>,
+    output: &Path,
+    label_prefix: &str,
+) -> Result<Output, CliError> {
+    let Outcome { answers, unanswered, objects_before, objects_after, is_read_only } = outcome;
+    let file = quoted(output);
+    let answer_count = count(answers.count(), "answer");
+    let token_state = describe_token_state(outcome, label_prefix);
+
+    if let Err(error) = result {
+        return Err(probe_error(format!(
+            "{error}. {token_state}. The same command cleans up and continues {file}, which has \
+             {answer_count}"
+        )));
+    }
+    if !is_read_only && objects_before != objects_after {
+        let message = format!("{file} is complete, but the number of objects has changed. {token_state}");
+        return Err(probe_error(message));
+    }
+
+    if *is_read_only && let Some(objects) = *objects_before {
+        warn_of_non_empty_token(objects);
+    }
+
+    let mut text = paragraph(format!("Wrote {answer_count} to {}. {token_state}.", output.display()));
+    if !unanswered.is_empty() {
+        text = text.blank_line().warning("These questions have no answer:");
+        text = unanswered.iter().fold(text, Text::detail);
+    }
+    text = text
+        .blank_line()
+        .paragraph("Next:")
+        .copyable(format!("  strongroom probe compare {file}\n  strongroom up --profile {file}"));
+
+    Ok(text.with_json(json!({
+        "output": output.to_string_lossy(),
+        "answers": answers.count(),
+        "unanswered": unanswered,
+        "objects_before": objects_before,
+        "objects_after": objects_after,
+        "read_only": is_read_only,
+    })))
+}
+
+/// States whether the probe has left the token's objects as it found them.
+fn describe_token_state(outcome: &Outcome, label_prefix: &str) -> String {
+    if outcome.is_read_only {
+        return "Nothing on the token was created or changed".to_owned();
+    }
+
+    match outcome.objects_before.zip(outcome.objects_after) {
+        Some((before, after)) if before == after => {
+            format!("The token has {}, as before", count(after, "object"))
+        }
+        Some((before, after)) => format!(
+            "The token had {} before and has {after} now; unless another application did that, check it with \
+             the device's tools",
+            count(before, "object")
+        ),
+        None => format!("Objects whose labels or IDs begin with {label_prefix} may be left"),
+    }
+}
+
+/// Explains why the probe has fallen back to read-only mode. The warning goes to standard error, because
+/// standard output may be JSON that no person reads.
+fn warn_of_non_empty_token(objects: usize) {
+    let warning = format!(
+        "The token has {}, so the probe has only read its description and its mechanisms. For all answers, \
+         use an empty partition, or add --allow-non-empty.",
+        count(objects, "object")
+    );
+    print_line("read-only", &warning);
+}

@@ -1,4 +1,5 @@
-//! `strongroom interactive`.
+//! `strongroom interactive`: a shell that runs one command for each line of input, and keeps logins between
+//! the commands.
 
 use clap::error::ErrorKind;
 use zeroize::Zeroizing;
@@ -10,10 +11,11 @@ use crate::input::password;
 use crate::output::{Output, Printer};
 use crate::session::SessionManager;
 use crate::shell::{Grammar, Lines, split};
+use crate::system::privileges;
 
 const PROMPT: &str = "strongroom> ";
 
-/// Runs one command for each line, until `quit` or the end of the input. Lines that begin with # are
+/// Runs one command for each line, until `quit` or the end of the input. Lines that start with `#` are
 /// comments.
 pub(crate) fn run(arguments: &Interactive, printer: Printer) -> Result<Output, CliError> {
     let is_cloudhsm_cli = cloudhsm_cli::is_invoked();
@@ -26,7 +28,8 @@ pub(crate) fn run(arguments: &Interactive, printer: Printer) -> Result<Output, C
     let mut lines = Lines::new(&grammar)?;
     let sessions = SessionManager::interactive();
     if is_cloudhsm_cli {
-        // AWS's tool connects first, and only that decides its exit code.
+        // AWS's cloudhsm-cli connects before it shows the prompt. Its exit code reports only whether the
+        // connection succeeded, and ignores failed commands.
         sessions.connect(&arguments.selector)?;
     }
 
@@ -35,51 +38,66 @@ pub(crate) fn run(arguments: &Interactive, printer: Printer) -> Result<Output, C
         if line.trim().is_empty() || line.trim_start().starts_with('#') {
             continue;
         }
-        // The password must be read even if the command fails, or it would be taken for the next command.
-        let words = split(&line);
-        if !lines.is_terminal() && words.as_ref().is_ok_and(|words| takes_password(words)) {
-            password::set_pending_line(Some(password::next_line()?));
-        }
-        let words = words.map(|words| (grammar.parse(&words), words));
-        let form = words.as_ref().map_or(OutputFormat::Auto, |((form, _), _)| *form);
-        let printer = printer.for_line(form, lines.is_terminal());
-        success &= match words {
-            Ok(((_, Ok(Command::Quit)), _)) => break,
-            Ok(((_, Ok(command)), _)) => printer.print(carry_out(&sessions, command, printer)),
-            Ok(((_, Err(error)), words)) => explain(&grammar, &words, &error, printer),
-            Err(failure) => printer.print(Err(failure)),
+
+        let is_typed = lines.is_terminal();
+        success &= match split(&line) {
+            Ok(words) => {
+                // A password on the next line is read ahead. If the command failed before reading it, the
+                // password would be parsed as the next command.
+                if !is_typed && reads_password_line(&words) {
+                    password::set_pending_line(Some(password::next_line()?));
+                }
+
+                let (format, command) = grammar.parse(&words);
+                let printer = printer.for_line(format, is_typed);
+                match command {
+                    Ok(Command::Quit) => break,
+                    Ok(command) => printer.print(run_command(&sessions, command, printer)),
+                    Err(error) => print_help_or_error(&grammar, &words, &error, printer),
+                }
+            }
+            Err(error) => printer.for_line(OutputFormat::Auto, is_typed).print(Err(error)),
         };
         password::set_pending_line(None);
-        // The history is the caller's file, and the next command may be for another home directory.
-        crate::system::privileges::leave();
+
+        // Under root, the command may have switched to the owner of a home directory. The history file
+        // belongs to root, and the next command may use a different home directory.
+        privileges::leave();
     }
+
     Ok(Output::InteractiveEnded { success: success || is_cloudhsm_cli })
 }
 
-/// Prints the help that a line has asked for, and returns true. Else it prints why the line isn't a command.
-fn explain(grammar: &Grammar, words: &[Zeroizing<String>], error: &clap::Error, printer: Printer) -> bool {
-    if is_help(error.kind()) {
+/// Handles a line for which clap has returned an error, which includes requests for help. Returns true if the
+/// line requested help and the help was printed.
+fn print_help_or_error(
+    grammar: &Grammar,
+    words: &[Zeroizing<String>],
+    error: &clap::Error,
+    printer: Printer,
+) -> bool {
+    if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand) {
         return printer.print(Ok(Output::Text(error.render().to_string())));
     }
-    let names = args::subcommand_path(grammar.definition(), words.iter().map(|word| word.as_str()));
-    // Programs compare the message. The only options of these commands are `--json` and `--human`.
-    let error =
+
+    // Scripts compare this message, so `[OPTIONS]` is removed from the usage of `quit` and of command groups.
+    // Their only options are `--json` and `--human`.
+    let message =
         error.to_string().replace("[OPTIONS] <COMMAND>", "<COMMAND>").replace("quit [OPTIONS]", "quit");
-    printer.print_usage_error(&error, ["help", &names].join(" ").trim_end());
+
+    let subcommand = args::subcommand_path(grammar.definition(), words.iter().map(|word| word.as_str()));
+    printer.print_usage_error(&message, ["help", &subcommand].join(" ").trim_end());
     false
 }
 
-/// Returns true if the next line is a password.
-fn takes_password(words: &[Zeroizing<String>]) -> bool {
+/// Returns whether a password option has the value `-`, which means that the next line is the password.
+fn reads_password_line(words: &[Zeroizing<String>]) -> bool {
     words.windows(2).any(|pair| pair[0].ends_with("password") && *pair[1] == "-")
         || words.iter().any(|word| word.ends_with("password=-"))
 }
 
-const fn is_help(kind: ErrorKind) -> bool {
-    matches!(kind, ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand)
-}
-
-fn carry_out(sessions: &SessionManager, command: Command, printer: Printer) -> Result<Output, CliError> {
+/// Runs a command, or rejects it if it's one of the commands that don't work in interactive mode.
+fn run_command(sessions: &SessionManager, command: Command, printer: Printer) -> Result<Output, CliError> {
     let name = match &command {
         Command::Up(_) => "up",
         Command::Run(_) => "run",
@@ -92,8 +110,7 @@ fn carry_out(sessions: &SessionManager, command: Command, printer: Printer) -> R
         Command::Interactive(_) => "interactive",
         _ => return super::run(sessions, command, printer),
     };
-    Err(CliError::new(
-        ErrorCode::Interactive,
-        format!("`{name}` doesn't work in interactive mode: run `quit`, then `strongroom {name}`"),
-    ))
+
+    let message = format!("`{name}` doesn't work in interactive mode: run `quit`, then `strongroom {name}`");
+    Err(CliError::new(ErrorCode::Interactive, message))
 }

@@ -1,4 +1,4 @@
-//! `strongroom serve`.
+//! `strongroom serve`: runs the daemon in this process.
 
 use std::env;
 use std::io::{self, Write};
@@ -12,37 +12,42 @@ use crate::daemon;
 use crate::error::{CliError, ErrorCode};
 use crate::output::Output;
 
-/// Runs the daemon until it's stopped.
+/// Runs the daemon until it's stopped. With `--token`, this runs the daemon of a SoftHSM token instead.
 pub(crate) fn run(arguments: Serve) -> Result<Output, CliError> {
     if let Some(token) = &arguments.token {
         return super::softhsm::daemon::serve(token, &Home::new(arguments.home.path()));
     }
+
     if arguments.background {
         strongroom_os::process::leave_terminal();
+
+        // If a command has started the systemd service, the daemon logs to a file. This line tells a reader
+        // of the service's journal where that file is.
+        if env::var_os(daemon::OPTIONS_VARIABLE).is_some() {
+            let log = Home::new(arguments.home.path()).log();
+            let _ = writeln!(io::stderr(), "a command started this daemon, so it logs to {}", log.display());
+        }
     }
-    if arguments.background && env::var_os(daemon::OPTIONS_VARIABLE).is_some() {
-        // Whoever reads the service's journal must find the log. Standard error may be closed.
-        let log = Home::new(arguments.home.path()).log();
-        let _ = writeln!(io::stderr(), "a command started this daemon, so it logs to {}", log.display());
-    }
+
+    let aws_credential =
+        if arguments.aws_env_credentials { Some(credential_from_environment()?) } else { None };
     let options = ServeOptions {
         home: arguments.home.home,
         config: arguments.config,
         log_to_file: arguments.background,
         aws: arguments.aws,
-        aws_credential: arguments.aws_env_credentials.then(credential_from_environment).transpose()?,
+        aws_credential,
         is_temporary: arguments.temporary,
         insecure_fast_password_hashes: arguments.insecure_fast_password_hashes,
     };
-    strongroom_daemon::serve(&options).map_err(start_failure)?;
+    strongroom_daemon::serve(&options).map_err(serve_error)?;
     Ok(Output::Nothing)
 }
 
-/// Returns the credentials that an AWS client takes from the same environment.
+/// Reads AWS credentials from the standard environment variables, as an AWS SDK would.
 fn credential_from_environment() -> Result<Credential, CliError> {
-    let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
     let (Some(access_key), Some(secret_key)) =
-        (variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY"))
+        (non_empty_variable("AWS_ACCESS_KEY_ID"), non_empty_variable("AWS_SECRET_ACCESS_KEY"))
     else {
         let message = "--aws-env-credentials needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY: set both as \
                        for the clients";
@@ -53,23 +58,27 @@ fn credential_from_environment() -> Result<Credential, CliError> {
         account: access_key.parse().ok(),
         access_key,
         secret_key: secret_key.into(),
-        session_token: variable("AWS_SESSION_TOKEN").map(Into::into),
+        session_token: non_empty_variable("AWS_SESSION_TOKEN").map(Into::into),
         identity: None,
     })
 }
 
-/// Returns where the daemon of a home directory gets its root keys.
-pub(super) fn key_source(home: &Home) -> Result<KeySource, CliError> {
-    strongroom_daemon::key_source(home).map_err(start_failure)
+fn non_empty_variable(name: &str) -> Option<String> {
+    env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// Reads the root keys of a home directory, as its daemon would.
+/// Reads the daemon's configuration, and returns the source from which the daemon gets its root keys.
+pub(super) fn key_source(home: &Home) -> Result<KeySource, CliError> {
+    strongroom_daemon::key_source(home).map_err(serve_error)
+}
+
+/// Reads the root keys of a home directory from the same source as its daemon.
 pub(super) fn key_ring(home: &Home) -> Result<KeyRing, CliError> {
     Ok(KeyRing::read(home, &key_source(home)?)?)
 }
 
-/// Gives an error of the daemon's start its code.
-fn start_failure(error: ServeError) -> CliError {
+/// Converts an error of the daemon's startup into a [`CliError`] with the matching error code.
+fn serve_error(error: ServeError) -> CliError {
     let message = error.to_string();
     let code = match error {
         ServeError::Home(error) => return error.into(),

@@ -1,11 +1,13 @@
-//! Gives the runner its clusters, as `up` and `run` create them.
+//! Implements the [`Host`] of `crates/explore-runner`, which creates a cluster for each run of the explored
+//! command. The clusters are created by the same code as those of `strongroom up` and `strongroom run`.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::process::Child;
 
 use serde_json::Value;
 use strongroom_daemon_control::{ClusterStatus, ObjectSummary, Status};
-use strongroom_daemon_home::Home;
+use strongroom_daemon_home::{Home, Setting};
 use strongroom_explore_runner::supervisor::{self, Daemons};
 use strongroom_explore_runner::{Environment, Host, RunnerError, TokenDaemon};
 use strongroom_softhsm_files::TokenDirectory;
@@ -14,56 +16,76 @@ use strongroom_wire::token_gate::RUN_VARIABLE;
 use crate::commands::run::kit_clusters::{ClusterOptions, KitClusters};
 use crate::commands::run::kms_seed::SeedFile;
 use crate::commands::softhsm::homes;
-use crate::commands::softhsm::run_directory::{Options, Report, RunFolder, ignored_options};
+use crate::commands::softhsm::run_directory::{Options, Report, RunDirectory, ignored_options_warning};
 use crate::commands::{run, trace, up};
 use crate::config::secrets::Secrets;
 use crate::daemon::{self, StartOptions};
 use crate::error::{CliError, ErrorCode};
 use crate::seed::Seed;
 
-/// The options for the cluster of each run, and for its clients.
-pub(super) struct Clusters {
+/// Creates the cluster of each run, and the environment in which the explored command finds that cluster.
+pub(super) struct ClusterHost {
+    /// The path of the PKCS#11 module.
     pub(super) module: PathBuf,
     pub(super) seed: Seed,
-    pub(super) client: Vec<(String, strongroom_daemon_home::Setting)>,
+    /// The values of `--client`, which are written to `client.toml`.
+    pub(super) client_options: Vec<(String, Setting)>,
     pub(super) openssl: bool,
     pub(super) jce: bool,
     pub(super) aws: bool,
     pub(super) kms_seed: Option<SeedFile>,
 }
 
-/// Supervises the runs of a job.
+/// Runs this process as the supervisor of one job of an exploration (`strongroom run --supervise`).
 pub(crate) fn supervise() {
-    supervisor::serve(Daemons {
-        launch: |home, serves_aws, is_temporary| {
-            let aws = serves_aws.then(|| Some(SocketAddr::from(([127, 0, 0, 1], 0))));
-            Ok(daemon::launch(home, StartOptions { aws, ..StartOptions::default() }, is_temporary)?)
-        },
-        clean_up_tokens: homes::remove_abandoned,
-    });
+    supervisor::serve(Daemons { launch: launch_daemon, clean_up_tokens: homes::remove_abandoned });
 }
 
-impl Clusters {
-    /// Returns the variables for a cluster that `up` has described.
-    fn environment(&self, home: &Home, folder: &Path, described: &Value) -> Result<Environment, RunnerError> {
-        let mut variables = run::environment(home, described)?;
+fn launch_daemon(home: &Home, serves_aws: bool, is_temporary: bool) -> Result<(Child, Status), RunnerError> {
+    let mut options = StartOptions::default();
+    if serves_aws {
+        // Jobs run in parallel, so each daemon lets the system choose a free port.
+        options.aws = Some(Some(SocketAddr::from(([127, 0, 0, 1], 0))));
+    }
+    Ok(daemon::launch(home, options, is_temporary)?)
+}
+
+impl ClusterHost {
+    /// Builds the environment variables for the explored command from the JSON description of its cluster.
+    /// Files that the variables refer to are created in `directory`.
+    fn environment(
+        &self,
+        home: &Home,
+        directory: &Path,
+        description: &Value,
+    ) -> Result<Environment, RunnerError> {
+        let mut variables = run::cluster_variables(home, description)?;
         if self.openssl {
-            variables.extend(run::openssl::environment(folder, described)?);
+            variables.extend(run::openssl::variables(directory, description)?);
         }
         if self.jce {
-            variables.extend(run::implicit_login(described));
+            variables.extend(run::jce_login_variables(description));
         }
-        let options =
-            Options { is_of_explore: true, ..Options::of(self.seed.first(), home, !self.client.is_empty()) };
-        let tokens = RunFolder::create(home, &options)?;
-        let variables = variables.into_iter().map(|(name, value)| (name, value.into()));
-        let path = run::search_path::variable_with_siblings(folder);
-        let python_path = self.aws.then(|| run::python_path::variable(folder)).transpose()?;
-        Ok(variables.chain([(RUN_VARIABLE, tokens.0.into()), path]).chain(python_path).collect())
+
+        let token_options = Options {
+            is_of_explore: true,
+            ..Options::for_cluster(self.seed.first(), home, !self.client_options.is_empty())
+        };
+        let run_directory = RunDirectory::create(home, &token_options)?;
+
+        let mut paths = vec![
+            (RUN_VARIABLE, run_directory.path().into()),
+            run::search_path::variable_with_siblings(directory),
+        ];
+        if self.aws {
+            paths.push(run::python_path::variable(directory)?);
+        }
+
+        Ok(variables.into_iter().map(|(name, value)| (name, value.into())).chain(paths).collect())
     }
 }
 
-impl Host for Clusters {
+impl Host for ClusterHost {
     fn supervisor_arguments(&self) -> &[&str] {
         &["run", "--supervise"]
     }
@@ -76,43 +98,54 @@ impl Host for Clusters {
         Ok(())
     }
 
-    fn create_cluster(&self, home: &Home, folder: &Path, status: Status) -> Result<Environment, RunnerError> {
-        if let Some(file) = &self.kms_seed {
-            file.load(home)?;
+    fn create_cluster(
+        &self,
+        home: &Home,
+        directory: &Path,
+        status: Status,
+    ) -> Result<Environment, RunnerError> {
+        if let Some(kms_seed) = &self.kms_seed {
+            kms_seed.load(home)?;
         }
-        let described = up::bring_up(home, &self.module, &self.seed, None, &status)?;
-        for name in self.seed.clusters() {
-            run::configure(home, name, &self.client)?;
+
+        let description = up::provision(home, &self.module, &self.seed, None, &status)?;
+        for cluster in self.seed.clusters() {
+            run::set_client_options(home, cluster, &self.client_options)?;
         }
-        self.environment(home, folder, &described)
+
+        self.environment(home, directory, &description)
     }
 
-    fn open_cluster(&self, home: &Home, folder: &Path, status: Status) -> Result<Environment, RunnerError> {
+    fn open_cluster(
+        &self,
+        home: &Home,
+        directory: &Path,
+        status: Status,
+    ) -> Result<Environment, RunnerError> {
         let secrets = Secrets::load(home)?;
-        let mut described = Vec::new();
+        let mut descriptions = Vec::new();
         for token in &self.seed.tokens {
-            described.push(up::activate(home, &self.module, &token.new_cluster, &secrets, status.clone())?);
+            let description = up::activate(home, &self.module, &token.new_cluster, &secrets, status.clone())?;
+            descriptions.push(description);
         }
-        self.environment(home, folder, &described[0])
+
+        self.environment(home, directory, &descriptions[0])
     }
 
     fn stop_daemon(&self, home: &Home) -> Result<(), RunnerError> {
-        Ok(daemon::stop(home).map(drop)?)
+        daemon::stop(home)?;
+        Ok(())
     }
 
     fn fingerprint(&self) -> String {
         let kms_seed = self.kms_seed.as_ref().map(SeedFile::fingerprint).unwrap_or_default();
-        let options = (self.seed.first(), &self.client, self.openssl, self.jce);
+        let options = (self.seed.first(), &self.client_options, self.openssl, self.jce);
         format!("{options:?}{kms_seed}{}", self.seed.fingerprint)
     }
 
     fn token_daemons(&self, environment: &Environment) -> Vec<TokenDaemon> {
-        let reports = environment.get(RUN_VARIABLE).map(|folder| RunFolder(folder.into()).reports());
-        let daemon = |report: Report| TokenDaemon {
-            directory: report.directory.into(),
-            home: report.plan.is_none().then(|| Home::new(report.home)),
-        };
-        reports.into_iter().flatten().map(daemon).collect()
+        let Some(run_directory) = find_run_directory(environment) else { return Vec::new() };
+        run_directory.reports().into_iter().map(token_daemon).collect()
     }
 
     fn token_objects(&self, directory: &TokenDirectory) -> Vec<ObjectSummary> {
@@ -120,21 +153,31 @@ impl Host for Clusters {
     }
 
     fn ignored_options(&self, cluster: &ClusterStatus, environment: &Environment) -> Vec<String> {
-        let Some(folder) = environment.get(RUN_VARIABLE).map(|folder| RunFolder(folder.into())) else {
-            return Vec::new();
-        };
+        let Some(run_directory) = find_run_directory(environment) else { return Vec::new() };
 
-        let options = ClusterOptions::of(self.seed.first(), &self.client);
-        let mut warnings = Vec::from_iter(KitClusters::read(&folder).warning(&options));
-        if !folder.reports().is_empty() {
-            warnings.extend(ignored_options(cluster.profile, cluster.nodes.len()).map(str::to_owned));
+        let options = ClusterOptions::new(self.seed.first(), &self.client_options);
+        let mut warnings =
+            Vec::from_iter(KitClusters::read(&run_directory).missing_options_warning(&options));
+        if !run_directory.reports().is_empty() {
+            warnings.extend(ignored_options_warning(cluster.profile, cluster.nodes.len()));
         }
         warnings
     }
 
     fn advice(&self, recording: &[u8]) -> Vec<String> {
-        trace::advice_for(recording)
+        trace::advice_for_explore(recording)
     }
+}
+
+fn find_run_directory(environment: &Environment) -> Option<RunDirectory> {
+    environment.get(RUN_VARIABLE).map(RunDirectory::at)
+}
+
+fn token_daemon(report: Report) -> TokenDaemon {
+    // The daemon of a SoftHSM token adds the status of its fault plan to the report when it exits.
+    let has_exited = report.plan.is_some();
+    let home = if has_exited { None } else { Some(Home::new(report.home)) };
+    TokenDaemon { directory: report.directory.into(), home }
 }
 
 impl From<CliError> for RunnerError {

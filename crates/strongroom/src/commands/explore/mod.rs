@@ -1,164 +1,245 @@
-//! `strongroom explore`: turns the command line into options for `crates/explore-runner`, and prints the
-//! outcome.
+//! `strongroom explore`: converts the command line into options for `crates/explore-runner`, and prints the
+//! outcome of the exploration.
 
 mod host;
 pub(super) mod own_clusters;
 mod saved_options;
 mod text;
 
+use std::ffi::OsString;
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
-use std::{env, io};
+use std::{env, io, mem};
 
 use strongroom_explore::{Expect, Known, Selection};
 use strongroom_explore_runner::{Debugger, Earlier, Options, Outcome};
 use strongroom_os::process::BY_SIGNAL;
 
-use self::host::Clusters;
+use self::host::ClusterHost;
 pub(super) use self::host::supervise;
 use super::fault::FaultPlanFile;
-use crate::args::{self, Explore, ProfileArg};
+use crate::args::{self, Explore, NewCluster, ProfileArg};
 use crate::commands::run::kms_seed::SeedFile;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer, visible};
 use crate::seed::Seed;
 use crate::system::{files, libraries};
 
+/// The default of `--budget`, the time limit of the whole exploration.
 const DEFAULT_BUDGET: Duration = Duration::from_secs(600);
-const DEFAULT_RECOVERY: Duration = Duration::from_secs(10);
-const DEFAULT_KNOWN: &str = "explore-known.toml";
+/// The default of `--recovery`, the time within which a server must recover from a fault.
+const DEFAULT_RECOVERY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The default of `--known`, the file of findings that the user has accepted.
+const DEFAULT_KNOWN_FILE: &str = "explore-known.toml";
 
-/// Explores a command, and prints the report.
+/// Explores the user's command, prints the report or the error, and returns the exit code.
 pub(crate) fn run(arguments: Explore, printer: Printer) -> Output {
     let require_complete = arguments.require_complete;
-    let mut log = None;
-    let (outcome, signal) = match prepare(arguments) {
-        Ok((options, clusters)) => {
-            let (outcome, signal) = strongroom_explore_runner::run(options, Box::new(clusters));
+    let (outcome, stop_signal) = match prepare(arguments) {
+        Ok((options, host)) => {
+            let (outcome, stop_signal) = strongroom_explore_runner::run(options, Box::new(host));
             super::softhsm::homes::remove_abandoned();
-            if let Ok(Outcome::Explored(report)) = &outcome
-                && !printer.is_text()
-            {
-                log = Some(text::for_log(report));
-            }
-            (outcome.map(|outcome| text::of(outcome, require_complete)).map_err(CliError::from), signal)
+            (outcome.map_err(CliError::from), stop_signal)
         }
-        Err(failure) => (Err(failure), None),
-    };
-    let code = match (&outcome, signal) {
-        (_, Some(signal)) => BY_SIGNAL + u8::try_from(signal).unwrap_or_default(),
-        (Ok((_, code)), _) => *code,
-        (Err(_), _) => 1,
-    };
-    let is_printed = match outcome {
-        // With `--human` in a pipe, the failure is the last line of the progress.
-        Err(failure) if printer.is_text() && !printer.has_text_errors() => {
-            io::stderr().write_all(text::progress("error", &visible(&failure.to_string())).as_bytes()).is_ok()
-        }
-        outcome => printer.print(outcome.map(|(output, _)| output)),
+        Err(error) => (Err(error), None),
     };
 
-    // People read the log of a CI job from its end, so the text follows the JSON.
-    if let Some(log) = log {
-        let _ = io::stderr().write_all(log.as_bytes());
+    let exit_code = match outcome {
+        Ok(outcome) => print_outcome(outcome, require_complete, printer),
+        Err(error) => {
+            print_error(error, printer);
+            1
+        }
+    };
+
+    match stop_signal {
+        Some(signal) => Output::Exit(BY_SIGNAL + u8::try_from(signal).unwrap_or_default()),
+        None => Output::Exit(exit_code),
     }
-    Output::Exit(if is_printed { code } else { code.max(1) })
 }
 
-/// Reads the files that the arguments name, and for a repetition adds the saved options.
-fn prepare(mut arguments: Explore) -> Result<(Options, Clusters), CliError> {
-    let mut command_line: Vec<_> = env::args_os().collect();
-    let mut directory = env::current_dir().map_err(|error| {
-        CliError::new(ErrorCode::File, format!("the working directory can't be read: {error}"))
-    })?;
-    let repeats = arguments.replay.is_some() || arguments.failed;
-    let earlier = repeats.then(|| Earlier::read(&arguments.out, arguments.replay.as_deref())).transpose()?;
-    if let Some(earlier) = &earlier {
-        // Results from another machine are replayed in the present directory.
-        if arguments.command.is_empty() && earlier.directory.is_dir() {
-            directory.clone_from(&earlier.directory);
-        }
-        let known = arguments.known;
-        (command_line, arguments) = saved_options::merge(&earlier.command_line, &command_line)?;
-        arguments.known = known.or(arguments.known.map(|file| directory.join(file)));
-    }
-    if arguments.recovery.is_some() && arguments.server.is_none() {
-        return Err(CliError::new(
-            ErrorCode::Explore,
-            "--recovery is for a server: start that with --server",
-        ));
-    }
-    let Explore { new_cluster: mut new, client, openssl, jce, .. } = arguments;
-    let faults = new.faults.take().map(|file| FaultPlanFile::read(&directory.join(file))).transpose()?;
-    for warning in faults.iter().flat_map(FaultPlanFile::hidden_fault_warnings) {
-        let _ = io::stderr().write_all(text::progress("warning", &visible(&warning)).as_bytes());
+/// Prints the outcome and returns the exit code, which is never 0 if printing has failed.
+fn print_outcome(outcome: Outcome, require_complete: bool, printer: Printer) -> u8 {
+    let report_for_stderr = match &outcome {
+        Outcome::Explored(report) if !printer.is_text() => Some(text::report_for_stderr(report)),
+        _ => None,
+    };
+
+    let (output, exit_code) = text::render(outcome, require_complete);
+    let is_printed = printer.print(Ok(output));
+
+    // People read the log of a CI job from its end, so the report as text comes after the JSON.
+    if let Some(report) = report_for_stderr {
+        let _ = io::stderr().write_all(report.as_bytes());
     }
 
-    if let Some(ProfileArg::Twin(file)) = &mut new.profile {
+    if is_printed { exit_code } else { exit_code.max(1) }
+}
+
+fn print_error(error: CliError, printer: Printer) {
+    // With `--human` in a pipe, the printer would print the error as JSON. The error becomes the last
+    // progress line instead.
+    if printer.is_text() && !printer.has_text_errors() {
+        print_progress("error", &error.to_string());
+    } else {
+        printer.print(Err(error));
+    }
+}
+
+fn print_progress(heading: &str, message: &str) {
+    let _ = io::stderr().write_all(text::progress_line(heading, &visible(message)).as_bytes());
+}
+
+/// Reads the files that the arguments name, and returns the runner's options and the host of its clusters.
+fn prepare(arguments: Explore) -> Result<(Options, ClusterHost), CliError> {
+    let mut invocation = Invocation::new(arguments)?;
+    let Invocation { arguments, directory, .. } = &mut invocation;
+    if arguments.recovery.is_some() && arguments.server.is_none() {
+        let message = "--recovery is for a server: start that with --server";
+        return Err(CliError::new(ErrorCode::Explore, message));
+    }
+
+    let faults = take_fault_plan(&mut arguments.new_cluster, directory)?;
+    let seed = read_seed(&mut arguments.new_cluster, directory)?;
+    let kms_seed =
+        arguments.kms_seed.as_ref().map(|file| SeedFile::read(&directory.join(file))).transpose()?;
+    arguments.aws |= kms_seed.is_some();
+
+    let client_options = mem::take(&mut arguments.client);
+    let Explore { openssl, jce, aws, .. } = *arguments;
+    let options = invocation.into_runner_options(faults)?;
+    let module = libraries::find_module()?;
+    Ok((options, ClusterHost { module, seed, client_options, openssl, jce, aws, kms_seed }))
+}
+
+/// The arguments of an exploration, including those that it inherits from the previous exploration.
+struct Invocation {
+    arguments: Explore,
+    /// The unparsed form of `arguments`, which is saved with the results.
+    command_line: Vec<OsString>,
+    /// The working directory of the explored command. Relative paths of input files are resolved against it.
+    directory: PathBuf,
+    /// The results of the previous exploration, for `--replay` and `--failed`.
+    previous: Option<Earlier>,
+}
+
+impl Invocation {
+    /// With `--replay` or `--failed`, merges the saved options of the previous exploration into `arguments`.
+    fn new(arguments: Explore) -> Result<Self, CliError> {
+        let command_line: Vec<_> = env::args_os().collect();
+        let mut directory = env::current_dir().map_err(|error| {
+            CliError::new(ErrorCode::File, format!("the working directory can't be read: {error}"))
+        })?;
+        if arguments.replay.is_none() && !arguments.failed {
+            return Ok(Self { arguments, command_line, directory, previous: None });
+        }
+
+        // The saved command runs in its saved directory. If the results come from another machine, that
+        // directory may not exist, and the current directory is used.
+        let previous = Earlier::read(&arguments.out, arguments.replay.as_deref())?;
+        if arguments.command.is_empty() && previous.directory.is_dir() {
+            directory.clone_from(&previous.directory);
+        }
+
+        // A new `--known` is relative to the current directory, and a saved one to `directory`.
+        let (command_line, mut merged) = saved_options::merge(&previous.command_line, &command_line)?;
+        merged.known = arguments.known.or(merged.known.map(|file| directory.join(file)));
+        Ok(Self { arguments: merged, command_line, directory, previous: Some(previous) })
+    }
+
+    fn into_runner_options(self, faults: Option<FaultPlanFile>) -> Result<Options, CliError> {
+        let Self { arguments, command_line, directory, previous } = self;
+        let new_cluster = arguments.new_cluster;
+        let debugger = match arguments.under {
+            Some(command) => Some(Debugger::Under(command)),
+            None if arguments.shell => Some(Debugger::Shell(user_shell())),
+            None => None,
+        };
+
+        Ok(Options {
+            selection: Selection { has_server: arguments.server.is_some(), ..arguments.choice.selection() },
+            command: arguments.command,
+            setup: arguments.setup,
+            check: arguments.check,
+            server: arguments.server,
+            recovery: arguments.recovery.unwrap_or(DEFAULT_RECOVERY_TIMEOUT),
+            expect: match arguments.expect {
+                args::Expect::Clean => Expect::Clean,
+                args::Expect::Success => Expect::Success,
+            },
+            list: arguments.list,
+            shard: arguments.shard,
+            budget: arguments.budget.unwrap_or(DEFAULT_BUDGET),
+            quick: arguments.quick,
+            fail_on_hints: arguments.fail_on_hints,
+            no_stacks: arguments.no_stacks,
+            // With `--listen`, all copies of the cluster bind the same TCP addresses, so only one can run.
+            jobs: if new_cluster.listen { Some(1) } else { arguments.jobs },
+            timeout: arguments.timeout,
+            in_place: arguments.in_place,
+            test: arguments.test,
+            results: arguments.results,
+            out: arguments.out,
+            html: arguments.html,
+            junit: arguments.junit,
+            cluster: new_cluster.cluster.clone(),
+            aws: arguments.aws,
+            jce: arguments.jce,
+            faults: faults.map(|faults| faults.text() + "\n").unwrap_or_default(),
+            known: read_known_findings(arguments.known.as_deref())?,
+            known_file: arguments.known.unwrap_or_else(|| DEFAULT_KNOWN_FILE.into()),
+            twin: new_cluster.twin_file().map(Path::to_owned),
+            directory,
+            command_line,
+            earlier: previous,
+            debugger,
+            layout: text::progress_line,
+        })
+    }
+}
+
+/// Removes `--faults` from the cluster's options and reads its file. The runner loads that plan for each run,
+/// together with the run's own fault.
+fn take_fault_plan(options: &mut NewCluster, directory: &Path) -> Result<Option<FaultPlanFile>, CliError> {
+    let Some(file) = options.faults.take() else { return Ok(None) };
+
+    let plan = FaultPlanFile::read(&directory.join(file))?;
+    for warning in plan.hidden_fault_warnings() {
+        print_progress("warning", &warning);
+    }
+    Ok(Some(plan))
+}
+
+/// Resolves the paths of `--profile` and `--seed` against `directory`, and reads the seed.
+fn read_seed(options: &mut NewCluster, directory: &Path) -> Result<Seed, CliError> {
+    if let Some(ProfileArg::Twin(file)) = &mut options.profile {
         *file = directory.join(&file);
     }
-    new.seed = new.seed.map(|file| directory.join(file));
-    let seed = Seed::read(&new)?;
+    if let Some(file) = &mut options.seed {
+        *file = directory.join(&file);
+    }
+
+    let seed = Seed::read(options)?;
     if seed.tokens.len() > 1 {
         let warning = "only the first token of the seed gets faults, so calls to the others aren't explored";
-        let _ = io::stderr().write_all(text::progress("warning", warning).as_bytes());
+        print_progress("warning", warning);
     }
-
-    let kms_seed = arguments.kms_seed.map(|file| SeedFile::read(&directory.join(file))).transpose()?;
-    let aws = arguments.aws || kms_seed.is_some();
-
-    let options = Options {
-        selection: Selection { has_server: arguments.server.is_some(), ..arguments.choice.selection() },
-        command: arguments.command,
-        setup: arguments.setup,
-        check: arguments.check,
-        server: arguments.server,
-        recovery: arguments.recovery.unwrap_or(DEFAULT_RECOVERY),
-        expect: match arguments.expect {
-            args::Expect::Clean => Expect::Clean,
-            args::Expect::Success => Expect::Success,
-        },
-        list: arguments.list,
-        shard: arguments.shard,
-        budget: arguments.budget.unwrap_or(DEFAULT_BUDGET),
-        quick: arguments.quick,
-        fail_on_hints: arguments.fail_on_hints,
-        no_stacks: arguments.no_stacks,
-        // Copies of a cluster that listens have the same addresses.
-        jobs: if new.listen { Some(1) } else { arguments.jobs },
-        timeout: arguments.timeout,
-        in_place: arguments.in_place,
-        test: arguments.test,
-        results: arguments.results,
-        out: arguments.out,
-        html: arguments.html,
-        junit: arguments.junit,
-        cluster: new.cluster.clone(),
-        aws,
-        jce,
-        faults: faults.map(|faults| faults.text() + "\n").unwrap_or_default(),
-        known: read_known(arguments.known.as_deref())?,
-        known_file: arguments.known.unwrap_or_else(|| DEFAULT_KNOWN.into()),
-        twin: new.twin_file().map(Path::to_owned),
-        directory,
-        command_line,
-        earlier,
-        debugger: arguments.under.map(Debugger::Under).or(arguments.shell.then(shell)),
-        layout: text::progress,
-    };
-    Ok((options, Clusters { module: libraries::find_module()?, seed, client, openssl, jce, aws, kms_seed }))
+    Ok(seed)
 }
 
-fn shell() -> Debugger {
-    Debugger::Shell(env::var_os("SHELL").filter(|shell| !shell.is_empty()).unwrap_or_else(|| "sh".into()))
+fn user_shell() -> OsString {
+    env::var_os("SHELL").filter(|shell| !shell.is_empty()).unwrap_or_else(|| "sh".into())
 }
 
-fn read_known(named: Option<&Path>) -> Result<Known, CliError> {
-    let path = named.unwrap_or(Path::new(DEFAULT_KNOWN));
-    if named.is_none() && !path.exists() {
+/// Reads the findings that the user has accepted. The default file is optional, but one that `--known` names
+/// must exist.
+fn read_known_findings(explicit_path: Option<&Path>) -> Result<Known, CliError> {
+    let path = explicit_path.unwrap_or(Path::new(DEFAULT_KNOWN_FILE));
+    if explicit_path.is_none() && !path.exists() {
         return Ok(Known::default());
     }
+
     Known::parse(&files::read_small(path)?).map_err(|error| {
         CliError::new(ErrorCode::FileContent, format!("the known findings in {}: {error}", path.display()))
     })

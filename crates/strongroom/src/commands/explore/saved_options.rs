@@ -1,4 +1,4 @@
-//! Gives `--replay` and `--failed` the options of the last exploration.
+//! Merges the saved options of the previous exploration into the command line of `--replay` or `--failed`.
 
 use std::ffi::OsString;
 
@@ -8,63 +8,78 @@ use clap::{Arg, ArgMatches, FromArgMatches};
 use crate::args::{self, Explore};
 use crate::error::{CliError, ErrorCode};
 
-/// The options that apply to one invocation only.
+/// The clap IDs of the options that apply to one invocation only, and are never taken from the saved ones.
 const NOT_INHERITED: [&str; 10] =
     ["list", "replay", "failed", "shard", "require_complete", "out", "html", "junit", "json", "human"];
 
-/// Returns a command line with the given options and command, and the saved ones in place of the others.
+/// Merges two command lines of `strongroom explore`, and returns the result both unparsed and parsed.
+///
+/// Each option, and the explored command, comes from `given` if the user has passed it there, and otherwise
+/// from `saved`.
 pub(super) fn merge(saved: &[OsString], given: &[OsString]) -> Result<(Vec<OsString>, Explore), CliError> {
     let saved = parse(saved)?;
     let given = parse(given)?;
-    if has(&saved, "test")
-        && !has(&given, "test")
-        && has(&given, "command")
-        && !command(&given).eq(command(&saved))
-    {
-        return Err(refuse("the last exploration ran the line of --test instead of its command"));
+
+    // An inherited `--test` runs in place of the explored command, so a new command would have no effect.
+    let inherits_test = is_passed(&saved, "test") && !is_passed(&given, "test");
+    let changes_command =
+        is_passed(&given, "command") && !explored_command(&given).eq(explored_command(&saved));
+    if inherits_test && changes_command {
+        return Err(merge_error("the last exploration ran the line of --test instead of its command"));
     }
-    let source = |id: &str| if has(&given, id) || NOT_INHERITED.contains(&id) { &given } else { &saved };
+
+    let source =
+        |id: &str| if is_passed(&given, id) || NOT_INHERITED.contains(&id) { &given } else { &saved };
+    let definition = args::command();
     let mut line = vec!["strongroom".into(), "explore".into()];
-    for option in
-        args::command().find_subcommand("explore").into_iter().flat_map(clap::Command::get_arguments)
-    {
-        line.extend(words(option, source(option.get_id().as_str())));
+    for option in definition.find_subcommand("explore").into_iter().flat_map(clap::Command::get_arguments) {
+        line.extend(option_arguments(option, source(option.get_id().as_str())));
     }
     line.push("--".into());
-    line.extend(command(source("command")));
-    let arguments =
-        Explore::from_arg_matches(&parse(&line)?).ok().filter(|merged| !merged.command.is_empty());
-    Ok((line, arguments.ok_or_else(|| refuse("they have no command"))?))
+    line.extend(explored_command(source("command")));
+
+    match Explore::from_arg_matches(&parse(&line)?) {
+        Ok(merged) if !merged.command.is_empty() => Ok((line, merged)),
+        _ => Err(merge_error("they have no command")),
+    }
 }
 
+/// Parses a whole command line, and returns the matches of its `explore` subcommand.
 fn parse(line: &[OsString]) -> Result<ArgMatches, CliError> {
     let matches = args::command().try_get_matches_from(line).map_err(|error| {
-        refuse(error.to_string().lines().next().unwrap_or_default().trim_start_matches("error: "))
+        merge_error(error.to_string().lines().next().unwrap_or_default().trim_start_matches("error: "))
     })?;
-    matches.subcommand_matches("explore").cloned().ok_or_else(|| refuse("they are for another command"))
+    matches.subcommand_matches("explore").cloned().ok_or_else(|| merge_error("they are for another command"))
 }
 
-fn has(matches: &ArgMatches, id: &str) -> bool {
+/// Returns whether an argument is on the command line, as opposed to being a default or a variable.
+fn is_passed(matches: &ArgMatches, id: &str) -> bool {
     matches.try_contains_id(id).is_ok() && matches.value_source(id) == Some(ValueSource::CommandLine)
 }
 
-fn command(matches: &ArgMatches) -> impl Iterator<Item = OsString> {
+fn explored_command(matches: &ArgMatches) -> impl Iterator<Item = OsString> {
     matches.get_raw("command").into_iter().flatten().map(OsString::from)
 }
 
-/// Returns the words that give an option its values.
-fn words(option: &Arg, matches: &ArgMatches) -> Vec<OsString> {
+/// Converts a parsed option back into arguments: `--name` for a flag, or `--name=value` for each value.
+fn option_arguments(option: &Arg, matches: &ArgMatches) -> Vec<OsString> {
     let id = option.get_id().as_str();
-    let Some(name) = option.get_long().filter(|_| has(matches, id)) else { return Vec::new() };
-    let name = OsString::from(format!("--{name}"));
-    match matches.get_raw(id).filter(|values| values.len() > 0 && option.get_action().takes_values()) {
-        Some(values) => values.map(|value| [&name, value].join("=".as_ref())).collect(),
-        None => vec![name],
+    let Some(long_name) = option.get_long() else { return Vec::new() };
+    if !is_passed(matches, id) {
+        return Vec::new();
+    }
+
+    let flag = OsString::from(format!("--{long_name}"));
+    match matches.get_raw(id) {
+        Some(values) if values.len() > 0 && option.get_action().takes_values() => {
+            values.map(|value| [&flag, value].join("=".as_ref())).collect()
+        }
+        _ => vec![flag],
     }
 }
 
-fn refuse(why: &str) -> CliError {
-    let message = format!("the saved options can't be kept: {why}; start a new exploration instead");
+fn merge_error(reason: &str) -> CliError {
+    let message = format!("the saved options can't be kept: {reason}; start a new exploration instead");
     CliError::new(ErrorCode::Explore, message)
 }
 

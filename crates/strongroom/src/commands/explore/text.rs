@@ -1,4 +1,4 @@
-//! What `explore` prints, and its exit code.
+//! Formats the outcome of `strongroom explore`, and chooses the exit code.
 
 use std::io;
 
@@ -6,102 +6,128 @@ use serde_json::json;
 use strongroom_explore::report::{self, Layout, Report, count, duration};
 use strongroom_explore_runner::{Listing, Outcome, Replay, stack_lines};
 
-use crate::commands::trace::plans::table;
+use crate::commands::trace::plans;
 use crate::output::{Output, paragraph, visible, wrap_beside_heading};
 
-/// The exit code if there are new findings, or hints that count as such.
-const FOUND: u8 = 2;
-/// The exit code if `--require-complete` isn't met.
-const INCOMPLETE: u8 = 3;
-/// The most differences that a replay prints.
-const SHOWN_DIFFERENCES: usize = 20;
-const LAYOUT: Layout = |heading, text| wrap_beside_heading(&io::stdout(), heading, text);
+/// The exit code if there are new findings, or new hints with `--fail-on-hints`.
+const EXIT_FINDINGS: u8 = 2;
+/// The exit code with `--require-complete` if the exploration has ended before all plans have run.
+const EXIT_INCOMPLETE: u8 = 3;
+/// The maximum number of differences that a replay prints.
+const MAX_PRINTED_DIFFERENCES: usize = 20;
 
-/// Returns what to print, and the exit code.
-pub(super) fn of(outcome: Outcome, require_complete: bool) -> (Output, u8) {
+const STDOUT_LAYOUT: Layout = |heading, text| wrap_beside_heading(&io::stdout(), heading, text);
+const STDERR_LAYOUT: Layout = |heading, text| wrap_beside_heading(&io::stderr(), heading, text);
+
+/// Returns the output for an outcome, and the exit code.
+pub(super) fn render(outcome: Outcome, require_complete: bool) -> (Output, u8) {
     match outcome {
-        Outcome::Explored(report) => explored(&report, require_complete),
-        Outcome::Listed(listing) => (listed(&listing), 0),
-        Outcome::Replayed(replay) => replayed(&replay),
+        Outcome::Explored(report) => render_report(&report, require_complete),
+        Outcome::Listed(listing) => (render_listing(&listing), 0),
+        Outcome::Replayed(replay) => render_replay(&replay),
         Outcome::Debugged => {
             let text = paragraph(
-                "The fault has fired. This run isn't judged: replay it without --under or --shell to test a correction.",
+                "The fault has fired. This run isn't judged: replay it without --under or --shell to test a \
+                 correction.",
             );
             (text.with_json(json!({ "fired": true, "judged": false })), 0)
         }
     }
 }
 
-/// Formats a line of the progress.
-pub(super) fn progress(heading: &str, text: &str) -> String {
-    wrap_beside_heading(&io::stderr(), &format!("{heading:12}"), text)
+/// Formats a progress message for standard error, with `heading` in the left column.
+pub(super) fn progress_line(heading: &str, text: &str) -> String {
+    STDERR_LAYOUT(&format!("{heading:12}"), text)
 }
 
-/// Returns the report for standard error, where people read it while a program gets the JSON.
-pub(super) fn for_log(report: &Report) -> String {
-    after_progress(report, |heading, text| wrap_beside_heading(&io::stderr(), heading, text))
+/// Formats the report for standard error, where people can read it while standard output carries the JSON.
+pub(super) fn report_for_stderr(report: &Report) -> String {
+    report_text(report, STDERR_LAYOUT)
 }
 
-fn explored(report: &Report, require_complete: bool) -> (Output, u8) {
-    let code = if report.counts.findings > 0 || report.hint_details.iter().any(|hint| hint.fails) {
-        FOUND
+fn render_report(report: &Report, require_complete: bool) -> (Output, u8) {
+    let exit_code = if report.counts.findings > 0 || report.hint_details.iter().any(|hint| hint.fails) {
+        EXIT_FINDINGS
     } else if require_complete && !report.complete {
-        INCOMPLETE
+        EXIT_INCOMPLETE
     } else {
         0
     };
-    (Output::TextAndJson { data: json!(report), text: after_progress(report, LAYOUT) }, code)
+
+    (Output::TextAndJson { data: json!(report), text: report_text(report, STDOUT_LAYOUT) }, exit_code)
 }
 
-/// Returns the text of a report without its notes, which the progress has shown.
-fn after_progress(report: &Report, layout: Layout) -> String {
+/// Formats a report without its notes, because those have already been printed as progress messages.
+fn report_text(report: &Report, layout: Layout) -> String {
     format!("\n{}", report::text(&Report { notes: Vec::new(), ..report.clone() }, layout))
 }
 
-fn listed(listing: &Listing) -> Output {
+fn render_listing(listing: &Listing) -> Output {
     let total =
         format!("{}, about {}", count(listing.plans.len(), "plan"), duration(listing.expected_seconds));
-    // The empty line ends the progress.
-    table(paragraph(""), &listing.plans).blank_line().paragraph(total).with_json(json!(listing))
+
+    // The empty paragraph separates the table from the progress messages above it.
+    plans::add_table(paragraph(""), &listing.plans).blank_line().paragraph(total).with_json(json!(listing))
 }
 
-fn replayed(Replay { finding, plan, run, verdict }: &Replay) -> (Output, u8) {
-    let ended = &run.ended;
-    let is_same = verdict.repeats(finding);
+fn render_replay(replay: &Replay) -> (Output, u8) {
+    let Replay { finding, plan, run, verdict } = replay;
+    let is_reproduced = verdict.repeats(finding);
     let data = json!({
-        "finding": finding.name, "plan": plan.text, "result": verdict.result, "reason": verdict.reason, "same": is_same,
-        "stdout": ended.stdout, "stderr": ended.stderr,
+        "finding": finding.name,
+        "plan": plan.text,
+        "result": verdict.result,
+        "reason": verdict.reason,
+        "same": is_reproduced,
+        "stdout": run.ended.stdout,
+        "stderr": run.ended.stderr,
     });
-    let second = run.second.as_ref().filter(|second| !second.ended.is_success());
-    let check = run.check.as_ref().filter(|check| !check.is_success());
-    let sections = [
-        ("Plan", Some(plan.text.clone())),
-        ("Standard output", Some(ended.stdout.clone())),
-        ("Standard error", Some(ended.stderr.clone())),
-        (
-            "Further differences",
-            Some(
-                verdict.differences.iter().take(SHOWN_DIFFERENCES).map(|line| format!("{line}\n")).collect(),
-            ),
-        ),
-        ("Stack", Some(stack_lines(&verdict.stack, &verdict.crash_stack))),
-        ("--check", check.map(|check| format!("{}{}", check.stdout, check.stderr))),
-        (
-            "The next run, without a fault",
-            second.map(|second| format!("{}{}", second.ended.stdout, second.ended.stderr)),
-        ),
-    ];
-    let mut text = String::new();
-    for (heading, content) in sections {
-        if let Some(content) = content.filter(|content| !content.trim().is_empty()) {
-            let lines: String = content
-                .lines()
-                .map(|line| format!("    {}\n", visible(&line.replace('\t', "    "))))
-                .collect();
-            text += &format!("{heading}:\n{lines}\n");
-        }
+
+    let mut text = replay_details(replay);
+    text +=
+        &report::finding_lines(&finding.name, verdict.result, &verdict.headline(), &plan.name, STDOUT_LAYOUT);
+    text += if is_reproduced {
+        "\nThe finding happened again.\n"
+    } else {
+        "\nThe finding didn't happen again.\n"
+    };
+
+    let exit_code = if verdict.cause.is_some() { EXIT_FINDINGS } else { 0 };
+    (Output::TextAndJson { text, data }, exit_code)
+}
+
+/// Formats the plan of a replayed run, and everything that was observed in the run.
+fn replay_details(Replay { plan, run, verdict, .. }: &Replay) -> String {
+    let differences: String =
+        verdict.differences.iter().take(MAX_PRINTED_DIFFERENCES).map(|line| format!("{line}\n")).collect();
+
+    let mut text = section("Plan", &plan.text);
+    text += &section("Standard output", &run.ended.stdout);
+    text += &section("Standard error", &run.ended.stderr);
+    text += &section("Further differences", &differences);
+    text += &section("Stack", &stack_lines(&verdict.stack, &verdict.crash_stack));
+
+    if let Some(check) = &run.check
+        && !check.is_success()
+    {
+        text += &section("--check", &format!("{}{}", check.stdout, check.stderr));
     }
-    text += &report::finding_lines(&finding.name, verdict.result, &verdict.headline(), &plan.name, LAYOUT);
-    text += if is_same { "\nThe finding happened again.\n" } else { "\nThe finding didn't happen again.\n" };
-    (Output::TextAndJson { text, data }, if verdict.cause.is_some() { FOUND } else { 0 })
+    if let Some(next_run) = &run.second
+        && !next_run.ended.is_success()
+    {
+        let output = format!("{}{}", next_run.ended.stdout, next_run.ended.stderr);
+        text += &section("The next run, without a fault", &output);
+    }
+    text
+}
+
+/// Formats a heading with `content` indented below it. A section with blank content is omitted.
+fn section(heading: &str, content: &str) -> String {
+    if content.trim().is_empty() {
+        return String::new();
+    }
+
+    let lines: String =
+        content.lines().map(|line| format!("    {}\n", visible(&line.replace('\t', "    ")))).collect();
+    format!("{heading}:\n{lines}\n")
 }

@@ -1,19 +1,21 @@
-//! `strongroom explore` on other systems than Linux, which lack its subreaper and its process descriptors.
+//! Replaces the `explore` module on systems other than Linux. An exploration needs Linux's child subreapers
+//! and process file descriptors to supervise the explored command.
 
 use crate::args::Explore;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
 
-/// Says that the command needs Linux.
+/// Prints an error which states that the command needs Linux.
 pub(crate) fn run(_: Explore, printer: Printer) -> Output {
     let message = "`strongroom explore` needs Linux: run it there, for example in WSL or a container";
     printer.print(Err(CliError::new(ErrorCode::Usage, message)));
     Output::Exit(1)
 }
 
-/// Ends at once, because no exploration has started this process.
+/// Does nothing, because only an exploration starts a supervisor.
 pub(crate) fn supervise() {}
 
+/// Stubs for the functions that add a cluster to an exploration.
 pub(super) mod own_clusters {
     use std::path::Path;
 
@@ -21,17 +23,17 @@ pub(super) mod own_clusters {
 
     use crate::error::CliError;
 
-    /// Does nothing, because no cluster belongs to an exploration.
+    /// Does nothing, because there is no exploration that a new cluster could join.
     pub(crate) fn adopt(_: &Home, _: &str) -> Result<(), CliError> {
         Ok(())
     }
 
-    /// The same.
+    /// Does nothing, because there is no exploration with a fault plan to load.
     pub(crate) fn load(_: &Path, _: u32, _: &Home, _: &str, _: bool) -> Result<(), CliError> {
         Ok(())
     }
 
-    /// Returns a number that no cluster has.
+    /// Returns 0, which is never a cluster's number in an exploration.
     pub(crate) fn next_number(_: &Path) -> Result<u32, CliError> {
         Ok(0)
     }

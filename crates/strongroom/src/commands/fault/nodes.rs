@@ -1,4 +1,7 @@
-//! Describes the faults of nodes beside a plan. They aren't part of it, so they outlast `fault clear`.
+//! Lists the faults that were injected with `strongroom fault node`.
+//!
+//! Node faults aren't part of the fault plan, so they remain after `strongroom fault clear`. For that reason,
+//! `fault list` and `fault clear` print them below the plan.
 
 use serde_json::{Value, json};
 use strongroom_daemon_control::{ClusterStatus, FaultPlanCommand, FaultRequest, NodeStatus};
@@ -8,12 +11,15 @@ use crate::args::ClusterArgs;
 use crate::error::{CliError, ErrorCode};
 use crate::output::Text;
 
-/// The nodes that have faults or may have some, or why they are unknown.
+/// The nodes that have faults, and the nodes on other machines, whose faults are unknown here. Holds the
+/// error instead if the daemon couldn't be queried.
 pub(super) struct NodeFaults(Result<Vec<NodeStatus>, CliError>);
 
 impl NodeFaults {
-    /// Asks the daemon. One of an earlier version doesn't know the request, but has answered about the plan.
-    pub(super) fn of(selection: &ClusterArgs) -> Self {
+    /// Queries the daemon for the faults of the selected cluster's nodes.
+    ///
+    /// An error doesn't fail the command, because an older daemon supports fault plans but not this request.
+    pub(super) fn query(selection: &ClusterArgs) -> Self {
         let request = FaultRequest::Plan(FaultPlanCommand::Nodes);
         let response = target::send::<ClusterStatus>(selection, &request, ErrorCode::Node);
 
@@ -23,31 +29,35 @@ impl NodeFaults {
         }))
     }
 
-    /// Adds a line for each node to a text.
-    pub(super) fn describe(&self, text: Text) -> Text {
+    /// Appends a line for each node, or a warning if the faults are unknown.
+    pub(super) fn add_to_text(&self, text: Text) -> Text {
         match &self.0 {
             Ok(nodes) if nodes.is_empty() => text,
-            Ok(nodes) => nodes.iter().fold(text.blank_line(), describe_node),
+            Ok(nodes) => nodes.iter().fold(text.blank_line(), add_node),
             Err(error) => text.blank_line().warning(format!(
-                "The faults of the nodes are unknown; `strongroom status` shows them where the daemon runs. It \
-                 may be older than this command: {error}"
+                "The faults of the nodes are unknown; `strongroom status` shows them where the daemon runs. \
+                 It may be older than this command: {error}"
             )),
         }
     }
 
-    /// Returns the list for programs. What is unknown is null.
-    pub(super) fn json(&self) -> Value {
-        let Ok(nodes) = &self.0 else { return Value::Null };
-
-        let of_node = |node: &NodeStatus| match &node.machine {
-            Some(machine) => json!({ "node": node.node.0, "faults": null, "machine": machine }),
-            None => json!({ "node": node.node.0, "faults": node.faults }),
-        };
-        nodes.iter().map(of_node).collect()
+    /// Returns an array with an object for each node, or null if the daemon couldn't be queried.
+    pub(super) fn to_json(&self) -> Value {
+        match &self.0 {
+            Ok(nodes) => nodes.iter().map(node_json).collect(),
+            Err(_) => Value::Null,
+        }
     }
 }
 
-fn describe_node(text: Text, node: &NodeStatus) -> Text {
+fn node_json(node: &NodeStatus) -> Value {
+    match &node.machine {
+        Some(machine) => json!({ "node": node.node.0, "faults": null, "machine": machine }),
+        None => json!({ "node": node.node.0, "faults": node.faults }),
+    }
+}
+
+fn add_node(text: Text, node: &NodeStatus) -> Text {
     let number = node.node.0;
     if let Some(machine) = &node.machine {
         return text

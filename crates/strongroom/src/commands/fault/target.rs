@@ -1,4 +1,8 @@
-//! Sends a request for a fault to the daemon: by its control socket, or else as a client of the cluster.
+//! Delivers a fault request to the daemon that runs the selected cluster.
+//!
+//! The request goes to the control socket in the home directory if possible. If the daemon runs on another
+//! machine or as another user, the request goes to the listener that `--remote-faults` has opened, whose
+//! address is derived from the node addresses in the client's configuration.
 
 use std::net::ToSocketAddrs;
 use std::path::{Path, PathBuf};
@@ -22,146 +26,190 @@ use crate::output::warn;
 use crate::session::selector::find_cluster;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a node may take to report its cluster's name. This is short, because an earlier fault may have
+/// stopped the nodes or made them hang.
+const NAME_QUERY_TIMEOUT_MS: u64 = 500;
+/// The environment variable that overrides the TCP port for remote faults.
 const PORT_VARIABLE: &str = "STRONGROOM_FAULT_PORT";
 
-/// What the daemon has answered, and for which cluster.
+/// The daemon's response to a fault request.
 pub(super) struct Response<T> {
     pub(super) content: T,
+    /// The name of the cluster that received the request.
     cluster: String,
-    /// The client's configuration that has the cluster.
-    config: Option<PathBuf>,
+    /// The client configuration file in which the cluster was found.
+    config_file: Option<PathBuf>,
 }
 
-/// Returns the name of the selected cluster, and the response. `code` is for what the daemon refuses to do.
+/// Sends a request, and returns the name of the selected cluster and the response. Prints a warning if
+/// applications would use a different cluster.
+///
+/// If the daemon rejects the request, the error has `rejection_code`.
 pub(super) fn request<T: FromResponse>(
     selection: &ClusterArgs,
     request: &FaultRequest,
-    code: ErrorCode,
+    rejection_code: ErrorCode,
 ) -> Result<(String, T), CliError> {
-    let Response { content, cluster, config } = send(selection, request, code)?;
-    if let Some(file) = config {
+    let Response { content, cluster, config_file } = send(selection, request, rejection_code)?;
+    if let Some(file) = config_file {
         warn_of_mismatch(&file, &cluster);
     }
     Ok((cluster, content))
 }
 
-/// Does the same as [`request`] without a warning, for the second request of a command.
+/// Sends a request like [`request`], but prints no warning. A command uses this for its second request, so
+/// that the warning appears only once.
 pub(super) fn send<T: FromResponse>(
     selection: &ClusterArgs,
     request: &FaultRequest,
-    code: ErrorCode,
+    rejection_code: ErrorCode,
 ) -> Result<Response<T>, CliError> {
-    let configured = || -> Result<_, CliError> {
-        let selector = ClusterSelector { home: selection.home.clone(), cluster: selection.cluster.clone() };
-        Ok(find_cluster(&selector)?.1)
-    };
-    let local = cluster_of(selection)
-        .map(|(home, cluster)| (call(&home, request.clone().for_cluster(cluster.clone())), cluster));
-    let config = match local {
-        Ok((Err(error @ ControlError::NotRunning { .. }), _)) => {
-            let is_remote = |config: &ClusterConfig| {
-                config.nodes.iter().all(|node| !matches!(node, Endpoint::Unix(socket) if socket.starts_with(selection.home.path())))
-            };
-            configured().ok().filter(is_remote).ok_or(error)?
-        }
-        Ok((Err(error @ ControlError::Denied { .. }), _)) => configured().map_err(|_| error)?,
-        Ok((response, cluster)) => {
-            let content = response.map_err(map_rejection(code))?;
-            let config = Some(Home::new(selection.home.path()).client_config());
-            return Ok(Response { content, cluster, config });
-        }
+    let (home, cluster) = match cluster_of(selection) {
+        Ok(local) => local,
         Err(error) if selection.home.home.is_some() => return Err(error),
-        Err(_) => configured()?,
+        Err(_) => return send_as_client(client_config(selection)?, request, rejection_code),
     };
 
-    let name = name_at_daemon(&config);
-    let response = connect(&config)?.call(name.as_deref(), request).map_err(|error| {
-        CliError::new(
-            ErrorCode::Daemon,
-            format!("the daemon of cluster {} didn't answer: {error}", config.name),
-        )
-    })?;
-    let content = response.map_err(map_rejection(code))?;
-    Ok(Response { content, cluster: config.name, config: config.file })
+    match call(&home, request.clone().for_cluster(cluster.clone())) {
+        Err(error @ ControlError::NotRunning { .. }) => match client_config(selection) {
+            Ok(config) if !has_node_in(&config, &selection.home.path()) => {
+                send_as_client(config, request, rejection_code)
+            }
+            _ => Err(error.into()),
+        },
+        Err(error @ ControlError::Denied { .. }) => {
+            let config = client_config(selection).map_err(|_| error)?;
+            send_as_client(config, request, rejection_code)
+        }
+        result => {
+            let content = result.map_err(map_rejection(rejection_code))?;
+            let config_file = Some(Home::new(selection.home.path()).client_config());
+            Ok(Response { content, cluster, config_file })
+        }
+    }
 }
 
-/// Warns if applications won't meet the fault, so that a test doesn't pass without it.
-fn warn_of_mismatch(file: &Path, cluster: &str) {
-    // Only the daemon itself uses the clusters of KMS and Private CA.
+/// Looks up the selected cluster in the configuration that the key and user commands use.
+fn client_config(selection: &ClusterArgs) -> Result<ClusterConfig, CliError> {
+    let selector = ClusterSelector { home: selection.home.clone(), cluster: selection.cluster.clone() };
+    let (_, config) = find_cluster(&selector)?;
+    Ok(config)
+}
+
+/// Returns whether one of the cluster's nodes has its socket in the given home directory.
+fn has_node_in(config: &ClusterConfig, home: &Path) -> bool {
+    config.nodes.iter().any(|node| matches!(node, Endpoint::Unix(socket) if socket.starts_with(home)))
+}
+
+/// Sends a request to the cluster's listener for remote faults.
+fn send_as_client<T: FromResponse>(
+    config: ClusterConfig,
+    request: &FaultRequest,
+    rejection_code: ErrorCode,
+) -> Result<Response<T>, CliError> {
+    let remote_name = name_at_daemon(&config);
+    let result = connect(&config)?.call(remote_name.as_deref(), request).map_err(|error| {
+        let message = format!("the daemon of cluster {} didn't answer: {error}", config.name);
+        CliError::new(ErrorCode::Daemon, message)
+    })?;
+
+    let content = result.map_err(map_rejection(rejection_code))?;
+    Ok(Response { content, cluster: config.name, config_file: config.file })
+}
+
+/// Warns if applications would connect to a different cluster. Their tests could then pass without ever
+/// encountering the fault.
+fn warn_of_mismatch(config_file: &Path, cluster: &str) {
+    // The clusters of KMS and Private CA are exempt, because only the daemon itself connects to them.
     if !is_service_cluster(cluster)
-        && let Some(warning) = lookup::mismatch_warning(file, Some(cluster))
+        && let Some(warning) = lookup::mismatch_warning(config_file, Some(cluster))
     {
         warn(warning);
     }
 }
 
-/// Returns the cluster's own name if it's needed and known: another cluster at the same address can have the
-/// port.
+/// Returns the name that the cluster has in its daemon, which can differ from its name in the configuration.
+///
+/// A request over TLS includes this name, because the fault port can belong to another cluster at the same
+/// address. Returns `None` if the cluster doesn't use TLS, or if the name can't be determined.
 fn name_at_daemon(config: &ClusterConfig) -> Option<String> {
     config.tls.as_ref()?;
-    // The nodes may be stopped, or hang.
-    let impatient = ClusterConfig { call_timeout_ms: 500, ..config.clone() };
-    config.cluster_id.clone().or_else(|| Some(Client::new(impatient).probe().ok()?.name.clone()))
+    if let Some(cluster_id) = &config.cluster_id {
+        return Some(cluster_id.clone());
+    }
+
+    let client = Client::new(ClusterConfig { call_timeout_ms: NAME_QUERY_TIMEOUT_MS, ..config.clone() });
+    let info = client.probe().ok()?;
+    Some(info.name.clone())
 }
 
-/// Connects beside the first node where that is possible.
+/// Tries the fault endpoint of each node in turn, and returns the first connection that succeeds.
 fn connect(config: &ClusterConfig) -> Result<FaultConnection, CliError> {
-    let port = match env::var(PORT_VARIABLE).ok().filter(|port| !port.trim().is_empty()) {
-        None => FAULT_PORT,
-        Some(port) => port.trim().parse().map_err(|_| {
-            CliError::new(
-                ErrorCode::Usage,
-                format!("{PORT_VARIABLE} is {port:?}: set it to a port, such as {FAULT_PORT}"),
-            )
-        })?,
-    };
-    let mut endpoints: Vec<_> = config.nodes.iter().filter_map(|node| beside(node, port)).collect();
+    let port = fault_port()?;
+    let mut endpoints: Vec<_> = config.nodes.iter().filter_map(|node| fault_endpoint(node, port)).collect();
     endpoints.dedup();
-    let mut reasons = Vec::new();
+
+    let mut errors = Vec::new();
     for endpoint in endpoints {
-        match open(config, &endpoint) {
+        match connect_to(config, &endpoint) {
             Ok(connection) => return Ok(connection),
-            Err(error) => reasons.push(format!("{endpoint}: {error}")),
+            Err(error) => errors.push(format!("{endpoint}: {error}")),
         }
     }
+
     let message = format!(
-        "cluster {} accepts no faults from here ({}): run this command where the daemon runs, as its user, or start the cluster there with --remote-faults",
+        "cluster {} accepts no faults from here ({}): run this command where the daemon runs, as its user, \
+         or start the cluster there with --remote-faults",
         config.name,
-        reasons.join("; ")
+        errors.join("; ")
     );
     Err(CliError::new(ErrorCode::Daemon, message))
 }
 
-/// Returns where the cluster of a node accepts faults.
-fn beside(node: &Endpoint, port: u16) -> Option<Endpoint> {
+fn fault_port() -> Result<u16, CliError> {
+    let port = env::var(PORT_VARIABLE).unwrap_or_default();
+    if port.trim().is_empty() {
+        return Ok(FAULT_PORT);
+    }
+
+    port.trim().parse().map_err(|_| {
+        let message = format!("{PORT_VARIABLE} is {port:?}: set it to a port, such as {FAULT_PORT}");
+        CliError::new(ErrorCode::Usage, message)
+    })
+}
+
+/// Derives the endpoint for remote faults from the endpoint of a node: a socket in the same directory, or
+/// `port` on the same host.
+fn fault_endpoint(node: &Endpoint, port: u16) -> Option<Endpoint> {
     match node {
-        Endpoint::Unix(socket) => {
-            // The configuration can give the cluster any name, but the socket has the daemon's.
-            let (cluster, _node) = socket.file_name()?.to_str()?.rsplit_once('-')?;
-            let name = Home::new(Path::new("/")).fault_socket(cluster);
-            Some(Endpoint::Unix(socket.with_file_name(name.file_name()?)))
+        Endpoint::Unix(node_socket) => {
+            // The configuration can call the cluster anything, but the file name of a node's socket starts
+            // with the name that the daemon uses.
+            let (cluster, _node) = node_socket.file_name()?.to_str()?.rsplit_once('-')?;
+            let fault_socket = Home::new(Path::new("/")).fault_socket(cluster);
+            Some(Endpoint::Unix(node_socket.with_file_name(fault_socket.file_name()?)))
         }
         Endpoint::Tcp { host, .. } => Some(Endpoint::Tcp { host: host.clone(), port }),
         _ => None,
     }
 }
 
-fn open(config: &ClusterConfig, endpoint: &Endpoint) -> io::Result<FaultConnection> {
-    let mut failure = io::Error::other("it has no address");
-    match (endpoint, &config.tls) {
-        (Endpoint::Unix(socket), _) => {
-            return FaultConnection::open(Stream::connect_within(socket, CONNECT_TIMEOUT)?, None);
-        }
-        (Endpoint::Tcp { host, port }, Some(tls)) => {
-            for address in (host.as_str(), *port).to_socket_addrs()? {
-                let session = tls.ready().session(address.ip()).map_err(io::Error::other)?;
-                match Stream::connect_tcp(address, CONNECT_TIMEOUT) {
-                    Ok(stream) => return FaultConnection::open(stream, Some(session)),
-                    Err(error) => failure = error,
-                }
+fn connect_to(config: &ClusterConfig, endpoint: &Endpoint) -> io::Result<FaultConnection> {
+    if let Endpoint::Unix(socket) = endpoint {
+        return FaultConnection::open(Stream::connect_within(socket, CONNECT_TIMEOUT)?, None);
+    }
+
+    let mut last_error = io::Error::other("it has no address");
+    if let Endpoint::Tcp { host, port } = endpoint
+        && let Some(tls) = &config.tls
+    {
+        for address in (host.as_str(), *port).to_socket_addrs()? {
+            let session = tls.ready().session(address.ip()).map_err(io::Error::other)?;
+            match Stream::connect_tcp(address, CONNECT_TIMEOUT) {
+                Ok(stream) => return FaultConnection::open(stream, Some(session)),
+                Err(error) => last_error = error,
             }
         }
-        _ => {}
     }
-    Err(failure)
+    Err(last_error)
 }

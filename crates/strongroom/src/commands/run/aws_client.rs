@@ -1,13 +1,16 @@
-//! The environment in which AWS clients use the cluster's daemon, whatever the profile of the person who runs them.
+//! Builds the environment that points AWS SDKs and the AWS CLI at a temporary daemon, regardless of the
+//! user's own AWS profile and credentials.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use strongroom_aws::{AccountId, ApiConfig};
 
-/// Variables that would lead clients elsewhere, and their neutral values. They're changed only where they're set: a profile makes some
-/// clients warn of a second source of credentials.
-const MISLEADING: [(&str, &str); 7] = [
+/// The variables that would divert clients from the daemon, each with a harmless value.
+///
+/// A variable is overridden only if the user has set it. Setting `AWS_PROFILE` unconditionally would make
+/// some clients warn about a second source of credentials.
+const OVERRIDES: [(&str, &str); 7] = [
     ("AWS_DEFAULT_PROFILE", PROFILE),
     ("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "false"),
     ("AWS_PROFILE", PROFILE),
@@ -17,76 +20,95 @@ const MISLEADING: [(&str, &str); 7] = [
     ("AWS_USE_FIPS_ENDPOINT", "false"),
 ];
 
-/// The variables for the region. Newer SDKs read the first.
-const REGIONS: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
+/// The variables that select the region, in order of precedence. Newer SDKs read the first one.
+const REGION_VARIABLES: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
 
-/// The domains of AWS's endpoints.
+/// The domain suffixes of the real AWS endpoints.
 const AWS_DOMAINS: [&str; 5] =
     [".amazonaws.com", ".amazonaws.com.cn", ".amazonaws.eu", ".amazonwebservices.com.cn", ".aws"];
 
-/// The name of the only profile in the clients' configuration.
+/// The name of the only profile in the generated configuration file.
 const PROFILE: &str = "default";
-/// The secret key. The daemon checks no signatures.
-const SECRET: &str = "unused";
+/// The secret access key for clients. Any value works, because the temporary daemon doesn't check signatures.
+const SECRET_KEY: &str = "unused";
 
-/// The settings of AWS clients.
+/// The environment variables and the configuration file for AWS clients.
 pub(super) struct AwsClient {
     pub(super) variables: BTreeMap<&'static str, String>,
-    /// The content of the file that takes the place of `~/.aws/config` and `~/.aws/credentials`.
+    /// The content of the file that replaces `~/.aws/config` and `~/.aws/credentials`.
     pub(super) profile: String,
-    /// Whether some services keep an endpoint of the user's.
+    /// Whether calls to other AWS services still go to an emulator that the user has configured.
     pub(super) has_other_endpoint: bool,
 }
 
 impl AwsClient {
-    /// Returns the settings for an endpoint. `present` returns the present value of a variable. A region stays, and an access key that
-    /// selects an account of the daemon, and the endpoints of another emulator.
-    pub(super) fn new(endpoint: &str, file: &Path, present: impl Fn(&str) -> Option<String>) -> Self {
-        let present = |name: &str| present(name).filter(|value| !value.is_empty());
-        let usual = ApiConfig::default();
-        let account = chosen_account(present).unwrap_or_else(|| usual.account.to_string());
-        let region = chosen_region(present).unwrap_or_else(|| usual.region.to_string());
-        let [newer, older] = REGIONS.map(|name| present(name).unwrap_or_else(|| region.clone()));
+    /// Builds the settings for the daemon at `endpoint`. The caller writes the profile to `profile_file`.
+    ///
+    /// `read_variable` looks up the user's environment, from which three things are kept: the region, an
+    /// access key that selects an account in the daemon, and the endpoints of another AWS emulator.
+    pub(super) fn new(
+        endpoint: &str,
+        profile_file: &Path,
+        read_variable: impl Fn(&str) -> Option<String>,
+    ) -> Self {
+        let inherited = |name: &str| read_variable(name).filter(|value| !value.is_empty());
+
+        let defaults = ApiConfig::default();
+        let account = selected_account(inherited).unwrap_or_else(|| defaults.account.to_string());
+        let region = selected_region(inherited).unwrap_or_else(|| defaults.region.to_string());
         let profile = format!(
-            "[{PROFILE}]\nregion = {region}\naws_access_key_id = {account}\naws_secret_access_key = {SECRET}\n"
+            "[{PROFILE}]\nregion = {region}\naws_access_key_id = {account}\naws_secret_access_key = {SECRET_KEY}\n"
         );
 
-        // Within another cluster's environment, its daemon is no emulator of other services.
-        let outer_daemon = present("STRONGROOM_HOME").and(present("AWS_ENDPOINT_URL_CLOUDHSM_V2"));
-        let emulator = |name| match present(name) {
-            Some(url) if !is_at_aws(&url) && outer_daemon.as_ref() != Some(&url) => url,
-            _ => endpoint.to_owned(),
-        };
-        let [others, sts] = ["AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_STS"].map(emulator);
-        let has_other_endpoint = others != endpoint || sts != endpoint;
-
-        let file = file.to_string_lossy().into_owned();
+        let profile_file = profile_file.to_string_lossy().into_owned();
         let mut variables = BTreeMap::from([
             ("AWS_ACCESS_KEY_ID", account),
-            ("AWS_CONFIG_FILE", file.clone()),
-            ("AWS_DEFAULT_REGION", older),
+            ("AWS_CONFIG_FILE", profile_file.clone()),
             ("AWS_EC2_METADATA_DISABLED", "true".to_owned()),
-            ("AWS_ENDPOINT_URL", others),
             ("AWS_ENDPOINT_URL_ACM_PCA", endpoint.to_owned()),
             ("AWS_ENDPOINT_URL_CLOUDHSM_V2", endpoint.to_owned()),
             ("AWS_ENDPOINT_URL_KMS", endpoint.to_owned()),
-            ("AWS_ENDPOINT_URL_STS", sts),
-            ("AWS_REGION", newer),
-            ("AWS_SECRET_ACCESS_KEY", SECRET.to_owned()),
-            ("AWS_SHARED_CREDENTIALS_FILE", file),
+            ("AWS_SECRET_ACCESS_KEY", SECRET_KEY.to_owned()),
+            ("AWS_SHARED_CREDENTIALS_FILE", profile_file),
         ]);
-        let misleading = MISLEADING.iter().filter(|(name, _)| present(name).is_some());
-        variables.extend(misleading.map(|(name, neutral)| (*name, (*neutral).to_owned())));
+        for name in REGION_VARIABLES {
+            variables.insert(name, inherited(name).unwrap_or_else(|| region.clone()));
+        }
+
+        let mut has_other_endpoint = false;
+        for name in ["AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_STS"] {
+            let url = other_emulator(name, inherited).unwrap_or_else(|| endpoint.to_owned());
+            has_other_endpoint |= url != endpoint;
+            variables.insert(name, url);
+        }
+
+        for (name, harmless_value) in OVERRIDES {
+            if inherited(name).is_some() {
+                variables.insert(name, harmless_value.to_owned());
+            }
+        }
         Self { variables, profile, has_other_endpoint }
     }
 }
 
-/// Returns the variables that lead clients to the real AWS.
+/// Returns the URL in an endpoint variable if it belongs to another AWS emulator, such as moto.
+fn other_emulator(name: &str, read_variable: impl Fn(&str) -> Option<String>) -> Option<String> {
+    let url = read_variable(name)?;
+
+    // In a nested `strongroom run`, the variable points at the outer run's daemon, which emulates no other
+    // services.
+    let is_outer_daemon = read_variable("STRONGROOM_HOME").is_some()
+        && read_variable("AWS_ENDPOINT_URL_CLOUDHSM_V2").is_some_and(|daemon| daemon == url);
+    if is_outer_daemon || is_at_aws(&url) { None } else { Some(url) }
+}
+
+/// Returns the names of the endpoint variables that point at the real AWS.
 pub(super) fn endpoints_at_aws(
     variables: impl Iterator<Item = (String, String)>,
 ) -> impl Iterator<Item = &'static str> {
     let at_aws = variables.filter(|(name, url)| name.starts_with("AWS_ENDPOINT_URL") && is_at_aws(url));
-    // All other names in an environment are constants, and these are rare and short.
+
+    // The names are leaked because all other variable names are `&'static str`. They are few and short.
     at_aws.map(|(name, _)| &*name.leak())
 }
 
@@ -96,14 +118,15 @@ fn is_at_aws(url: &str) -> bool {
     AWS_DOMAINS.iter().any(|domain| host.trim_end_matches('.').ends_with(domain))
 }
 
-/// Returns the account that the user's access key selects, if it does.
-pub(super) fn chosen_account(present: impl Fn(&str) -> Option<String>) -> Option<String> {
-    present("AWS_ACCESS_KEY_ID").filter(|key| key.parse::<AccountId>().is_ok())
+/// Returns the user's access key ID if it has the form of an account ID, which selects that account in the
+/// daemon.
+pub(super) fn selected_account(read_variable: impl Fn(&str) -> Option<String>) -> Option<String> {
+    read_variable("AWS_ACCESS_KEY_ID").filter(|key| key.parse::<AccountId>().is_ok())
 }
 
-/// Returns the user's region.
-pub(super) fn chosen_region(present: impl Fn(&str) -> Option<String>) -> Option<String> {
-    REGIONS.into_iter().filter_map(present).find(|region| !region.is_empty())
+/// Returns the region that the user's environment selects, if any.
+pub(super) fn selected_region(read_variable: impl Fn(&str) -> Option<String>) -> Option<String> {
+    REGION_VARIABLES.into_iter().filter_map(read_variable).find(|region| !region.is_empty())
 }
 
 #[cfg(test)]

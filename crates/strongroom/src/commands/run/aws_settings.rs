@@ -1,4 +1,5 @@
-//! The section `[aws]` of a temporary daemon, and the file that its clients trust for HTTPS.
+//! Writes the `[aws]` section of a temporary daemon's configuration, and the CA bundle with which AWS clients
+//! verify the daemon's HTTPS certificate.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -9,54 +10,61 @@ use strongroom_model::QuirkSwitch;
 use strongroom_os::files::{self, IfExists, PRIVATE};
 
 use super::kms_seed::SeedFile;
-use super::not_written;
 use crate::error::{CliError, ErrorCode};
+use crate::system::files::write_error;
 
-/// The largest bundle of CAs, in MiB.
+/// The maximum size of a CA bundle, in MiB.
 const MAX_BUNDLE_MIB: u64 = 16;
 
-/// Configures the APIs of a new home directory. The settings are in a file, so that they outlast a restart.
+/// Configures the AWS APIs of a new home directory. The settings go into the configuration file instead of
+/// the daemon's command line, so that they survive a restart.
 pub(crate) fn configure(
     home: &Home,
     https: bool,
     quirks: &[QuirkSwitch],
-    seed: Option<&SeedFile>,
+    kms_seed: Option<&SeedFile>,
 ) -> Result<(), CliError> {
-    let account = seed.and_then(SeedFile::account);
+    let account = kms_seed.and_then(SeedFile::account);
     if !https && quirks.is_empty() && account.is_none() {
         return Ok(());
     }
 
     let quirks = toml::Value::from(quirks.iter().map(ToString::to_string).collect::<Vec<_>>());
     let mut section = format!("[aws]\nlisten = \"127.0.0.1:0\"\nhttps = {https}\nquirks = {quirks}\n");
-    // A client with an access key of its own, as under moto's decorator, must find the seed's keys too.
     if let Some(account) = account {
+        // The seed's account becomes the default account. A client that uses a different access key, as it
+        // does under moto's decorator, then finds the seeded keys too.
         section += &format!("account = \"{account}\"\n");
     }
 
-    home.prepare().map_err(CliError::from)?;
+    home.prepare()?;
     let path = home.config();
-    let file = files::create(&path, PRIVATE, IfExists::Append);
-    file.and_then(|mut file| file.write_all(section.as_bytes())).map_err(|error| not_written(&path, &error))
+    files::create(&path, PRIVATE, IfExists::Append)
+        .and_then(|mut file| file.write_all(section.as_bytes()))
+        .map_err(|error| write_error(&path, &error))
 }
 
-/// Returns the file for `AWS_CA_BUNDLE`. If other services keep the user's endpoint, it also has the user's
-/// bundle.
+/// Returns the path for `AWS_CA_BUNDLE`, which is normally the daemon's CA certificate.
+///
+/// If clients also talk to another emulator (`has_other_endpoint`) and the user has set a bundle, this writes
+/// a file that combines both, and returns that file's path.
 pub(super) fn ca_bundle(home: &Home, has_other_endpoint: bool) -> Result<PathBuf, CliError> {
-    let Some(present) = env::var_os("AWS_CA_BUNDLE").filter(|file| has_other_endpoint && !file.is_empty())
-    else {
+    let user_bundle = env::var_os("AWS_CA_BUNDLE").unwrap_or_default();
+    if !has_other_endpoint || user_bundle.is_empty() {
         return Ok(home.api_ca());
-    };
-    let read = |file: &Path| {
-        files::read_at_most(file, MAX_BUNDLE_MIB).map_err(|error| {
-            let message =
-                format!("{} can't be read: {error}; correct or unset AWS_CA_BUNDLE", file.display());
-            CliError::new(ErrorCode::File, message)
-        })
-    };
-    // The user's file is first, because a byte order mark is valid only there.
-    let joined = [read(Path::new(&present))?, read(&home.api_ca())?].join(&b'\n');
+    }
+
+    // The user's bundle comes first, because it may have a byte-order mark, which is valid only at the start.
+    let combined = [read_bundle(Path::new(&user_bundle))?, read_bundle(&home.api_ca())?].join(&b'\n');
+
     let path = home.path().join("aws-ca-bundle.crt");
-    fs::write(&path, joined).map_err(|error| not_written(&path, &error))?;
+    fs::write(&path, combined).map_err(|error| write_error(&path, &error))?;
     Ok(path)
+}
+
+fn read_bundle(path: &Path) -> Result<Vec<u8>, CliError> {
+    files::read_at_most(path, MAX_BUNDLE_MIB).map_err(|error| {
+        let message = format!("{} can't be read: {error}; correct or unset AWS_CA_BUNDLE", path.display());
+        CliError::new(ErrorCode::File, message)
+    })
 }

@@ -1,7 +1,8 @@
-//! Finds the options of `run` and `explore` that the command's own clusters lack.
+//! Detects options of `run` or `explore` that had no effect because the tests started their own clusters.
 //!
-//! A test kit starts its clusters with another `run` or with `up`, and only passes the options of the test.
-//! That inner command saves its options in the folder of the outer one, which compares them at the end.
+//! A test kit starts its clusters with a nested `strongroom run` or `strongroom up`, and passes only the
+//! options that the test specifies. The nested command saves those options in the outer command's
+//! [`RunDirectory`]. At the end, the outer command compares them with its own options.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -14,67 +15,74 @@ use strongroom_model::{Hash, Profile, hex};
 use strongroom_wire::token_gate::RUN_VARIABLE;
 
 use crate::args::NewCluster;
-use crate::commands::softhsm::run_directory::RunFolder;
+use crate::commands::softhsm::run_directory::RunDirectory;
 use crate::commands::up::DEFAULT_NODES;
 
+/// The extension of the files in which nested commands save their options.
 const EXTENSION: &str = "cluster";
 
-/// The options that change how a cluster behaves in a test, as pairs of a name and a value. The set has no
-/// default values and no passwords.
+/// The options that change how a cluster behaves in a test, as pairs of name and value. Options with their
+/// default values are omitted, and so are passwords.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ClusterOptions(BTreeSet<(String, String)>);
 
 impl ClusterOptions {
-    /// Collects the options of a new cluster, and those of `--client`.
-    pub(crate) fn of(new: &NewCluster, client: &[(String, Setting)]) -> Self {
-        let profile = new.node_profile().filter(|profile| *profile != Profile::Standard);
-        let single = [
-            ("--profile", new.twin_file().map(absolute).or(profile.map(|profile| profile.to_string()))),
-            ("--nodes", new.nodes.filter(|nodes| *nodes != DEFAULT_NODES).map(|nodes| nodes.to_string())),
-            ("--hsm-type", new.hsm_type.map(|kind| kind.to_string())),
-            ("--mode", new.mode.map(|mode| mode.to_string())),
-            ("--weak-defaults", if new.weak_defaults { Some(String::new()) } else { None }),
-            ("--capacity", new.capacity.map(|kind| kind.to_string())),
-            ("--quorum", new.quorum.map(|quorum| quorum.to_string())),
-            ("--faults", new.faults.as_deref().map(absolute)),
-            ("--seed", new.seed.as_deref().map(absolute)),
+    /// Collects the options of a new cluster, and the values of `--client`.
+    pub(crate) fn new(cluster: &NewCluster, client_options: &[(String, Setting)]) -> Self {
+        let profile = cluster.node_profile().filter(|profile| *profile != Profile::Standard);
+        let nodes = cluster.nodes.filter(|nodes| *nodes != DEFAULT_NODES);
+        let single_valued = [
+            ("--profile", cluster.twin_file().map(canonical).or(profile.map(|profile| profile.to_string()))),
+            ("--nodes", nodes.map(|nodes| nodes.to_string())),
+            ("--hsm-type", cluster.hsm_type.map(|hsm_type| hsm_type.to_string())),
+            ("--mode", cluster.mode.map(|mode| mode.to_string())),
+            ("--weak-defaults", if cluster.weak_defaults { Some(String::new()) } else { None }),
+            ("--capacity", cluster.capacity.map(|hsm_type| hsm_type.to_string())),
+            ("--quorum", cluster.quorum.map(|quorum| quorum.to_string())),
+            ("--faults", cluster.faults.as_deref().map(canonical)),
+            ("--seed", cluster.seed.as_deref().map(canonical)),
         ];
 
-        let single = single.into_iter().filter_map(|(name, value)| Some((name, value?)));
-        let quirks = new.quirks.iter().map(|switch| ("--quirk", format!("{switch:?}")));
-        let client = client.iter().map(|(name, value)| ("--client", format!("{name}={value}")));
-        Self(single.chain(quirks).chain(client).map(|(name, value)| (name.to_owned(), value)).collect())
+        let single_valued = single_valued.into_iter().filter_map(|(name, value)| Some((name, value?)));
+        let quirks = cluster.quirks.iter().map(|switch| ("--quirk", format!("{switch:?}")));
+        let client = client_options.iter().map(|(name, value)| ("--client", format!("{name}={value}")));
+
+        let options = single_valued.chain(quirks).chain(client);
+        Self(options.map(|(name, value)| (name.to_owned(), value)).collect())
     }
 
-    /// Reports a new cluster to the `run` or `explore` that has started this process, if there is one.
-    pub(crate) fn report(&self, home: &Home) {
-        let Some(outer) = env::var_os(RUN_VARIABLE).map(|path| RunFolder(path.into())) else { return };
-        // `strongroom up --cluster` in the outer home directory is a script's choice, not a kit's.
-        if outer.0.parent() == Some(home.path()) {
+    /// Saves the options for the `run` or `explore` that has started this process, if there is one.
+    pub(crate) fn report_to_outer_run(&self, home: &Home) {
+        let Some(outer) = env::var_os(RUN_VARIABLE).map(RunDirectory::at) else { return };
+
+        // Test kits use their own home directories. A cluster in the outer run's home directory was added
+        // deliberately by a script, with `strongroom up --cluster`.
+        if outer.path().parent() == Some(home.path()) {
             return;
         }
 
-        // Clusters with the same options share a file, so a large suite leaves only a few.
+        // The file is named after the options' hash, so a large test suite leaves only a few files. Saving
+        // fails harmlessly if the outer command has already exited.
         let name = hex(&digest(Hash::Sha256, &[format!("{self:?}").as_bytes()]));
-        // The outer command may have ended.
         let _ = outer.save(&format!("{name}.{EXTENSION}"), self);
     }
 }
 
-/// The options of the clusters that a command has started itself.
+/// The options of the clusters that the user's command has started itself.
 pub(crate) struct KitClusters(Vec<ClusterOptions>);
 
 impl KitClusters {
-    pub(crate) fn read(folder: &RunFolder) -> Self {
-        Self(folder.files(EXTENSION).collect())
+    /// Reads the options that nested commands have saved.
+    pub(crate) fn read(run_directory: &RunDirectory) -> Self {
+        Self(run_directory.read_all(EXTENSION).collect())
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Returns a warning that names the outer command's options which one of the clusters lacks.
-    pub(crate) fn warning(&self, outer: &ClusterOptions) -> Option<String> {
+    /// Returns a warning that lists the outer command's options that are missing from at least one cluster.
+    pub(crate) fn missing_options_warning(&self, outer: &ClusterOptions) -> Option<String> {
         let missing = self.0.iter().flat_map(|inner| outer.0.difference(&inner.0));
         let names: BTreeSet<&str> = missing.map(|(name, _)| name.as_str()).collect();
         if names.is_empty() {
@@ -89,7 +97,8 @@ impl KitClusters {
     }
 }
 
-/// Returns a path that doesn't depend on the working directory, which a build tool changes for its tests.
-fn absolute(path: &Path) -> String {
+/// Converts a path into a form that can be compared across processes. Build tools often run their tests in a
+/// different working directory.
+fn canonical(path: &Path) -> String {
     fs::canonicalize(path).as_deref().unwrap_or(path).to_string_lossy().into_owned()
 }

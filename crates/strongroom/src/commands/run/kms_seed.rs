@@ -1,4 +1,5 @@
-//! `--kms-seed` of `up`, `run` and `explore`.
+//! Implements the option `--kms-seed` of `up`, `run` and `explore`, which creates the KMS keys and aliases
+//! that a file declares.
 
 use std::env;
 use std::fmt::Display;
@@ -10,46 +11,50 @@ use strongroom_daemon_control::{ControlRequest, SeedKms, SeededKms, call};
 use strongroom_daemon_home::Home;
 use strongroom_model::{Hash, hex};
 
-use super::aws_client::{chosen_account, chosen_region};
+use super::aws_client::{selected_account, selected_region};
 use crate::error::{CliError, ErrorCode};
 use crate::output::warn;
 use crate::system::files;
 
-/// A seed file without mistakes, for the account and the region that AWS clients find in the environment.
+/// A validated KMS seed file, with the account and region in which its keys are created.
 pub(crate) struct SeedFile {
     path: PathBuf,
     request: SeedKms,
 }
 
 impl SeedFile {
-    /// Reads and checks a file, before there is a daemon.
+    /// Reads and validates a seed file, and prints its warnings. This works without a daemon.
+    ///
+    /// The account and region come from the environment, so that AWS clients in the same environment find the
+    /// keys.
     pub(crate) fn read(path: &Path) -> Result<Self, CliError> {
         let file = files::read_small(path)?;
-        for warning in Seed::parse(&file).map_err(|error| unusable(path, error))?.warnings() {
+        for warning in Seed::parse(&file).map_err(|error| seed_error(path, error))?.warnings() {
             warn(format!("{}: {warning}", path.display()));
         }
 
-        let present = |name: &str| env::var(name).ok();
-        let request = SeedKms { file, account: chosen_account(present), region: chosen_region(present) };
-        Ok(Self { path: path.to_owned(), request })
+        let account = selected_account(|name| env::var(name).ok());
+        let region = selected_region(|name| env::var(name).ok());
+        Ok(Self { path: path.to_owned(), request: SeedKms { file, account, region } })
     }
 
-    /// Returns the keys' account, unless it's the daemon's default.
+    /// Returns the account that owns the keys, or `None` for the daemon's default account.
     pub(crate) fn account(&self) -> Option<&str> {
         self.request.account.as_deref()
     }
 
-    /// Returns a text that changes with the file's content.
+    /// Returns the SHA-256 hash of the file's content, in hexadecimal.
     pub(crate) fn fingerprint(&self) -> String {
         hex(&digest(Hash::Sha256, &[&self.request.file]))
     }
 
-    /// Creates the keys and aliases that the daemon lacks.
+    /// Requests the daemon to create those of the file's keys and aliases that don't exist yet.
     pub(crate) fn load(&self, home: &Home) -> Result<SeededKms, CliError> {
-        call(home, ControlRequest::SeedKms(self.request.clone())).map_err(|error| unusable(&self.path, error))
+        call(home, ControlRequest::SeedKms(self.request.clone()))
+            .map_err(|error| seed_error(&self.path, error))
     }
 }
 
-fn unusable(path: &Path, error: impl Display) -> CliError {
-    CliError::new(ErrorCode::Aws, format!("{}: {error}", path.display()))
+fn seed_error(path: &Path, cause: impl Display) -> CliError {
+    CliError::new(ErrorCode::Aws, format!("{}: {cause}", path.display()))
 }

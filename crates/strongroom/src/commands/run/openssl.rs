@@ -1,6 +1,9 @@
-//! The variables by which programs find the OpenSSL engine and provider `cloudhsm`, without an installation.
+//! Implements `--openssl`, which lets programs load the `cloudhsm` engine and provider without installing
+//! them.
+//!
+//! OpenSSL searches one directory for engines and one for providers. This module creates a replacement for
+//! each, with links to Strongroom's library and to everything in the original directory.
 
-use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs, io};
@@ -8,51 +11,68 @@ use std::{env, fs, io};
 use serde_json::Value;
 use strongroom_os::files::{create_link, set_mode};
 
+use super::variables::first_user_pin;
 use crate::error::{CliError, ErrorCode};
 use crate::system::libraries;
 
-/// The file that OpenSSL loads for the name `cloudhsm`.
-const NAME: &str = "cloudhsm.so";
-/// OpenSSL's variables for its two folders, and the options of `openssl version` that print their defaults.
-const FOLDERS: [(&str, &str); 2] = [("OPENSSL_ENGINES", "-e"), ("OPENSSL_MODULES", "-m")];
+/// The file that OpenSSL loads for the engine or provider `cloudhsm`.
+const LIBRARY_NAME: &str = "cloudhsm.so";
+/// The variables that override OpenSSL's engine and provider directories, each with the option of
+/// `openssl version` that prints the default directory.
+const DIRECTORY_VARIABLES: [(&str, &str); 2] = [("OPENSSL_ENGINES", "-e"), ("OPENSSL_MODULES", "-m")];
 
-/// Returns the variables for a cluster that `up` has described. Makes OpenSSL's folders in `within`, unless they exist.
-pub(crate) fn environment(within: &Path, described: &Value) -> Result<Vec<(&'static str, String)>, CliError> {
+/// Returns the environment variables with which OpenSSL finds the library and logs in to the cluster in
+/// `description`. Creates the engine and provider directories in `parent`, unless they exist.
+pub(crate) fn variables(parent: &Path, description: &Value) -> Result<Vec<(&'static str, String)>, CliError> {
     let library = libraries::find_openssl_library()?;
+
     let mut variables = Vec::new();
-    for (variable, option) in FOLDERS {
-        let folder = within.join(variable.to_lowercase());
-        if !folder.exists() {
-            fill(&folder, &library, usual_folder(variable, option).as_deref()).map_err(|error| {
-                CliError::new(ErrorCode::File, format!("{} can't be made: {error}", folder.display()))
+    for (variable, version_option) in DIRECTORY_VARIABLES {
+        let directory = parent.join(variable.to_lowercase());
+        if !directory.exists() {
+            let original = original_directory(variable, version_option);
+            create_directory(&directory, &library, original.as_deref()).map_err(|error| {
+                CliError::new(ErrorCode::File, format!("{} can't be made: {error}", directory.display()))
             })?;
         }
-        variables.push((variable, folder.display().to_string()));
+        variables.push((variable, directory.display().to_string()));
     }
-    let pin = described["crypto_users"][0]["pin"].as_str();
-    variables.extend(pin.map(|pin| ("CLOUDHSM_PIN", pin.to_owned())));
+
+    if let Some(pin) = first_user_pin(description) {
+        variables.push(("CLOUDHSM_PIN", pin.to_owned()));
+    }
     Ok(variables)
 }
 
-/// Makes a folder with links to the library and to the files in the usual folder, which the variable would otherwise hide.
-fn fill(folder: &Path, library: &Path, usual: Option<&Path>) -> io::Result<()> {
-    fs::create_dir(folder)?;
-    // Programs of other users load from it, whatever the umask is.
-    set_mode(folder, 0o755)?;
-    create_link(library, &folder.join(NAME))?;
-    let others = usual.and_then(|usual| fs::read_dir(usual).ok()).into_iter().flatten().flatten();
-    others
-        .filter(|other| other.file_name() != OsStr::new(NAME))
-        .try_for_each(|other| create_link(&other.path(), &folder.join(other.file_name())))
+/// Creates a directory with a link to `library`, and links to the files in `original`. Without the latter,
+/// programs would no longer find OpenSSL's other engines and providers.
+fn create_directory(directory: &Path, library: &Path, original: Option<&Path>) -> io::Result<()> {
+    // The mode is set explicitly, so that programs of other users can load the files whatever the umask is.
+    fs::create_dir(directory)?;
+    set_mode(directory, 0o755)?;
+    create_link(library, &directory.join(LIBRARY_NAME))?;
+
+    let Some(Ok(entries)) = original.map(fs::read_dir) else { return Ok(()) };
+    for entry in entries.flatten() {
+        if entry.file_name() != LIBRARY_NAME {
+            create_link(&entry.path(), &directory.join(entry.file_name()))?;
+        }
+    }
+    Ok(())
 }
 
-/// Returns the folder that OpenSSL would use without ours: that of the variable, else that of the `openssl` in `PATH`.
-fn usual_folder(variable: &str, option: &str) -> Option<PathBuf> {
-    if let Some(named) = env::var_os(variable) {
-        return std::path::absolute(named).ok();
+/// Returns the directory that OpenSSL would search without `--openssl`: the inherited value of `variable`, or
+/// else the default of the `openssl` command in `PATH`.
+fn original_directory(variable: &str, version_option: &str) -> Option<PathBuf> {
+    if let Some(inherited) = env::var_os(variable) {
+        return std::path::absolute(inherited).ok();
     }
-    // It prints a line such as `ENGINESDIR: "/usr/lib/engines-3"`.
-    let printed =
-        Command::new("openssl").args(["version", option]).env("OPENSSL_CONF", "/dev/null").output().ok()?;
-    String::from_utf8(printed.stdout).ok()?.split('"').nth(1).map(PathBuf::from)
+
+    // `openssl version` prints a line such as `ENGINESDIR: "/usr/lib/engines-3"`.
+    let output = Command::new("openssl")
+        .args(["version", version_option])
+        .env("OPENSSL_CONF", "/dev/null")
+        .output()
+        .ok()?;
+    String::from_utf8(output.stdout).ok()?.split('"').nth(1).map(PathBuf::from)
 }

@@ -1,31 +1,47 @@
-//! Makes the Python programs of `run --aws` and `explore --aws` load `sitecustomize.py`.
+//! Adds Strongroom's `sitecustomize.py` to the `PYTHONPATH` of `run --aws` and `explore --aws`.
+//!
+//! Python imports that file at startup. It installs the hook that lets tests use moto together with the
+//! daemon's KMS, and under `explore` it saves the stack of each AWS call.
 
 use std::ffi::OsString;
-use std::io;
 use std::path::Path;
-use std::{env, fs};
+use std::{env, fs, io};
 
-use super::not_written;
 use crate::error::CliError;
+use crate::system::files::write_error;
 
 const VARIABLE: &str = "PYTHONPATH";
-const FILES: [(&str, &str); 2] = [
+/// The names and the source code of the Python modules.
+const MODULES: [(&str, &str); 2] = [
     ("sitecustomize.py", include_str!("sitecustomize.py")),
     ("strongroom_moto_hook.py", include_str!("../../../../../kits/python/src/strongroom/moto_hook.py")),
 ];
 
-/// Writes the files to a directory in `within`, and returns a `PYTHONPATH` that begins with it.
-pub(crate) fn variable(within: &Path) -> Result<(&'static str, OsString), CliError> {
-    let folder = within.join("python");
-    let prepare = || {
-        fs::create_dir_all(&folder)?;
-        for (name, source) in FILES {
-            fs::write(folder.join(name), source)?;
-        }
+/// Writes the Python modules to a directory in `parent`, and returns the name and the value of a `PYTHONPATH`
+/// that starts with that directory.
+pub(crate) fn variable(parent: &Path) -> Result<(&'static str, OsString), CliError> {
+    let directory = parent.join("python");
+    let python_path = write_modules(&directory)
+        .and_then(|()| prepend_to_inherited(&directory))
+        .map_err(|error| write_error(&directory, &error))?;
+    Ok((VARIABLE, python_path))
+}
 
-        let inherited = env::var_os(VARIABLE).filter(|paths| !paths.is_empty());
-        env::join_paths([folder.clone()].into_iter().chain(inherited.iter().flat_map(env::split_paths)))
-            .map_err(io::Error::other)
-    };
-    Ok((VARIABLE, prepare().map_err(|error| not_written(&folder, &error))?))
+fn write_modules(directory: &Path) -> io::Result<()> {
+    fs::create_dir_all(directory)?;
+    for (name, source) in MODULES {
+        fs::write(directory.join(name), source)?;
+    }
+    Ok(())
+}
+
+fn prepend_to_inherited(directory: &Path) -> io::Result<OsString> {
+    let mut directories = vec![directory.to_owned()];
+    if let Some(inherited) = env::var_os(VARIABLE)
+        && !inherited.is_empty()
+    {
+        directories.extend(env::split_paths(&inherited));
+    }
+
+    env::join_paths(directories).map_err(io::Error::other)
 }

@@ -1,4 +1,5 @@
-//! Lets the command of `run` or `explore` find this very program as `strongroom`.
+//! Adjusts `PATH` for the command of `run` or `explore`, so that `strongroom` resolves to the running program
+//! instead of another installed version.
 
 use std::env::{self, consts::EXE_SUFFIX};
 use std::ffi::OsString;
@@ -8,46 +9,60 @@ use std::{fs, io, iter};
 use strongroom_os::files::{canonical, create_link, set_mode};
 use strongroom_os::process::own_program;
 
-/// Where `execvp` searches without `PATH`.
+/// The directories that `execvp` searches if `PATH` isn't set.
 const DEFAULT_PATH: &str = "/bin:/usr/bin";
 
-/// Returns a new `PATH`, unless the present one leads to this program. It may create a directory in `within`.
-pub(crate) fn variable(within: &Path) -> Option<(&'static str, OsString)> {
+/// Returns the name and the value of a `PATH` in which `strongroom` is this program. This may create a
+/// directory in `parent`.
+///
+/// Returns `None` if the inherited `PATH` already finds this program, or if no such value can be built.
+pub(crate) fn variable(parent: &Path) -> Option<(&'static str, OsString)> {
     let program = own_program().ok()?;
     let name = format!("strongroom{EXE_SUFFIX}");
-    let path = inherited();
-    let found = env::split_paths(&path).find_map(|folder| canonical(&folder.join(&name)).ok());
-    if found.as_ref() == Some(&program) {
+    let path = inherited_path();
+    let first_match = env::split_paths(&path).find_map(|directory| canonical(&directory.join(&name)).ok());
+    if first_match.as_ref() == Some(&program) {
         return None;
     }
-    // On Windows, links need a privilege.
-    let first = folder_with_link(&program, &name, within).unwrap_or_else(|_| program.with_file_name(""));
-    Some(("PATH", env::join_paths(iter::once(first).chain(env::split_paths(&path))).ok()?))
+
+    // Creating a link needs a privilege on Windows, so the program's own directory is the fallback.
+    let directory =
+        directory_with_link(&program, &name, parent).unwrap_or_else(|_| program.with_file_name(""));
+    let new_path = env::join_paths(iter::once(directory).chain(env::split_paths(&path))).ok()?;
+    Some(("PATH", new_path))
 }
 
-/// Like [`variable`], but the programs beside this one are found too, after all others.
-pub(crate) fn variable_with_siblings(within: &Path) -> (&'static str, OsString) {
-    let path = variable(within).map_or_else(inherited, |(_, path)| path);
-    let own_folder = own_program().ok().and_then(|program| program.parent().map(Path::to_owned));
-    ("PATH", env::join_paths(env::split_paths(&path).chain(own_folder)).unwrap_or(path))
+/// Works like [`variable`], but also appends the directory of this program, so that the programs next to it
+/// are found as a last resort.
+pub(crate) fn variable_with_siblings(parent: &Path) -> (&'static str, OsString) {
+    let path = variable(parent).map_or_else(inherited_path, |(_, path)| path);
+    let own_directory = own_program().ok().and_then(|program| program.parent().map(Path::to_owned));
+    ("PATH", env::join_paths(env::split_paths(&path).chain(own_directory)).unwrap_or(path))
 }
 
-fn inherited() -> OsString {
+fn inherited_path() -> OsString {
     env::var_os("PATH").unwrap_or_else(|| DEFAULT_PATH.into())
 }
 
-/// Returns a directory with only the program. Its own, such as `/usr/bin`, would hide the `python` of a
-/// virtual environment.
-fn folder_with_link(program: &Path, name: &str, within: &Path) -> io::Result<PathBuf> {
-    let folder = within.join("bin");
-    let link = folder.join(name);
-    if !link.exists() {
-        fs::create_dir(&folder)?;
-        // Programs of other users search it, whatever the umask is.
-        set_mode(&folder, 0o755)?;
-        create_link(program, &link)?;
-        // A system may create links, but not follow them.
-        link.metadata()?;
+/// Returns a directory in `parent` that contains nothing but a link to `program`, and creates it if
+/// necessary.
+///
+/// Putting the program's own directory first in `PATH` would shadow other commands. For example, `/usr/bin`
+/// would hide the `python` of a virtual environment.
+fn directory_with_link(program: &Path, name: &str, parent: &Path) -> io::Result<PathBuf> {
+    let directory = parent.join("bin");
+    let link = directory.join(name);
+    if link.exists() {
+        return Ok(directory);
     }
-    Ok(folder)
+
+    // The mode is set explicitly, so that other users' programs can search the directory whatever the umask
+    // is.
+    fs::create_dir(&directory)?;
+    set_mode(&directory, 0o755)?;
+    create_link(program, &link)?;
+
+    // Some systems allow creating a link but not following it, so the new link is tested.
+    link.metadata()?;
+    Ok(directory)
 }

@@ -1,5 +1,7 @@
-//! What `run` says after its command. A test that never reaches the cluster, or whose fault never fires,
-//! can pass without having tested anything.
+//! The warnings that `strongroom run` prints after the user's command has exited.
+//!
+//! A test that never reaches the cluster, or whose fault never fires, can pass without having tested
+//! anything. The summary points out both cases.
 
 use strongroom_daemon_control::{
     ControlRequest, FaultPlanCommand, FaultPlanStatus, FaultStatus, Status, UnfiredFault, UnfiredFaults, call,
@@ -8,75 +10,74 @@ use strongroom_daemon_home::Home;
 
 use super::kit_clusters::{ClusterOptions, KitClusters};
 use crate::commands::fault;
-use crate::commands::softhsm::run_directory::{RunFolder, ignored_options};
+use crate::commands::softhsm::run_directory::{RunDirectory, ignored_options_warning};
+use crate::daemon;
 use crate::error::CliError;
 
-const UNUSED: &str = "no program has used the cluster. If the build tool has reported cached or up-to-date tests, make it \
-                      run them, as `gradle test --rerun` does. Otherwise load the module in $PKCS11_MODULE, or for tests \
-                      that load SoftHSM, run `strongroom softhsm on` (docs/start/testing.md)";
-const UNUSED_BY_KIT: &str = "no program has used the cluster. The tests have started their own clusters, for which they \
-                             don't need `strongroom run`";
-const OLD_SDK: &str = "no call has reached the AWS APIs either. An old SDK ignores $AWS_ENDPOINT_URL_KMS and calls the \
-                       real AWS: upgrade it, or pass it that endpoint";
-const FOREIGN_PIN: &str = "the command has used SoftHSM tokens, but PKCS11_PIN had the PIN of the cluster. If the tests \
-                           read that variable, put `env -u PKCS11_PIN` before the command";
+const UNUSED_WARNING: &str = "no program has used the cluster. If the build tool has reported cached or \
+    up-to-date tests, make it run them, as `gradle test --rerun` does. Otherwise load the module in \
+    $PKCS11_MODULE, or for tests that load SoftHSM, run `strongroom softhsm on` (docs/start/testing.md)";
+const OWN_CLUSTERS_WARNING: &str = "no program has used the cluster. The tests have started their own \
+    clusters, for which they don't need `strongroom run`";
+const OLD_SDK_WARNING: &str = "no call has reached the AWS APIs either. An old SDK ignores \
+    $AWS_ENDPOINT_URL_KMS and calls the real AWS: upgrade it, or pass it that endpoint";
+const WRONG_PIN_WARNING: &str = "the command has used SoftHSM tokens, but PKCS11_PIN had the PIN of the \
+    cluster. If the tests read that variable, put `env -u PKCS11_PIN` before the command";
 
-/// What `run` has found at its end.
+/// The warnings at the end of a run.
 pub(super) struct Summary {
-    /// The lines to print.
+    /// The lines to print, without control characters.
     pub(super) lines: Vec<String>,
     /// The number of faults that never fired.
     pub(super) unfired: usize,
 }
 
-/// What a summary is about.
+/// Selects what a [`Summary`] checks.
 #[derive(Clone, Copy)]
 pub(super) struct Scope {
-    /// Whether a program should have used the cluster.
+    /// Whether to warn if no program has used the cluster.
     pub(super) expects_use: bool,
-    /// Whether the command has failed.
+    /// Whether the user's command has failed.
     pub(super) has_failed: bool,
-    /// Whether the plans that have ended or are suspended count, too.
-    pub(super) has_earlier_plans: bool,
+    /// Whether to also report the unfired faults of plans that were cleared, replaced or suspended.
+    pub(super) includes_inactive_plans: bool,
 }
 
 impl Summary {
-    /// Asks the daemon, and ends those of SoftHSM tokens if there was a plan.
-    pub(super) fn of(
+    /// Queries the daemon and builds the summary. If the run had a fault plan, this also stops the daemons of
+    /// its SoftHSM tokens, to get their fault counts.
+    pub(super) fn collect(
         home: &Home,
         cluster: &str,
-        tokens: &RunFolder,
+        run_directory: &RunDirectory,
         options: &ClusterOptions,
         scope: Scope,
     ) -> Result<Self, CliError> {
-        // This has a short timeout, so a daemon that a test has suspended doesn't delay the end.
+        // The status request comes first because it has a short timeout. If a test has suspended the daemon,
+        // `run` then exits without a long wait.
         let status: Status = call(home, ControlRequest::Status)?;
-        let has_tokens = !tokens.reports().is_empty();
-        let kit_clusters = KitClusters::read(tokens);
-        let UnfiredFaults { listed, omitted, problems } = unfired_faults(home, &status, tokens, scope)?;
+        let has_softhsm_tokens = !run_directory.reports().is_empty();
+        let kit_clusters = KitClusters::read(run_directory);
+        let UnfiredFaults { listed, omitted, problems } =
+            unfired_faults(home, &status, run_directory, scope)?;
         let unfired = listed.len() + omitted as usize;
 
         let mut lines = Vec::new();
         if scope.expects_use && !call::<bool>(home, ControlRequest::IsUsed)? {
-            let advice: &[&str] = if has_tokens {
-                // A fault that has fired is the likelier cause of a failure.
-                if scope.has_failed && !has_fired_in_token(tokens) { &[FOREIGN_PIN] } else { &[] }
-            } else if !kit_clusters.is_empty() {
-                &[UNUSED_BY_KIT]
-            } else if status.aws.is_some() {
-                &[UNUSED, OLD_SDK]
-            } else {
-                &[UNUSED]
-            };
-            lines.extend(advice.iter().map(|line| line.to_string()));
+            if !has_softhsm_tokens {
+                lines.extend(unused_warnings(&status, &kit_clusters).iter().map(ToString::to_string));
+            } else if scope.has_failed && !has_fired_in_token(run_directory) {
+                // If a fault has fired, the fault is a likelier cause of the failure than the PIN.
+                lines.push(WRONG_PIN_WARNING.to_owned());
+            }
         }
 
-        lines.extend(kit_clusters.warning(options));
-        if has_tokens && let Some(own) = status.clusters.iter().find(|own| own.name == cluster) {
-            lines.extend(ignored_options(own.profile, own.nodes.len()).map(str::to_owned));
+        lines.extend(kit_clusters.missing_options_warning(options));
+        if has_softhsm_tokens && let Some(own) = status.clusters.iter().find(|own| own.name == cluster) {
+            lines.extend(ignored_options_warning(own.profile, own.nodes.len()));
         }
 
-        lines.extend(listed.iter().map(|fault| describe(fault, cluster)));
+        lines.extend(listed.iter().map(|fault| describe_unfired(fault, cluster)));
         if omitted > 0 {
             lines.push(format!("{omitted} more never fired"));
         }
@@ -84,86 +85,111 @@ impl Summary {
             lines.extend(problems);
         }
 
-        // Remote clients choose some of these texts.
+        // Fault plans can come from remote clients, which must not be able to control the user's terminal.
         let lines = lines.iter().map(|line| line.replace(char::is_control, " ")).collect();
         Ok(Self { lines, unfired })
     }
 }
 
-/// Keeps the requests that have loaded a seed from counting as a program's use of the cluster.
-pub(super) fn forget_use(home: &Home) -> Result<(), CliError> {
-    Ok(call::<bool>(home, ControlRequest::IsUsed).map(drop)?)
+/// Resets the daemon's record of whether a client has used it, so that loading the seed doesn't count as use.
+pub(super) fn reset_usage(home: &Home) -> Result<(), CliError> {
+    // The daemon clears the flag whenever it's queried.
+    call::<bool>(home, ControlRequest::IsUsed)?;
+    Ok(())
 }
 
-/// Returns the problems of a cluster's plan. If the daemon doesn't answer, the command will notice.
-pub(super) fn problems(home: &Home, cluster: &str) -> Vec<String> {
-    fault::send(home, cluster, FaultPlanCommand::Status).map(|plan| plan.problems).unwrap_or_default()
+/// Returns the problems that the daemon has found in a cluster's fault plan. An unresponsive daemon isn't
+/// reported here, because the user's command will fail with its own error.
+pub(super) fn plan_problems(home: &Home, cluster: &str) -> Vec<String> {
+    let plan = fault::send_plan_command(home, cluster, FaultPlanCommand::Status);
+    plan.map(|plan| plan.problems).unwrap_or_default()
 }
 
-/// Returns the faults that have fired neither in the daemon's clusters nor in a token.
+/// Returns the likely reasons why a command has used neither the run's cluster nor a SoftHSM token.
+fn unused_warnings(status: &Status, kit_clusters: &KitClusters) -> &'static [&'static str] {
+    if !kit_clusters.is_empty() {
+        &[OWN_CLUSTERS_WARNING]
+    } else if status.aws.is_some() {
+        &[UNUSED_WARNING, OLD_SDK_WARNING]
+    } else {
+        &[UNUSED_WARNING]
+    }
+}
+
+/// Returns the faults that have fired neither in the daemon's clusters nor in a SoftHSM token.
 fn unfired_faults(
     home: &Home,
     status: &Status,
-    tokens: &RunFolder,
+    run_directory: &RunDirectory,
     scope: Scope,
 ) -> Result<UnfiredFaults, CliError> {
     let mut unfired = UnfiredFaults::default();
-    if scope.has_earlier_plans {
+    if scope.includes_inactive_plans {
         unfired = call(home, ControlRequest::UnfiredFaults)?;
     }
 
     let mut has_plan = !unfired.listed.is_empty();
     for name in status.clusters.iter().map(|cluster| &cluster.name) {
-        let plan = fault::send(home, name, FaultPlanCommand::Status)?;
+        let plan = fault::send_plan_command(home, name, FaultPlanCommand::Status)?;
         has_plan |= !plan.faults.is_empty();
         unfired.add(name, plan);
     }
 
     if has_plan {
-        for plan in plans_of(tokens) {
+        stop_token_daemons(run_directory);
+        for plan in token_plans(run_directory) {
             merge_counts(&mut unfired.listed, &plan);
             unfired.add_problems(&plan);
         }
     }
+
     unfired.listed.retain(|fault| fault.status.happened == 0);
     Ok(unfired)
 }
 
-fn describe(UnfiredFault { cluster, source, status }: &UnfiredFault, own_cluster: &str) -> String {
+fn describe_unfired(UnfiredFault { cluster, source, status }: &UnfiredFault, own_cluster: &str) -> String {
     let source = if source == "-" { "a plan" } else { source };
     let cluster = if cluster == own_cluster { String::new() } else { format!(" for cluster {cluster}") };
     let FaultStatus { line, text, matched, .. } = status;
     format!("the fault in line {line} of {source}{cluster} never fired (matching calls: {matched}): {text}")
 }
 
-/// Ends the daemons of the tokens, which then report on their plans.
-fn plans_of(tokens: &RunFolder) -> impl Iterator<Item = FaultPlanStatus> {
-    for report in tokens.reports().into_iter().filter(|report| report.plan.is_none()) {
-        // It may have ended meanwhile, or been killed.
-        let _ = crate::daemon::stop(&Home::new(report.home));
+/// Stops the daemons of the run's SoftHSM tokens. Each adds the status of its plan to its report as it exits.
+fn stop_token_daemons(run_directory: &RunDirectory) {
+    for report in run_directory.reports().into_iter().filter(|report| report.plan.is_none()) {
+        // Stopping can fail if the daemon has exited or been killed in the meantime.
+        let _ = daemon::stop(&Home::new(report.home));
     }
-    tokens.reports().into_iter().filter_map(|report| report.plan)
 }
 
-/// Returns whether a token's daemon has reported a fault that fired. It does so when [`plans_of`] ends it.
-fn has_fired_in_token(tokens: &RunFolder) -> bool {
-    let plans = tokens.reports().into_iter().filter_map(|report| report.plan);
-    plans.flat_map(|plan| plan.faults).any(|fault| fault.happened > 0)
+/// Returns the final status of the fault plan in each SoftHSM token whose daemon has exited.
+fn token_plans(run_directory: &RunDirectory) -> impl Iterator<Item = FaultPlanStatus> {
+    run_directory.reports().into_iter().filter_map(|report| report.plan)
 }
 
-/// Takes the counts of a token with the same plan if they are higher. Each token counts for itself, so a sum
-/// could exceed the `nth` of a fault that never fired.
-fn merge_counts(unfired: &mut [UnfiredFault], token: &FaultPlanStatus) {
-    let Some(token_source) = &token.source else { return };
-    // The list has only the beginnings of long texts.
-    for UnfiredFault { status, .. } in
-        unfired.iter_mut().filter(|fault| token_source.starts_with(&fault.source))
-    {
-        let is_same =
-            |fault: &&FaultStatus| fault.line == status.line && fault.text.starts_with(&status.text);
-        if let Some(fault) = token.faults.iter().find(is_same) {
-            status.matched = status.matched.max(fault.matched);
-            status.happened = status.happened.max(fault.happened);
+/// Returns whether a fault has fired in a SoftHSM token. This is known only after [`stop_token_daemons`].
+fn has_fired_in_token(run_directory: &RunDirectory) -> bool {
+    token_plans(run_directory).flat_map(|plan| plan.faults).any(|fault| fault.happened > 0)
+}
+
+/// Raises the counts of unfired faults to those of the same faults in a SoftHSM token's plan.
+///
+/// This takes the maximum instead of the sum. Each token counts calls separately, so a sum could exceed the
+/// `nth` of a fault that never fired.
+fn merge_counts(unfired: &mut [UnfiredFault], token_plan: &FaultPlanStatus) {
+    let Some(token_source) = &token_plan.source else { return };
+
+    // Long sources and fault texts are truncated in `unfired`, so both are compared as prefixes.
+    for fault in unfired.iter_mut().filter(|fault| token_source.starts_with(&fault.source)) {
+        let status = &mut fault.status;
+        let same_fault = token_plan
+            .faults
+            .iter()
+            .find(|candidate| candidate.line == status.line && candidate.text.starts_with(&status.text));
+
+        if let Some(same_fault) = same_fault {
+            status.matched = status.matched.max(same_fault.matched);
+            status.happened = status.happened.max(same_fault.happened);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The environment variables that `run` and `explore` set for their command.
+//! Builds the environment variables with which the command of `run` or `explore` finds its cluster.
 
 use std::collections::BTreeMap;
 use std::{env, fs};
@@ -11,25 +11,28 @@ use strongroom_model::{DEFAULT_PORT, hex};
 use strongroom_os::files::stamp;
 
 use super::aws_client::{self, AwsClient};
-use super::{aws_settings, not_written};
+use super::aws_settings;
 use crate::config::secrets::Secrets;
 use crate::error::CliError;
+use crate::system::files::write_error;
 
-/// Returns the variables by which `strongroom` and common clients find the cluster.
-pub(crate) fn environment(
+/// Returns the variables with which `strongroom` and common PKCS#11 and AWS clients find a cluster and log
+/// in. `description` is the JSON that `strongroom up` prints for the cluster.
+pub(crate) fn cluster_variables(
     home: &Home,
-    described: &Value,
+    description: &Value,
 ) -> Result<BTreeMap<&'static str, String>, CliError> {
-    let text = |name: &str| described[name].as_str().unwrap_or_default().to_owned();
-    let module = text("module");
+    let member = |name: &str| description[name].as_str().unwrap_or_default().to_owned();
+    let module = member("module");
     let mut variables = BTreeMap::from([
-        ("STRONGROOM_CONFIG", text("config")),
-        ("STRONGROOM_HOME", text("home")),
+        ("STRONGROOM_CONFIG", member("config")),
+        ("STRONGROOM_HOME", member("home")),
         ("STRONGROOM_MODULE", module.clone()),
-        ("STRONGROOM_SLOT", described["slot"].to_string()),
-        ("STRONGROOM_TOKEN_LABEL", text("token_label")),
-        ("PKCS11_TOKEN_LABEL", text("token_label")),
-        // Of python-pkcs11, OpenSSL's engine and provider, and PyKCS11.
+        ("STRONGROOM_SLOT", description["slot"].to_string()),
+        ("STRONGROOM_TOKEN_LABEL", member("token_label")),
+        ("PKCS11_TOKEN_LABEL", member("token_label")),
+        // The next four are read by python-pkcs11, OpenSSL's PKCS#11 engine, its PKCS#11 provider, and
+        // PyKCS11.
         ("PKCS11_MODULE", module.clone()),
         ("PKCS11_MODULE_PATH", module.clone()),
         ("PKCS11_PROVIDER_MODULE", module.clone()),
@@ -37,37 +40,50 @@ pub(crate) fn environment(
         ("GODEBUG", go_debug()),
     ]);
 
-    if let Ok(written) = stamp(&home.client_config()) {
-        variables.insert(STARTED_VARIABLE, written.changed.to_string());
+    if let Ok(config_stamp) = stamp(&home.client_config()) {
+        variables.insert(STARTED_VARIABLE, config_stamp.changed.to_string());
     }
-    if let Some(address) = described["nodes"][0]["address"].as_str() {
+    if let Some(address) = description["nodes"][0]["address"].as_str() {
         let address = address.strip_suffix(&format!(":{DEFAULT_PORT}")).unwrap_or(address);
         variables.insert("STRONGROOM_HSM_IP", address.to_owned());
-        variables.insert("STRONGROOM_HSM_CA_CERT", text("hsm_ca_cert"));
+        variables.insert("STRONGROOM_HSM_CA_CERT", member("hsm_ca_cert"));
     }
 
-    if let Some(pin) = described["crypto_users"][0]["pin"].as_str() {
+    if let Some(pin) = first_user_pin(description) {
         variables.insert("STRONGROOM_ROLE", "crypto-user".to_owned());
         variables.insert("STRONGROOM_PIN", pin.to_owned());
         variables.insert("PKCS11_PIN", pin.to_owned());
     }
+
     let secrets = Secrets::load(home)?;
-    let cluster = described["cluster"].as_str().unwrap_or_default();
-    if let Some(officer) = secrets.of(cluster).and_then(|users| users.officer.as_ref()) {
+    if let Some(officer) = secrets.of(&member("cluster")).and_then(|users| users.officer.as_ref()) {
         variables.insert("STRONGROOM_OFFICER_PIN", officer.pin().to_string());
     }
 
-    if let Some(endpoint) = described["aws_endpoint"].as_str() {
+    if let Some(endpoint) = description["aws_endpoint"].as_str() {
         variables.extend(aws_variables(home, endpoint)?);
     }
     Ok(variables)
 }
 
-/// Writes the files that AWS clients need, and returns the variables that lead those clients to an endpoint.
+/// Returns the variables with which the Java provider logs in implicitly as the first crypto user.
+pub(crate) fn jce_login_variables(description: &Value) -> Vec<(&'static str, String)> {
+    match first_user_pin(description).and_then(|pin| pin.split_once(':')) {
+        Some((user, password)) => vec![("HSM_USER", user.to_owned()), ("HSM_PASSWORD", password.to_owned())],
+        None => Vec::new(),
+    }
+}
+
+/// Returns the PIN of the cluster's first crypto user, as `user:password`.
+pub(super) fn first_user_pin(description: &Value) -> Option<&str> {
+    description["crypto_users"][0]["pin"].as_str()
+}
+
+/// Writes the files that AWS clients need, and returns the variables that point those clients at `endpoint`.
 fn aws_variables(home: &Home, endpoint: &str) -> Result<BTreeMap<&'static str, String>, CliError> {
-    let file = home.path().join("aws-profile");
-    let client = AwsClient::new(endpoint, &file, |name| env::var(name).ok());
-    fs::write(&file, client.profile).map_err(|error| not_written(&file, &error))?;
+    let profile_file = home.path().join("aws-profile");
+    let client = AwsClient::new(endpoint, &profile_file, |name| env::var(name).ok());
+    fs::write(&profile_file, client.profile).map_err(|error| write_error(&profile_file, &error))?;
 
     let mut variables = BTreeMap::new();
     if endpoint.starts_with("https:") {
@@ -75,24 +91,20 @@ fn aws_variables(home: &Home, endpoint: &str) -> Result<BTreeMap<&'static str, S
         variables.insert("AWS_CA_BUNDLE", bundle.to_string_lossy().into_owned());
     }
 
+    // Inherited endpoints of other services are redirected too if they point at the real AWS.
     let inherited =
         env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
     variables.extend(aws_client::endpoints_at_aws(inherited).map(|name| (name, endpoint.to_owned())));
+
     variables.extend(client.variables);
     Ok(variables)
 }
 
-/// Returns the variables with which the Java provider logs in as the first crypto user.
-pub(crate) fn implicit_login(described: &Value) -> Vec<(&'static str, String)> {
-    let pin = described["crypto_users"][0]["pin"].as_str().and_then(|pin| pin.split_once(':'));
-    pin.map_or_else(Vec::new, |(user, password)| {
-        vec![("HSM_USER", user.to_owned()), ("HSM_PASSWORD", password.to_owned())]
-    })
-}
-
-/// Returns the user's `GODEBUG` with a new random setting, which keeps `go test` from reporting a cached
-/// result. Go ignores unknown settings, but the variable is part of each test's cache key. The documented
-/// `GOFLAGS=-count=1` would hide the flags that the user has saved with `go env -w`.
+/// Returns the user's `GODEBUG` with an added random setting, which keeps `go test` from reporting a cached
+/// result.
+///
+/// Go ignores unknown settings, but the variable is part of each test's cache key. The documented way,
+/// `GOFLAGS=-count=1`, would override the flags that the user has saved with `go env -w`.
 fn go_debug() -> String {
     let setting = format!("strongroom={}", hex(&random::bytes::<8>()));
     match env::var("GODEBUG") {

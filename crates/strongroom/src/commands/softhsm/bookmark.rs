@@ -1,5 +1,8 @@
-//! A file that tells a token's next daemon of the run that is using the token. The program that starts this
-//! daemon may lack the run's variables.
+//! Bookmarks: files in `/tmp` that record which `strongroom run` or `explore` is using a SoftHSM token.
+//!
+//! A token's daemon normally learns about the run from the environment of its client. If the daemon exits,
+//! the next daemon can be started by a program that has cleared its environment. That daemon finds the run
+//! through the bookmark.
 
 use std::fs;
 use std::io::Write;
@@ -13,45 +16,50 @@ use strongroom_wire::token_gate::Run;
 
 use super::lossy;
 
+/// The start of a bookmark's file name. It's followed by a hash of the token's path, and by the user.
 const PREFIX: &str = "strongroom-run-of-token-";
+/// The maximum size of a bookmark, in MiB.
+const MAX_BOOKMARK_MIB: u64 = 1;
 
-/// Records the run of the token at a path.
+/// Records that `run` is using the token in the directory `token`.
 pub(super) fn write(token: &Path, run: &Run) {
     remove(token);
-    // Without it, only a program with the variables brings the run's options.
-    let _ = files::create(&path_of(token), PRIVATE, IfExists::Fail)
+
+    // An error is ignored. Without the bookmark, the next daemon still gets the run's options from any client
+    // that has the run's environment variables.
+    let _ = files::create(&bookmark_path(token), PRIVATE, IfExists::Fail)
         .and_then(|mut file| file.write_all(&serde_json::to_vec(run)?));
 }
 
-/// Returns the last run of the token at a path.
+/// Returns the run that was last recorded for a token. That run may have ended.
 pub(super) fn read(token: &Path) -> Option<Run> {
-    parse(&path_of(token))
+    read_file(&bookmark_path(token))
 }
 
+/// Deletes a token's bookmark, if it has one.
 pub(super) fn remove(token: &Path) {
-    // Most tokens have none.
-    let _ = fs::remove_file(path_of(token));
+    let _ = fs::remove_file(bookmark_path(token));
 }
 
-/// Deletes a file if it's this user's bookmark for a run that has ended.
+/// Deletes a file if it's one of this user's bookmarks and its run has ended.
 pub(super) fn remove_if_outdated(path: &Path) {
     let is_bookmark =
         path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(PREFIX.as_bytes()));
-    if is_bookmark && parse(path).is_some_and(|run| !run.folder.exists()) {
-        // Another process may have been faster.
+    if is_bookmark && read_file(path).is_some_and(|run| !run.folder.exists()) {
+        // Another process may be cleaning up at the same time, and have deleted the file first.
         let _ = fs::remove_file(path);
     }
 }
 
-/// Ignores what another user has put there.
-fn parse(path: &Path) -> Option<Run> {
+/// Parses a bookmark. All users can write to `/tmp`, so only a regular file of the current user is trusted.
+fn read_file(path: &Path) -> Option<Run> {
     if !path.symlink_metadata().ok()?.is_file() || !files::access(path).ok()?.owner.is_current() {
         return None;
     }
-    serde_json::from_slice(&files::read_regular(path, 1).ok()?).ok()
+    serde_json::from_slice(&files::read_regular(path, MAX_BOOKMARK_MIB).ok()?).ok()
 }
 
-fn path_of(token: &Path) -> PathBuf {
+fn bookmark_path(token: &Path) -> PathBuf {
     let hash = digest(Hash::Sha256, &[lossy(token).as_bytes()]);
     Path::new(FOLDER).join(format!("{PREFIX}{}-{}", hex(&hash[..8]), User::current().name()))
 }

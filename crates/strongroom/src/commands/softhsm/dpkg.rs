@@ -1,4 +1,7 @@
-//! The diversion that keeps Debian's package of SoftHSM from overwriting the module; see dpkg-divert(1).
+//! Manages the dpkg diversion of SoftHSM's library; see dpkg-divert(1).
+//!
+//! In SoftHSM mode, Strongroom's module is installed at the path of that library. Without the diversion, an
+//! upgrade of Debian's SoftHSM package would overwrite the module.
 
 use std::env::consts::ARCH;
 use std::path::{Path, PathBuf};
@@ -6,29 +9,33 @@ use std::process::Command;
 
 use strongroom_softhsm_files::Switch;
 
-use super::{failure, file_failure};
+use super::{file_error, softhsm_error};
 use crate::error::CliError;
 
-const DIVERT: &str = "/usr/bin/dpkg-divert";
+const DPKG_DIVERT: &str = "/usr/bin/dpkg-divert";
 
-/// Returns where the package has or would have its library, if dpkg manages this system.
+/// Returns the path at which Debian's package installs SoftHSM's library, whether or not the package is
+/// installed. Returns `None` if dpkg doesn't manage this system.
 pub(super) fn library() -> Option<PathBuf> {
-    let is_debian = [DIVERT, "/etc/debian_version"].iter().all(|path| Path::new(path).exists());
-    is_debian.then(|| format!("/usr/lib/{ARCH}-linux-gnu/softhsm/libsofthsm2.so").into())
+    if !Path::new(DPKG_DIVERT).exists() || !Path::new("/etc/debian_version").exists() {
+        return None;
+    }
+    Some(format!("/usr/lib/{ARCH}-linux-gnu/softhsm/libsofthsm2.so").into())
 }
 
-/// Adds or removes the diversion, unless that is done. Only the caller moves files.
+/// Adds or removes the diversion, and succeeds if it's already in that state. This changes only dpkg's
+/// database: the caller must move the files.
 pub(super) fn set_diverted(switch: &Switch, is_diverted: bool) -> Result<(), CliError> {
-    let output = Command::new(DIVERT)
+    let output = Command::new(DPKG_DIVERT)
         .args(["--local", "--no-rename", "--divert"])
         .arg(switch.original())
         .arg(if is_diverted { "--add" } else { "--remove" })
         .arg(&switch.library)
         .output()
-        .map_err(file_failure("run", Path::new(DIVERT)))?;
-    if output.status.success() {
-        Ok(())
-    } else {
-        Err(failure(String::from_utf8_lossy(&output.stderr).trim()))
+        .map_err(file_error("run", Path::new(DPKG_DIVERT)))?;
+
+    if !output.status.success() {
+        return Err(softhsm_error(String::from_utf8_lossy(&output.stderr).trim()));
     }
+    Ok(())
 }

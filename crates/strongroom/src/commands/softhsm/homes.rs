@@ -1,4 +1,5 @@
-//! The temporary home directories of the tokens' daemons, and the locks that give each token one daemon.
+//! Creates and cleans up the temporary home directories of SoftHSM tokens' daemons, and holds the locks that
+//! keep a token from being served twice.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -12,125 +13,151 @@ use strongroom_softhsm_files::files::entries;
 use strongroom_softhsm_files::homes::{FOLDER, SPARE_FOLDER, choose, has_daemon, is_home};
 use strongroom_wire::token_gate::SOCKET;
 
-use super::{bookmark, failure, file_failure};
+use super::{bookmark, file_error, softhsm_error};
 use crate::error::CliError;
 
-/// How long another daemon may take to start or to end.
+/// How long a new daemon waits for the token's locks while another daemon is starting or exiting.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(8);
-const POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// The sticky bit. A home directory has it from its creation on, which tells it from a user's directory.
+/// The minimum delay between two attempts to take the locks.
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(2);
+/// The sticky bit of a file mode. A token's home directory is created with this bit, so that the cleanup can
+/// distinguish it from a user's directory with the same name.
 pub(super) const STICKY: u32 = 0o1000;
 
-/// The right to serve a token. It lasts until all processes that have inherited it have ended.
+/// The locks that entitle a daemon to serve a token. They are held until all processes that have inherited
+/// them have exited.
 pub(super) struct Claim {
     home: LockedHome,
-    /// Only the daemon of all writers locks the token.
-    /// A reader keeps nothing open, so that it can be unmounted.
-    _token: Option<File>,
+    /// The lock on the token's directory, which only the daemon that is shared by all writers takes. The
+    /// daemon of a read-only token keeps nothing open, so that the token can be unmounted.
+    _token_lock: Option<File>,
 }
 
-/// A locked home directory.
+/// A home directory on which this process holds an exclusive lock.
 struct LockedHome {
     path: PathBuf,
-    folder: File,
+    /// The open directory, which holds the lock.
+    handle: File,
 }
 
 impl Claim {
-    /// Locks a token, and creates an empty home directory. Returns `None` if another daemon serves it.
-    pub(super) fn take(token: &TokenDirectory, home: &Path) -> Result<Option<Self>, CliError> {
+    /// Locks a token, and creates an empty home directory for its daemon. Returns `None` if another daemon is
+    /// already serving the token.
+    pub(super) fn acquire(token: &TokenDirectory, home: &Path) -> Result<Option<Self>, CliError> {
         if !is_home(home) {
-            return Err(failure(format!("{} isn't the home directory of a token", home.display())));
+            return Err(softhsm_error(format!("{} isn't the home directory of a token", home.display())));
         }
-        let unlockable = file_failure("locked", token.path());
-        let lock = token
-            .has_shared_daemon()
-            .then(|| files::open_folder(token.path()))
-            .transpose()
-            .map_err(&unlockable)?;
-        let begun = Instant::now();
-        while begun.elapsed() < LOCK_TIMEOUT {
-            if lock.as_ref().map_or(Ok(true), files::try_lock).map_err(&unlockable)?
-                && let Some(home) = LockedHome::create(home).map_err(|error| unusable(home, &error))?
+
+        let lock_error = file_error("locked", token.path());
+        let token_lock = if token.has_shared_daemon() {
+            Some(files::open_folder(token.path()).map_err(&lock_error)?)
+        } else {
+            None
+        };
+
+        let started = Instant::now();
+        while started.elapsed() < LOCK_TIMEOUT {
+            if token_lock.as_ref().map_or(Ok(true), files::try_lock).map_err(&lock_error)?
+                && let Some(home) = LockedHome::create(home).map_err(|error| home_error(home, &error))?
             {
-                return Ok(Some(Self { home, _token: lock }));
+                return Ok(Some(Self { home, _token_lock: token_lock }));
             }
             if has_daemon(&choose(home)) {
                 return Ok(None);
             }
-            thread::sleep(POLL_INTERVAL.max(begun.elapsed() / 20));
+            thread::sleep(MIN_RETRY_DELAY.max(started.elapsed() / 20));
         }
-        Err(failure(format!(
-            "a daemon that doesn't answer in {} has locked it, perhaps in a container or a service with its own /tmp: \
-             give that its own copy, or mount the token read-only",
+
+        Err(softhsm_error(format!(
+            "a daemon that doesn't answer in {} has locked it, perhaps in a container or a service with its \
+             own /tmp: give that its own copy, or mount the token read-only",
             home.display()
         )))
     }
 
-    /// Deletes the home directory.
+    /// Deletes the home directory. If that fails, a later call of [`remove_abandoned`] deletes it.
     pub(super) fn clean_up(&self) {
-        // Otherwise the next daemon that ends does.
         let _ = self.home.remove();
     }
 }
 
 impl LockedHome {
-    /// Returns `None` if the caller must try again.
+    /// Creates and locks an empty home directory. Returns `None` if the caller should retry, because another
+    /// daemon holds the lock or because a leftover directory had to be deleted first.
     fn create(path: &Path) -> io::Result<Option<Self>> {
-        match files::create_folder(path, STICKY | PRIVATE_FOLDER) {
-            Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
-            _ => {}
+        if let Err(error) = files::create_folder(path, STICKY | PRIVATE_FOLDER)
+            && error.kind() != ErrorKind::AlreadyExists
+        {
+            return Err(error);
         }
+
         let Some(home) = Self::lock(path)? else {
-            // Another user's daemon would also have the token's lock, or another home directory.
-            let is_planted = files::access(path).is_ok_and(|found| !found.owner.is_current());
-            return if is_planted { Err(ErrorKind::PermissionDenied.into()) } else { Ok(None) };
+            // A directory that another user has locked can't belong to a daemon for this token. Such a daemon
+            // would either hold the token's lock too, or use a different home directory.
+            let is_foreign = files::access(path).is_ok_and(|access| !access.owner.is_current());
+            return if is_foreign { Err(ErrorKind::PermissionDenied.into()) } else { Ok(None) };
         };
-        if !files::access(path)?.owner.is_current() || fs::read_dir(path)?.next().is_some() {
-            return home.remove().map(|()| None);
+
+        let is_leftover = !files::access(path)?.owner.is_current() || fs::read_dir(path)?.next().is_some();
+        if is_leftover {
+            home.remove()?;
+            return Ok(None);
         }
-        files::set_mode(path, STICKY | 0o711).map(|()| Some(home))
+
+        // Clients of other users must be able to reach the sockets in the directory.
+        files::set_mode(path, STICKY | 0o711)?;
+        Ok(Some(home))
     }
 
-    /// Returns `None` if a daemon has the directory, or has just deleted it.
+    /// Locks an existing home directory. Returns `None` if a daemon holds the lock, or has just deleted the
+    /// directory.
     fn lock(path: &Path) -> io::Result<Option<Self>> {
-        let folder = match files::open_real_folder(path) {
+        let handle = match files::open_real_folder(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            opened => opened?,
+            result => result?,
         };
-        let is_locked = files::try_lock(&folder)? && files::is_at(&folder, path) && !path.is_symlink();
-        Ok(is_locked.then(|| Self { path: path.to_owned(), folder }))
+
+        // The directory can have been deleted or replaced between opening and locking it.
+        if !files::try_lock(&handle)? || !files::is_at(&handle, path) || path.is_symlink() {
+            return Ok(None);
+        }
+        Ok(Some(Self { path: path.to_owned(), handle }))
     }
 
+    /// Deletes the directory, unless its path has since been taken by a different directory.
     fn remove(&self) -> io::Result<()> {
-        if files::is_at(&self.folder, &self.path) { files::remove_tree(&self.path) } else { Ok(()) }
+        if files::is_at(&self.handle, &self.path) { files::remove_tree(&self.path) } else { Ok(()) }
     }
 }
 
-/// Deletes the home directories of daemons that were killed together with their supervisors, and the
-/// bookmarks of runs that have ended.
+/// Deletes the home directories of daemons that were killed together with their supervising processes, and
+/// the bookmarks of runs that have ended.
 pub(crate) fn remove_abandoned() {
     for path in [FOLDER, SPARE_FOLDER].map(Path::new).into_iter().flat_map(entries).flatten() {
         bookmark::remove_if_outdated(&path);
-        if is_of_daemon(&path)
+
+        if was_created_by_daemon(&path)
             && let Ok(Some(home)) = LockedHome::lock(&path)
         {
-            // It may be another user's.
+            // Deleting can fail if the directory belongs to another user.
             let _ = home.remove();
         }
     }
 }
 
-/// Returns whether a daemon has made a directory. Those of commit a2c6157c have only their socket to show it.
-fn is_of_daemon(path: &Path) -> bool {
+/// Returns whether a directory is the home directory of a token's daemon, rather than a user's directory with
+/// a similar name. Daemons built from commit a2c6157c didn't set the sticky bit, so their socket counts too.
+fn was_created_by_daemon(path: &Path) -> bool {
     is_home(path)
-        && (files::access(path).is_ok_and(|found| found.mode & (STICKY | 0o066) == STICKY)
+        && (files::access(path).is_ok_and(|access| access.mode & (STICKY | 0o066) == STICKY)
             || path.join(SOCKET).exists())
 }
 
-fn unusable(home: &Path, error: &io::Error) -> CliError {
+/// Explains why a home directory can't be created or locked.
+fn home_error(home: &Path, error: &io::Error) -> CliError {
     let path = home.display();
-    failure(match files::access(home) {
-        Ok(found) if !found.owner.is_current() => format!("{path} belongs to {}: remove it", found.owner),
+    softhsm_error(match files::access(home) {
+        Ok(access) if !access.owner.is_current() => format!("{path} belongs to {}: remove it", access.owner),
         _ if home.symlink_metadata().is_ok() => format!("{path} is in the way ({error}): remove it"),
         _ => format!("{path} can't be created ({error}): its daemon needs a writable {FOLDER}"),
     })

@@ -1,5 +1,7 @@
-//! `strongroom softhsm ...`, and the daemons of the tokens. `docs/internals/softhsm-mode.md` explains the
-//! mode.
+//! `strongroom softhsm`: turns SoftHSM mode on and off, and reports its state.
+//!
+//! In SoftHSM mode, Strongroom's PKCS#11 module is installed at the path of SoftHSM's library, and each token
+//! is served by its own [`daemon`]. `docs/internals/softhsm-mode.md` explains the design.
 
 mod bookmark;
 pub(super) mod daemon;
@@ -23,66 +25,63 @@ use crate::args::{SoftHsmCommand, SoftHsmLibrary};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{self, Output, Text};
 use crate::system::files::quoted;
+use crate::system::libraries;
 
-/// Runs one of the commands.
+/// Runs a subcommand of `strongroom softhsm`.
 pub(crate) fn run(command: &SoftHsmCommand) -> Result<Output, CliError> {
     if !strongroom_os::IS_LINUX {
-        return Err(failure(
+        return Err(softhsm_error(
             "taking SoftHSM's place needs Linux: use `strongroom run` and the module's own path",
         ));
     }
+
     homes::remove_abandoned();
     match command {
-        SoftHsmCommand::On { library, force, strict } => on(library, *force, *strict),
-        SoftHsmCommand::Off(library) => off(library),
+        SoftHsmCommand::On { library, force, strict } => turn_on(library, *force, *strict),
+        SoftHsmCommand::Off(library) => turn_off(library),
         SoftHsmCommand::Status(library) => status(library),
         SoftHsmCommand::With { token, command } => tokens::run_with(token, command),
     }
 }
 
-fn on(library: &SoftHsmLibrary, force: bool, is_strict: bool) -> Result<Output, CliError> {
+fn turn_on(library: &SoftHsmLibrary, force: bool, is_strict: bool) -> Result<Output, CliError> {
     let switches = switch::find(library.path.as_deref())?;
-    let module = crate::system::libraries::find_module()?;
-    let mut text = Text::new();
-    let mut warnings = Vec::new();
-    let mut switched = Vec::new();
-
+    let module = libraries::find_module()?;
     if !force && switches.iter().any(|switch| matches!(switch::state(switch), Ok(State::Off))) {
-        tokens::check_none_is_real(&switches)?;
+        tokens::check_no_real_tokens(&switches)?;
     }
 
+    let mut text = Text::new();
+    let mut warnings = Vec::new();
+    let mut installed = Vec::new();
     for switch in &switches {
+        // The first library must be replaced. A further one that this user can't write only causes a warning.
         let path = lossy(&switch.library);
-        match switch::check_writable(&switch.library) {
-            Err(error) if !switched.is_empty() => {
-                warnings.push(format!("SoftHSM still answers at {path}, because {}.", error.message()));
-                continue;
+        if let Err(error) = switch::check_writable(&switch.library) {
+            if installed.is_empty() {
+                return Err(error);
             }
-            checked => checked?,
+            warnings.push(format!("SoftHSM still answers at {path}, because {}.", error.message()));
+            continue;
         }
 
-        let twin = is_strict.then(|| strict::probe(&library_to_probe(switch)?)).transpose()?;
-        switched.push((path.clone(), switch::turn_on(switch, &module, &own_path()?, twin.as_deref())?));
+        let twin = if is_strict { Some(strict::probe(&library_to_probe(switch)?)?) } else { None };
+        let command = switch::turn_on(switch, &module, &own_path()?, twin.as_deref())?;
         text = text.paragraph(format!("Strongroom now answers at {path}."));
-
-        if library.path.is_none() && !switch::is_packaged(switch) {
-            warnings
-                .push(format!("An upgrade of SoftHSM brings it back at {path}. Run this command after it."));
-        }
-        if switch.original().exists() && switch.defaults().config.is_none() {
-            warnings.push(format!("The default configuration of {path} is unknown: set SOFTHSM2_CONF."));
-        }
+        warnings.extend(installation_warnings(switch, library));
+        installed.push((path, command));
     }
 
     let message = format!(
-        "This is only for tests: whoever can read the directory of a new token has its keys. {} brings SoftHSM back.",
-        advice("off", library)
+        "This is only for tests: whoever can read the directory of a new token has its keys. {} brings \
+         SoftHSM back.",
+        suggested_command("off", library)
     );
-    let (path, command) = &switched[0];
-    let paths: Vec<_> = switched.iter().map(|(path, _)| path).collect();
-    Ok(warn(text.paragraph(&message), &warnings).with_json(json!({
+    let (first_path, command) = &installed[0];
+    let paths: Vec<_> = installed.iter().map(|(path, _)| path).collect();
+    Ok(show_warnings(text.paragraph(&message), &warnings).with_json(json!({
         "on": true,
-        "path": path,
+        "path": first_path,
         "paths": paths,
         "command": lossy(command),
         "message": message,
@@ -90,24 +89,40 @@ fn on(library: &SoftHsmLibrary, force: bool, is_strict: bool) -> Result<Output, 
     })))
 }
 
-/// Returns the library that a switch replaces, or else an installed one.
+/// Returns the SoftHSM library that `--strict` imitates: the one that the switch replaces, or else any
+/// installed one.
 fn library_to_probe(switch: &Switch) -> Result<PathBuf, CliError> {
     switch::softhsm_library(switch)
         .or_else(|| switch::find(None).ok()?.iter().find_map(switch::softhsm_library))
-        .ok_or_else(|| failure("--strict needs SoftHSM's library: install SoftHSM first"))
+        .ok_or_else(|| softhsm_error("--strict needs SoftHSM's library: install SoftHSM first"))
 }
 
-fn off(library: &SoftHsmLibrary) -> Result<Output, CliError> {
+/// Returns the limitations of a switch that has just been turned on.
+fn installation_warnings(switch: &Switch, library: &SoftHsmLibrary) -> Vec<String> {
+    let path = switch.library.display();
+
+    let mut warnings = Vec::new();
+    if library.path.is_none() && !switch::is_managed_by_dpkg(switch) {
+        warnings.push(format!("An upgrade of SoftHSM brings it back at {path}. Run this command after it."));
+    }
+    if switch.original().exists() && switch.defaults().config.is_none() {
+        warnings.push(format!("The default configuration of {path} is unknown: set SOFTHSM2_CONF."));
+    }
+    warnings
+}
+
+fn turn_off(library: &SoftHsmLibrary) -> Result<Output, CliError> {
     let switches = match &library.path {
         Some(path) => switch::find(Some(path))?,
         None => switch::installed(),
     };
-    let mut text = Text::new();
-    let mut left = Vec::new();
 
+    let mut text = Text::new();
     if switches.is_empty() {
         text = text.paragraph("SoftHSM isn't installed, so nothing has changed.");
     }
+
+    let mut kept_paths = Vec::new();
     for switch in &switches {
         let path = switch.library.display();
         let Some(restored) = switch::turn_off(switch)? else {
@@ -119,52 +134,58 @@ fn off(library: &SoftHsmLibrary) -> Result<Output, CliError> {
         if restored.was_replaced {
             text =
                 text.paragraph(format!("{path} stays, because it isn't the module that `on` has installed."));
-            left.push(lossy(&switch.library));
+            kept_paths.push(lossy(&switch.library));
         } else {
             text = text.paragraph(format!("{path} is as it was before `strongroom softhsm on`."));
         }
-        for folder in &restored.left {
-            text = text.paragraph(format!("{} stays, because it has other files.", folder.display()));
-            left.push(lossy(folder));
+        for directory in &restored.kept_directories {
+            text = text.paragraph(format!("{} stays, because it has other files.", directory.display()));
+            kept_paths.push(lossy(directory));
         }
     }
 
-    let warnings = tokens::unseen_by_softhsm(&switches);
-    let path = switches.first().map(|switch| lossy(&switch.library));
-    Ok(warn(text, &warnings)
-        .with_json(json!({ "on": false, "path": path, "left": left, "warnings": warnings })))
+    let warnings = tokens::hidden_change_warnings(&switches);
+    let first_path = switches.first().map(|switch| lossy(&switch.library));
+    let data = json!({ "on": false, "path": first_path, "left": kept_paths, "warnings": warnings });
+    Ok(show_warnings(text, &warnings).with_json(data))
 }
 
 fn status(library: &SoftHsmLibrary) -> Result<Output, CliError> {
     let switches = switch::find(library.path.as_deref())?;
+
     let mut text = Text::new();
     let mut commands = Vec::new();
     let mut problems = Vec::new();
-
     for switch in &switches {
         let state = switch::state(switch)?;
         let path = switch.library.display();
-        let command = switch.command().filter(|_| state == State::On);
+        let command = if state == State::On { switch.command() } else { None };
         text = text.paragraph(match &command {
             Some(command) => format!("Strongroom answers at {path}, with the command {}.", command.display()),
             None => format!("Strongroom isn't in the place of {path}."),
         });
 
         if state != State::Off {
-            problems.extend(problem(switch, command.as_deref()));
+            problems.extend(installation_problem(switch, command.as_deref()));
         } else if commands.iter().any(Option::is_some) {
             problems.push(format!("SoftHSM still answers at {path}"));
         }
         commands.push(command.as_deref().map(lossy));
     }
 
+    // The same command corrects all problems, so only the first is reported.
     let first = &switches[0];
-    let verb = if first.twin().is_some() { "on --strict" } else { "on" };
-    let problem = problems.first().map(|problem| format!("{problem}: run {} again.", advice(verb, library)));
-    let (text, tokens) = tokens::describe(problem.iter().fold(text, Text::warning).blank_line(), first);
+    let is_strict = first.twin().is_some();
+    let fix = suggested_command(if is_strict { "on --strict" } else { "on" }, library);
+    let problem = problems.first().map(|problem| format!("{problem}: run {fix} again."));
+    if let Some(problem) = &problem {
+        text = text.warning(problem);
+    }
+
+    let (text, tokens) = tokens::describe(text.blank_line(), first);
     Ok(text.with_json(json!({
         "on": commands[0].is_some(),
-        "strict": first.twin().is_some(),
+        "strict": is_strict,
         "path": lossy(&first.library),
         "command": commands[0],
         "problem": problem,
@@ -172,26 +193,27 @@ fn status(library: &SoftHsmLibrary) -> Result<Output, CliError> {
     })))
 }
 
-/// Returns what is wrong with a switch that was turned on.
-fn problem(switch: &Switch, command: Option<&Path>) -> Option<String> {
+/// Returns what is wrong with a switch that was turned on. `command` is the program that the installed module
+/// runs to start a daemon, or `None` if the module isn't installed correctly.
+fn installation_problem(switch: &Switch, command: Option<&Path>) -> Option<String> {
     let Some(command) = command else {
         return Some("The module was replaced, or its installation was interrupted".to_owned());
     };
 
     if !command.is_file() {
         Some(format!("The command {} is gone", command.display()))
-    } else if switch::is_of_root(&switch.library) && !switch::is_of_root(command) {
+    } else if switch::only_root_can_replace(&switch.library) && !switch::only_root_can_replace(command) {
         Some(format!("Root runs {}, which another user can replace", command.display()))
-    } else if crate::system::libraries::find_module().is_ok_and(|module| !switch::has_module(switch, &module))
-    {
+    } else if libraries::find_module().is_ok_and(|module| !switch::has_module(switch, &module)) {
         Some("The module is from another version of Strongroom".to_owned())
     } else {
         None
     }
 }
 
-/// Adds warnings to a text. Without a terminal they go to standard error, since scripts discard the output.
-fn warn(text: Text, warnings: &[String]) -> Text {
+/// Appends warnings to the text on a terminal. Otherwise the warnings are printed on standard error, because
+/// scripts often discard standard output.
+fn show_warnings(text: Text, warnings: &[String]) -> Text {
     if io::stdout().is_terminal() {
         return warnings.iter().fold(text, Text::warning);
     }
@@ -202,23 +224,28 @@ fn warn(text: Text, warnings: &[String]) -> Text {
     text
 }
 
-fn advice(verb: &str, library: &SoftHsmLibrary) -> String {
+/// Formats a subcommand of `strongroom softhsm` for a message, with the `--path` that the user has passed.
+fn suggested_command(subcommand: &str, library: &SoftHsmLibrary) -> String {
     let option = library.path.as_ref().map(|path| format!(" --path {}", quoted(path)));
-    format!("`strongroom softhsm {verb}{}`", option.unwrap_or_default())
+    format!("`strongroom softhsm {subcommand}{}`", option.unwrap_or_default())
 }
 
 fn own_path() -> Result<PathBuf, CliError> {
-    std::env::current_exe().map_err(|error| failure(format!("the path of this program is unknown: {error}")))
+    std::env::current_exe()
+        .map_err(|error| softhsm_error(format!("the path of this program is unknown: {error}")))
 }
 
+/// Converts a path into a string for JSON, replacing bytes that aren't valid UTF-8.
 fn lossy(path: &Path) -> String {
     path.to_string_lossy().into_owned()
 }
 
-fn failure(cause: impl Display) -> CliError {
+fn softhsm_error(cause: impl Display) -> CliError {
     CliError::new(ErrorCode::SoftHsm, cause.to_string())
 }
 
-fn file_failure(participle: &str, path: &Path) -> impl Fn(io::Error) -> CliError {
-    move |error| failure(format!("{} can't be {participle}: {error}", path.display()))
+/// Returns a function for `map_err` that builds an error such as "PATH can't be read: …". `action` is the
+/// past participle in that message.
+fn file_error(action: &str, path: &Path) -> impl Fn(io::Error) -> CliError {
+    move |error| softhsm_error(format!("{} can't be {action}: {error}", path.display()))
 }

@@ -1,7 +1,8 @@
-//! The folder through which `run` and `explore` give their options to the tokens of their command.
+//! The directory through which `strongroom run` and `explore` communicate with the daemons of SoftHSM tokens.
 //!
-//! The module finds it in the environment, and names it to each token's daemon. That daemon reads the
-//! [`Options`], and leaves a [`Report`]. The clusters of test kits leave their options in the folder, too.
+//! The PKCS#11 module finds the directory's path in its environment, and passes it to each token's daemon.
+//! The daemon reads the run's [`Options`] there, and leaves a [`Report`]. The nested commands that test kits
+//! start also save their cluster options in this directory.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -18,94 +19,121 @@ use strongroom_os::files::{is_at, read_regular, set_mode};
 use strongroom_softhsm_files::homes;
 use strongroom_wire::token_gate::{NODES, RUN_FOLDER_PREFIX};
 
-use super::{bookmark, file_failure};
+use super::{bookmark, file_error};
 use crate::args::NewCluster;
 use crate::commands::explore::own_clusters::next_number;
 use crate::error::CliError;
 
 const OPTIONS_FILE: &str = "options";
 const REPORT_EXTENSION: &str = "token";
-/// The largest of these files, in MiB.
-const MAX_MIB: u64 = 16;
+/// The maximum size of a JSON file in the directory, in MiB.
+const MAX_FILE_MIB: u64 = 16;
 
-/// The folder of one run.
+/// The directory of one run. It's inside the run's temporary home directory, and is deleted with it.
 #[derive(Clone, Debug)]
-pub(crate) struct RunFolder(pub(crate) PathBuf);
+pub(crate) struct RunDirectory(PathBuf);
 
-/// What a run wants of each token.
+/// The options of a run that apply to each SoftHSM token that its command uses.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Options {
-    /// The source and the text of a fault plan.
+    /// The file name and the content of the fault plan from `--faults`.
     pub(crate) plan: Option<(String, String)>,
+    /// The HSM type whose limits `--capacity` imposes.
     pub(crate) capacity: Option<HsmType>,
     pub(crate) console: bool,
     pub(crate) metrics: bool,
     pub(crate) has_twin: bool,
-    /// Whether programs without an exploration's folder belong to its `--setup`, which the folder outlasts.
+    /// Whether the directory belongs to `explore`. A client that isn't part of one of the explored runs then
+    /// belongs to `--setup`. Its token gets no bookmark, because the directory outlives the setup command.
     pub(crate) is_of_explore: bool,
-    /// The `client.toml` with the twin and the options of `--client`.
+    /// The `client.toml` with the twin and the values of `--client`, if the run has either.
     pub(crate) client_config: Option<PathBuf>,
 }
 
-/// What a token's daemon tells the run.
+/// What the daemon of a SoftHSM token reports to the run that it has joined.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Report {
+    /// The token's directory.
     pub(crate) directory: String,
+    /// The daemon's home directory.
     pub(crate) home: PathBuf,
-    /// The address of the console.
+    /// The URL of the daemon's console, if the run has `--console`.
     pub(crate) console: Option<String>,
-    /// What became of the plan, once the daemon has ended.
+    /// The final status of the fault plan, which the daemon adds when it exits.
     pub(crate) plan: Option<FaultPlanStatus>,
 }
 
 impl Options {
-    /// Returns the options that follow from those of the run's own cluster, without its plan.
-    pub(crate) fn of(new: &NewCluster, home: &Home, has_client_options: bool) -> Self {
-        let has_twin = new.twin_file().is_some();
-        let client_config = (has_client_options || has_twin).then(|| home.client_config());
-        Self { capacity: new.capacity, has_twin, client_config, ..Self::default() }
+    /// Derives the options for tokens from those of the run's own cluster. The fault plan isn't included.
+    pub(crate) fn for_cluster(cluster: &NewCluster, home: &Home, has_client_options: bool) -> Self {
+        let has_twin = cluster.twin_file().is_some();
+        let client_config = if has_client_options || has_twin { Some(home.client_config()) } else { None };
+        Self { capacity: cluster.capacity, has_twin, client_config, ..Self::default() }
     }
 
+    /// Returns whether any option changes the behavior of a token.
     pub(super) fn has_effect(&self) -> bool {
         *self != Self { is_of_explore: self.is_of_explore, ..Self::default() }
     }
 }
 
-impl RunFolder {
-    /// Creates the folder in a run's home directory. The command's programs may run as any user, so all can
-    /// write there, but only those with the variable know its name.
+impl RunDirectory {
+    /// Creates the directory in a run's home directory, and saves the options in it. Nothing is created on
+    /// systems other than Linux, which have no SoftHSM mode.
+    ///
+    /// The command's programs may run as any user, so all users can write to the directory. Its name is
+    /// random, and known only to processes that have the run's environment.
     pub(crate) fn create(home: &Home, options: &Options) -> Result<Self, CliError> {
-        let folder = home.path().join(format!("{RUN_FOLDER_PREFIX}{}", hex(&random::bytes::<12>())));
+        let path = home.path().join(format!("{RUN_FOLDER_PREFIX}{}", hex(&random::bytes::<12>())));
         if strongroom_os::IS_LINUX {
-            make_directory(&folder, 0o1733)?;
-            write(&folder.join(OPTIONS_FILE), options)?;
+            make_directory(&path, 0o1733)?;
+            write_json(&path.join(OPTIONS_FILE), options)?;
         }
-        Ok(Self(folder))
+        Ok(Self(path))
     }
 
-    /// Returns the options; `None` after the run's end.
+    /// Refers to the directory that a run has created at `path`.
+    pub(crate) fn at(path: impl Into<PathBuf>) -> Self {
+        Self(path.into())
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// Returns the run's options, or `None` if the run has ended.
     pub(super) fn options(&self) -> Option<Options> {
-        read(&self.0.join(OPTIONS_FILE))
+        read_json(&self.0.join(OPTIONS_FILE))
     }
 
-    /// Writes this daemon's report.
-    pub(super) fn write(&self, report: &Report) -> Result<(), CliError> {
+    /// Writes or replaces the report of the daemon that runs in this process.
+    pub(super) fn write_report(&self, report: &Report) -> Result<(), CliError> {
         self.save(&format!("{}.{REPORT_EXTENSION}", std::process::id()), report)
     }
 
-    /// Writes a JSON file that the run can read, whoever its user is.
+    /// Returns the report of each daemon that the run's command has used.
+    pub(crate) fn reports(&self) -> Vec<Report> {
+        // Other users can write reports, and the run stops the daemons that reports name. A report is
+        // therefore ignored unless it names a token's home directory, never that of a daemon with real keys.
+        self.read_all::<Report>(REPORT_EXTENSION).filter(|report| homes::is_home(&report.home)).collect()
+    }
+
+    /// Writes a JSON file into the directory. The file is world-readable, because the run may belong to a
+    /// different user.
     pub(crate) fn save(&self, name: &str, value: &impl Serialize) -> Result<(), CliError> {
-        write(&self.0.join(name), value)
+        write_json(&self.0.join(name), value)
     }
 
-    /// Returns the content of each valid JSON file with an extension.
-    pub(crate) fn files<T: DeserializeOwned>(&self, extension: &str) -> impl Iterator<Item = T> {
+    /// Parses all JSON files that have the given extension, and skips invalid ones.
+    pub(crate) fn read_all<T: DeserializeOwned>(&self, extension: &str) -> impl Iterator<Item = T> {
         let paths = fs::read_dir(&self.0).into_iter().flatten().flatten().map(|entry| entry.path());
-        paths.filter(move |path| path.extension() == Some(extension.as_ref())).filter_map(|path| read(&path))
+        paths
+            .filter(move |path| path.extension() == Some(extension.as_ref()))
+            .filter_map(|path| read_json(&path))
     }
 
-    /// Keeps later daemons from joining the run.
+    /// Deletes the bookmarks that point at this run, so that daemons that start later don't join it.
     pub(crate) fn remove_bookmarks(&self) {
         for report in self.reports() {
             let token = Path::new(&report.directory);
@@ -114,60 +142,69 @@ impl RunFolder {
             }
         }
     }
+}
 
-    /// Returns a report for each daemon that the command has used.
-    pub(crate) fn reports(&self) -> Vec<Report> {
-        // Another user's report must not lead to a daemon with real keys.
-        self.files::<Report>(REPORT_EXTENSION).filter(|report| homes::is_home(&report.home)).collect()
+/// Opens the file in which all daemons of the tokens with a slot ID share the call counts of a fault plan.
+pub(super) fn open_call_counts(directory: &Path, slot: u64) -> Result<File, CliError> {
+    let path = directory.join(format!("{slot}.counts"));
+    open_shared_file(&path).map_err(file_error("opened", &path))
+}
+
+/// Opens a file that the daemons of all users can read and write, and creates it if necessary.
+fn open_shared_file(path: &Path) -> io::Result<File> {
+    if File::create_new(path).is_ok() {
+        set_mode(path, 0o666)?;
     }
+    let file = File::options().read(true).write(true).open(path)?;
+
+    // Another user could have put a symbolic link at the path, to make this daemon write to a different file.
+    if !path.symlink_metadata()?.is_file() || !is_at(&file, path) {
+        return Err(io::Error::other("it isn't a regular file"));
+    }
+    Ok(file)
 }
 
-/// Opens the file in which the daemons of the tokens with a slot count their calls.
-pub(super) fn counts(folder: &Path, slot: u64) -> Result<File, CliError> {
-    let path = folder.join(format!("{slot}.counts"));
-    let open = || {
-        if File::create_new(&path).is_ok() {
-            set_mode(&path, 0o666)?;
-        }
-        let file = File::options().read(true).write(true).open(&path)?;
-        let is_own_file = path.symlink_metadata()?.is_file() && is_at(&file, &path);
-        if is_own_file { Ok(file) } else { Err(io::Error::other("it isn't a regular file")) }
-    };
-    open().map_err(file_failure("opened", &path))
-}
-
-/// Returns the number under which `explore` knows the tokens with a slot. The first of them takes one.
-pub(super) fn number(exploration: &Path, slot: u64) -> Result<u32, CliError> {
-    let path = number_file(exploration, slot);
-    if let Some(number) = read(&path) {
+/// Returns the cluster number under which `explore` knows the tokens with a slot ID. The first such token
+/// takes the next free number, and saves it for the others.
+pub(super) fn cluster_number(exploration: &Path, slot: u64) -> Result<u32, CliError> {
+    let path = cluster_number_file(exploration, slot);
+    if let Some(number) = read_json(&path) {
         return Ok(number);
     }
 
     let number = next_number(exploration)?;
-    write(&path, &number).map(|()| number)
+    write_json(&path, &number)?;
+    Ok(number)
 }
 
-pub(super) fn number_file(exploration: &Path, slot: u64) -> PathBuf {
+/// Returns the path at which [`cluster_number`] saves the number for a slot ID.
+pub(super) fn cluster_number_file(exploration: &Path, slot: u64) -> PathBuf {
     exploration.join(format!("{slot}.number"))
 }
 
-/// Returns a warning if the run's own cluster has a profile or a size that tokens don't get.
-pub(crate) fn ignored_options(profile: Profile, nodes: usize) -> Option<&'static str> {
-    (profile != Profile::Standard || nodes != usize::from(NODES)).then_some(
-        "--profile and --nodes had no effect on the command's SoftHSM tokens: each has two nodes, and the profile standard or a twin.",
-    )
+/// Returns a warning if the run's own cluster has a profile or a node count that SoftHSM tokens can't have.
+pub(crate) fn ignored_options_warning(profile: Profile, nodes: usize) -> Option<String> {
+    if profile == Profile::Standard && nodes == usize::from(NODES) {
+        return None;
+    }
+
+    let warning = "--profile and --nodes had no effect on the command's SoftHSM tokens: each has two nodes, \
+                   and the profile standard or a twin.";
+    Some(warning.to_owned())
 }
 
-fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
-    serde_json::from_slice(&read_regular(path, MAX_MIB).ok()?).ok()
+fn read_json<T: DeserializeOwned>(path: &Path) -> Option<T> {
+    serde_json::from_slice(&read_regular(path, MAX_FILE_MIB).ok()?).ok()
 }
 
-fn write(path: &Path, value: &impl Serialize) -> Result<(), CliError> {
-    let write = || {
-        let mut draft = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
-        draft.write_all(&serde_json::to_vec(value)?)?;
-        set_mode(draft.path(), PUBLIC)?;
-        Ok(draft.persist(path).map(drop)?)
-    };
-    write().map_err(file_failure("written", path))
+fn write_json(path: &Path, value: &impl Serialize) -> Result<(), CliError> {
+    write_json_atomically(path, value).map_err(file_error("written", path))
+}
+
+fn write_json_atomically(path: &Path, value: &impl Serialize) -> io::Result<()> {
+    let mut temporary = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+    temporary.write_all(&serde_json::to_vec(value)?)?;
+    set_mode(temporary.path(), PUBLIC)?;
+    temporary.persist(path)?;
+    Ok(())
 }

@@ -1,5 +1,7 @@
-//! Puts the module into the place of SoftHSM's library, and restores that. Both can be repeated after an
-//! interruption.
+//! Replaces SoftHSM's library with Strongroom's module, and restores the library.
+//!
+//! A [`Switch`] stands for one path of SoftHSM's library, and for the files that the mode keeps next to it.
+//! Turning a switch on or off can safely be repeated after an interruption.
 
 use std::fs::{self, File};
 use std::io;
@@ -10,15 +12,15 @@ use strongroom_crypto::digest::digest;
 use strongroom_daemon_home::files::{PUBLIC, remove};
 use strongroom_daemon_home::make_directory;
 use strongroom_model::{Hash, hex};
-use strongroom_os::files::{self as system, canonical};
+use strongroom_os::files::{self as os_files, canonical};
 use strongroom_softhsm_files::{BuildDefaults, Switch};
 
 use super::homes::STICKY;
-use super::{dpkg, failure, file_failure};
+use super::{dpkg, file_error, softhsm_error};
 use crate::error::CliError;
 use crate::system::files;
 
-/// Where distributions and `make install` put the library, or a link to it.
+/// The paths at which distributions and `make install` put SoftHSM's library, or a link to it.
 const SYSTEM_LIBRARIES: [&str; 7] = [
     "/usr/lib64/pkcs11/libsofthsm2.so",
     "/usr/lib64/softhsm/libsofthsm2.so",
@@ -28,79 +30,95 @@ const SYSTEM_LIBRARIES: [&str; 7] = [
     "/usr/local/lib/softhsm/libsofthsm2.so",
     "/usr/local/lib64/softhsm/libsofthsm2.so",
 ];
-/// The largest library or command, in MiB.
-const MAX_LIBRARY_MIB: u64 = 2048;
+/// The maximum size of a library or an executable, in MiB.
+const MAX_BINARY_MIB: u64 = 2048;
+/// The file mode of the installed module, of the copy of the command, and of new directories.
 const EXECUTABLE: u32 = 0o755;
 
-/// Whose library is at a path.
+/// The state of SoftHSM mode at one library path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
     Off,
     On,
-    /// The mode was turned on, but the file isn't the module.
+    /// The mode was turned on, but the file at the path isn't Strongroom's module. Either another
+    /// installation has overwritten the module, or `on` was interrupted.
     Replaced,
 }
 
-/// What `off` has done.
+/// What [`turn_off`] had to leave in place.
 pub(super) struct Restored {
-    /// Whether an installation had replaced the module, so that the library isn't the one from before `on`.
+    /// Whether another installation had overwritten the module. That file is kept, so the library differs
+    /// from the one before `on`.
     pub(super) was_replaced: bool,
-    /// The directories that `on` has created, and that stay because of other files.
-    pub(super) left: Vec<PathBuf>,
+    /// The directories that `on` created, and that are kept because they contain other files.
+    pub(super) kept_directories: Vec<PathBuf>,
 }
 
-/// What `off` must undo.
+/// The record of what `on` has changed, which `off` uses to undo it. It's saved as JSON next to the library.
 #[derive(Default, Serialize, Deserialize)]
 struct Journal {
-    /// The SHA-256 hashes of the modules that `on` has installed. No other file is ever overwritten.
+    /// The SHA-256 hashes of the modules that `on` has installed. A file with any other content is never
+    /// overwritten.
     modules: Vec<String>,
-    /// How many of the directories above the library `on` has created.
+    /// How many of the library's parent directories `on` has created.
     created_folders: usize,
 }
 
-/// Returns the place that `--path` names, or else that of each installed library. There is at least one.
-pub(super) fn find(named: Option<&Path>) -> Result<Vec<Switch>, CliError> {
-    let system_library = |path: &Path| {
-        // Debian's link leads nowhere until the package is installed.
-        canonical(path).ok().or_else(|| dpkg::library().filter(|_| path.starts_with("/usr/lib/softhsm")))
-    };
-    let library = match named {
-        Some(path) if path.is_dir() => {
-            return Err(failure(format!("{} is a directory: name libsofthsm2.so in it", path.display())));
-        }
-        // Any other link is replaced itself, because it may lead to the system's library.
-        Some(path) => {
-            match SYSTEM_LIBRARIES.map(Path::new).contains(&path).then(|| system_library(path)).flatten() {
-                Some(library) => library,
-                None => {
-                    let path = std::path::absolute(path).map_err(file_failure("used", path))?;
-                    let real = || Some(canonical(path.parent()?).ok()?.join(path.file_name()?));
-                    real().unwrap_or(path)
-                }
-            }
-        }
-        None => return at_least_one_installed(),
-    };
-    Ok(vec![Switch { library }])
-}
+/// Returns the switch for the value of `--path`, or else one for each installed library. The result is never
+/// empty.
+pub(super) fn find(path_option: Option<&Path>) -> Result<Vec<Switch>, CliError> {
+    if let Some(path) = path_option {
+        return Ok(vec![Switch { library: resolve_path_option(path)? }]);
+    }
 
-fn at_least_one_installed() -> Result<Vec<Switch>, CliError> {
     let switches = installed();
     if switches.is_empty() {
-        return Err(failure(
+        return Err(softhsm_error(
             "SoftHSM's library isn't in any usual place: install SoftHSM, or name libsofthsm2.so with --path",
         ));
     }
     Ok(switches)
 }
 
-/// Returns the place of each installed library, or else the place where dpkg would install one.
+/// Returns the absolute path of the file that is replaced for a value of `--path`.
+fn resolve_path_option(path: &Path) -> Result<PathBuf, CliError> {
+    if path.is_dir() {
+        return Err(softhsm_error(format!("{} is a directory: name libsofthsm2.so in it", path.display())));
+    }
+
+    // A link that a distribution has installed is followed to the real library.
+    if SYSTEM_LIBRARIES.map(Path::new).contains(&path) {
+        if let Ok(library) = canonical(path) {
+            return Ok(library);
+        }
+
+        // Debian's link doesn't resolve until SoftHSM's package is installed.
+        if path.starts_with("/usr/lib/softhsm")
+            && let Some(library) = dpkg::library()
+        {
+            return Ok(library);
+        }
+    }
+
+    // Any other link is replaced itself instead of being followed, because it may point at the system's
+    // library.
+    let path = std::path::absolute(path).map_err(file_error("used", path))?;
+    Ok(with_canonical_parent(&path).unwrap_or(path))
+}
+
+fn with_canonical_parent(path: &Path) -> Option<PathBuf> {
+    let parent = canonical(path.parent()?).ok()?;
+    Some(parent.join(path.file_name()?))
+}
+
+/// Returns a switch for each installed SoftHSM library. If there is none on a Debian system, returns the
+/// switch for the path at which dpkg would install the library.
 pub(super) fn installed() -> Vec<Switch> {
     let mut libraries = Vec::new();
     for path in dpkg::library().into_iter().chain(SYSTEM_LIBRARIES.map(PathBuf::from)) {
         let library = match canonical(&path) {
             Ok(library) => library,
-            // Removing SoftHSM's package can delete the module, and leave the other files of `on`.
+            // Removing SoftHSM's package can delete the module, but leave the other files that `on` wrote.
             Err(_) if (Switch { library: path.clone() }).journal().exists() => path,
             Err(_) => continue,
         };
@@ -115,47 +133,75 @@ pub(super) fn installed() -> Vec<Switch> {
     libraries.into_iter().map(|library| Switch { library }).collect()
 }
 
-/// Returns where SoftHSM's own library is at present, if there is one.
-pub(super) fn softhsm_library(switch: &Switch) -> Option<PathBuf> {
-    let in_place = state(switch).is_ok_and(|state| state != State::On).then(|| switch.library.clone());
-    in_place.into_iter().chain([switch.original()]).find(|path| path.is_file())
-}
-
-/// Returns the paths that are compiled into SoftHSM's own library.
-pub(super) fn build_defaults(switch: &Switch) -> BuildDefaults {
-    BuildDefaults::parse(&softhsm_library(switch).and_then(|path| read(&path).ok()).unwrap_or_default())
-}
-
-/// Returns whether the library is a copy of this module.
-pub(super) fn has_module(switch: &Switch, module: &Path) -> bool {
-    read(&switch.library).ok() == read(module).ok()
-}
-
-/// Returns whether only root can replace a file, or any directory above it.
-pub(super) fn is_of_root(path: &Path) -> bool {
-    path.ancestors().all(|path| {
-        system::access(path).is_ok_and(|found| {
-            let is_shared = found.mode & 0o022 != 0 && !(found.mode & STICKY != 0 && path.is_dir());
-            found.owner.id() == Some(0) && !is_shared
-        })
-    })
-}
-
-/// Returns whether all users can run or load a file.
-fn is_for_all(path: &Path) -> bool {
-    path.ancestors().filter_map(|path| system::access(path).ok()).all(|found| found.mode & 1 != 0)
-}
-
-/// Returns whose library is there.
+/// Determines the state of the mode from the journal and from the content of the library.
 pub(super) fn state(switch: &Switch) -> Result<State, CliError> {
     Ok(match Journal::read(switch)? {
         None => State::Off,
-        Some(journal) if journal.has_installed(&switch.library) => State::On,
+        Some(journal) if journal.is_installed_module(&switch.library) => State::On,
         Some(_) => State::Replaced,
     })
 }
 
-/// Installs the module, and a twin for `--strict`. Returns the command that it will run.
+/// Returns the current path of SoftHSM's own library, which is its backup path while the mode is on. Returns
+/// `None` if SoftHSM isn't installed.
+pub(super) fn softhsm_library(switch: &Switch) -> Option<PathBuf> {
+    if state(switch).is_ok_and(|state| state != State::On) && switch.library.is_file() {
+        return Some(switch.library.clone());
+    }
+
+    let backup = switch.original();
+    if backup.is_file() { Some(backup) } else { None }
+}
+
+/// Extracts the default paths of the configuration and the tokens that are compiled into SoftHSM's library.
+pub(super) fn build_defaults(switch: &Switch) -> BuildDefaults {
+    let binary = softhsm_library(switch).and_then(|path| read_binary(&path).ok());
+    BuildDefaults::parse(&binary.unwrap_or_default())
+}
+
+/// Returns whether the file at the library's path has the same content as `module`.
+pub(super) fn has_module(switch: &Switch, module: &Path) -> bool {
+    read_binary(&switch.library).ok() == read_binary(module).ok()
+}
+
+/// Returns whether the library's path is that of Debian's package, where a diversion protects the module from
+/// package upgrades.
+pub(super) fn is_managed_by_dpkg(switch: &Switch) -> bool {
+    dpkg::library().is_some_and(|library| library == switch.library)
+}
+
+/// Fails unless this user can write to the library's directory, or to its nearest ancestor that exists.
+pub(super) fn check_writable(library: &Path) -> Result<(), CliError> {
+    match library.ancestors().skip(1).find(|directory| directory.exists()) {
+        Some(directory) if !os_files::is_writable(directory) => Err(softhsm_error(format!(
+            "this user can't write to {}: run the command with sudo, or name a library of your own with \
+             --path",
+            directory.display()
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Returns whether no user other than root can modify or replace a file, or any directory above it.
+pub(super) fn only_root_can_replace(path: &Path) -> bool {
+    path.ancestors().all(|ancestor| {
+        os_files::access(ancestor).is_ok_and(|access| {
+            // In a sticky directory such as `/tmp`, other users can add entries but not replace root's.
+            let others_can_write = access.mode & 0o022 != 0;
+            let is_sticky_directory = access.mode & STICKY != 0 && ancestor.is_dir();
+            access.owner.id() == Some(0) && (!others_can_write || is_sticky_directory)
+        })
+    })
+}
+
+/// Returns whether all users have execute permission for a path and for the directories above it.
+fn is_accessible_to_all(path: &Path) -> bool {
+    path.ancestors().filter_map(|ancestor| os_files::access(ancestor).ok()).all(|access| access.mode & 1 != 0)
+}
+
+/// Installs `module` at the library's path, together with the twin for `--strict`.
+///
+/// Returns the path of the program that the module will run to start daemons: `command`, or a copy of it.
 pub(super) fn turn_on(
     switch: &Switch,
     module: &Path,
@@ -164,88 +210,121 @@ pub(super) fn turn_on(
 ) -> Result<PathBuf, CliError> {
     let library = &switch.library;
     if library == module {
-        return Err(failure(format!(
-            "{} is Strongroom's own module: name SoftHSM's library",
-            library.display()
-        )));
+        let message = format!("{} is Strongroom's own module: name SoftHSM's library", library.display());
+        return Err(softhsm_error(message));
     }
-    let module = read(module)?;
+    let module = read_binary(module)?;
     let defaults = build_defaults(switch);
 
-    let missing: Vec<&Path> = library.ancestors().skip(1).take_while(|folder| !folder.exists()).collect();
-    missing.iter().rev().try_for_each(|folder| make_directory(folder, EXECUTABLE))?;
+    let created_directories = create_parent_directories(library)?;
     let _lock = lock(library)?;
-    let earlier = Journal::read(switch)?;
-    let is_new = earlier.is_none();
-    if is_new {
-        check_names_are_free(switch)?;
-    }
+    let mut journal = write_journal_and_divert(switch, created_directories)?;
 
-    let mut journal = earlier.unwrap_or(Journal { created_folders: missing.len(), ..Journal::default() });
-    journal.write(switch)?;
-    if is_packaged(switch)
-        && let Err(error) = dpkg::set_diverted(switch, true)
-    {
-        // Another diversion of the library is its owner's to remove, so `off` must not try that.
-        if is_new {
-            journal.delete(switch)?;
-        }
-        return Err(error);
+    if journal.is_foreign_file(library) {
+        os_files::rename(library, &switch.original()).map_err(file_error("renamed", library))?;
     }
+    journal.record_module(switch, &module)?;
 
-    if journal.is_foreign(library) {
-        system::rename(library, &switch.original()).map_err(file_failure("renamed", library))?;
+    // The module is written last, so that a program that loads it finds all the other files.
+    let command = install_command(switch, command)?;
+    match twin {
+        Some(twin) => files::replace(&switch.twin_file(), PUBLIC, twin)?,
+        None => remove_file(&switch.twin_file())?,
     }
-    if let Some(hash) = Some(hash(&module)).filter(|hash| !journal.modules.contains(hash)) {
-        journal.modules.push(hash);
-        journal.write(switch)?;
-    }
-
-    // Whoever loads root's library runs the command, so that must be as safe and as reachable as the library.
-    let is_root = system::User::current().id() == Some(0);
-    let needs_copy = is_root
-        && (!is_of_root(command) || (!is_for_all(command) && library.parent().is_some_and(is_for_all)));
-    let copy = needs_copy.then(|| read(command)).transpose()?;
-    let command = if needs_copy { switch.command_copy() } else { command.to_owned() };
-
-    put(&switch.command_copy(), EXECUTABLE, copy.as_deref())?;
-    put(&switch.twin_file(), PUBLIC, twin)?;
     files::replace(&switch.defaults_file(), PUBLIC, &defaults.encode())?;
     files::replace(&switch.command_file(), PUBLIC, command.as_os_str().as_encoded_bytes())?;
     files::replace(library, EXECUTABLE, &module)?;
     Ok(command)
 }
 
-/// Restores what was there. Returns `None` if the mode is off already.
+/// Creates the missing directories above the library, and returns their number.
+fn create_parent_directories(library: &Path) -> Result<usize, CliError> {
+    let missing: Vec<&Path> =
+        library.ancestors().skip(1).take_while(|directory| !directory.exists()).collect();
+    for directory in missing.iter().rev() {
+        make_directory(directory, EXECUTABLE)?;
+    }
+    Ok(missing.len())
+}
+
+/// Writes the journal, or continues the existing one, and then adds dpkg's diversion where it applies.
+fn write_journal_and_divert(switch: &Switch, created_directories: usize) -> Result<Journal, CliError> {
+    let existing = Journal::read(switch)?;
+    let is_new = existing.is_none();
+    if is_new {
+        check_no_side_files(switch)?;
+    }
+
+    let journal = existing.unwrap_or(Journal { created_folders: created_directories, ..Journal::default() });
+    journal.write(switch)?;
+
+    if is_managed_by_dpkg(switch)
+        && let Err(error) = dpkg::set_diverted(switch, true)
+    {
+        // The library may already have a diversion that isn't Strongroom's. A new journal is deleted again,
+        // so that `off` doesn't try to remove that diversion.
+        if is_new {
+            journal.delete(switch)?;
+        }
+        return Err(error);
+    }
+    Ok(journal)
+}
+
+/// Returns the path of the command that the module runs, and copies the command next to the library if
+/// needed.
+///
+/// Every user who loads a library that root has installed also runs this command. The command must therefore
+/// be as well protected and as accessible as the library, and is copied if it isn't.
+fn install_command(switch: &Switch, command: &Path) -> Result<PathBuf, CliError> {
+    let is_root = os_files::User::current().id() == Some(0);
+    let needs_copy = is_root
+        && (!only_root_can_replace(command)
+            || (!is_accessible_to_all(command) && switch.library.parent().is_some_and(is_accessible_to_all)));
+
+    let copy = switch.command_copy();
+    if needs_copy {
+        files::replace(&copy, EXECUTABLE, &read_binary(command)?)?;
+        Ok(copy)
+    } else {
+        remove_file(&copy)?;
+        Ok(command.to_owned())
+    }
+}
+
+/// Restores SoftHSM's library, and deletes the files that `on` wrote. Returns `None` if the mode is already
+/// off.
 pub(super) fn turn_off(switch: &Switch) -> Result<Option<Restored>, CliError> {
     let library = &switch.library;
     if !switch.journal().exists() {
         return Ok(None);
     }
+
     check_writable(library)?;
     let _lock = lock(library)?;
     let Some(journal) = Journal::read(switch)? else { return Ok(None) };
 
-    // An installation may have brought a newer SoftHSM, which stays.
-    let was_replaced = journal.is_foreign(library);
+    // If an installation has overwritten the module, that file may be a newer SoftHSM, and is kept.
+    let was_replaced = journal.is_foreign_file(library);
     if !was_replaced {
-        let restored = match system::rename(&switch.original(), library) {
+        let result = match os_files::rename(&switch.original(), library) {
+            // Without a backup, SoftHSM isn't installed, and the module is simply deleted.
             Err(error) if error.kind() == io::ErrorKind::NotFound => remove(library),
-            renamed => renamed,
+            result => result,
         };
-        restored.map_err(file_failure("restored", library))?;
+        result.map_err(file_error("restored", library))?;
     }
-    if is_packaged(switch) {
+    if is_managed_by_dpkg(switch) {
         dpkg::set_diverted(switch, false)?;
     }
 
     for file in side_files(switch) {
-        remove(&file).map_err(file_failure("deleted", &file))?;
+        remove_file(&file)?;
     }
-    Ok(Some(Restored { was_replaced, left: journal.delete(switch)? }))
+    Ok(Some(Restored { was_replaced, kept_directories: journal.delete(switch)? }))
 }
 
-/// Returns the files that `on` writes beside the library, except for the journal.
+/// Returns the files that `on` writes next to the library, except for the journal.
 fn side_files(switch: &Switch) -> [PathBuf; 5] {
     [
         switch.original(),
@@ -256,99 +335,94 @@ fn side_files(switch: &Switch) -> [PathBuf; 5] {
     ]
 }
 
-/// Without a journal, such a file isn't known to be ours. It could be the only copy of SoftHSM's library.
-fn check_names_are_free(switch: &Switch) -> Result<(), CliError> {
-    let Some(taken) = side_files(switch).into_iter().find(|file| file.symlink_metadata().is_ok()) else {
+/// Fails if one of the [`side_files`] exists although there is no journal. Such a file must not be
+/// overwritten, because it could be the only copy of SoftHSM's library.
+fn check_no_side_files(switch: &Switch) -> Result<(), CliError> {
+    let Some(existing) = side_files(switch).into_iter().find(|file| file.symlink_metadata().is_ok()) else {
         return Ok(());
     };
 
-    let remedy = if taken == switch.original() {
+    let hint = if existing == switch.original() {
         format!("if it's SoftHSM's library, move it back to {}", switch.library.display())
     } else {
         "move it away".to_owned()
     };
-    Err(failure(format!(
-        "{} exists, but no `strongroom softhsm on` has recorded it: {remedy}",
-        taken.display()
+    Err(softhsm_error(format!(
+        "{} exists, but no `strongroom softhsm on` has recorded it: {hint}",
+        existing.display()
     )))
 }
 
 impl Journal {
+    /// Reads the journal, or returns `None` if the mode is off.
     fn read(switch: &Switch) -> Result<Option<Self>, CliError> {
         let path = switch.journal();
-        let parsed = files::read(&path)?.map(|content| serde_json::from_slice(&content)).transpose();
-        parsed.map_err(|error| {
+        let Some(content) = files::read(&path)? else { return Ok(None) };
+
+        serde_json::from_slice(&content).map(Some).map_err(|error| {
             let [path, original, library] = [&path, &switch.original(), &switch.library].map(files::quoted);
-            failure(format!("{path} is damaged ({error}): run `mv {original} {library}; rm {path}`"))
+            softhsm_error(format!("{path} is damaged ({error}): run `mv {original} {library}; rm {path}`"))
         })
     }
 
     fn write(&self, switch: &Switch) -> Result<(), CliError> {
-        files::replace(
-            &switch.journal(),
-            PUBLIC,
-            &serde_json::to_vec(self).expect("it has texts and a number"),
-        )
+        let content = serde_json::to_vec(self).expect("strings and a number can always be serialized");
+        files::replace(&switch.journal(), PUBLIC, &content)
     }
 
-    /// Deletes the journal and the directories that `on` has created. Returns those that have other files.
-    fn delete(&self, switch: &Switch) -> Result<Vec<PathBuf>, CliError> {
-        remove(&switch.journal()).map_err(file_failure("deleted", &switch.journal()))?;
+    /// Saves the hash of a module that is about to be installed, so that it's never mistaken for SoftHSM.
+    fn record_module(&mut self, switch: &Switch, module: &[u8]) -> Result<(), CliError> {
+        let hash = sha256(module);
+        if self.modules.contains(&hash) {
+            return Ok(());
+        }
 
-        let mut left = Vec::new();
-        for folder in switch.library.ancestors().skip(1).take(self.created_folders) {
-            if fs::remove_dir(folder).is_err() {
-                left.push(folder.to_owned());
+        self.modules.push(hash);
+        self.write(switch)
+    }
+
+    /// Deletes the journal, and the directories that `on` created. Returns the directories that couldn't be
+    /// deleted because they contain other files.
+    fn delete(&self, switch: &Switch) -> Result<Vec<PathBuf>, CliError> {
+        remove_file(&switch.journal())?;
+
+        let mut kept = Vec::new();
+        for directory in switch.library.ancestors().skip(1).take(self.created_folders) {
+            if fs::remove_dir(directory).is_err() {
+                kept.push(directory.to_owned());
             }
         }
-        Ok(left)
+        Ok(kept)
     }
 
-    fn has_installed(&self, library: &Path) -> bool {
+    /// Returns whether the file at `library` is one of the modules that `on` has installed.
+    fn is_installed_module(&self, library: &Path) -> bool {
         !library.is_symlink()
-            && system::read_regular(library, MAX_LIBRARY_MIB)
-                .is_ok_and(|content| self.modules.contains(&hash(&content)))
+            && read_binary(library).is_ok_and(|content| self.modules.contains(&sha256(&content)))
     }
 
-    /// Returns whether there is a file that must be kept.
-    fn is_foreign(&self, library: &Path) -> bool {
-        library.symlink_metadata().is_ok() && !self.has_installed(library)
-    }
-}
-
-fn read(path: &Path) -> Result<Vec<u8>, CliError> {
-    system::read_regular(path, MAX_LIBRARY_MIB).map_err(file_failure("read", path))
-}
-
-/// Writes a file, or deletes it.
-fn put(path: &Path, mode: u32, content: Option<&[u8]>) -> Result<(), CliError> {
-    match content {
-        Some(content) => files::replace(path, mode, content),
-        None => remove(path).map_err(file_failure("deleted", path)),
+    /// Returns whether there is a file or link at `library` that `on` didn't install, and that must be kept.
+    fn is_foreign_file(&self, library: &Path) -> bool {
+        library.symlink_metadata().is_ok() && !self.is_installed_module(library)
     }
 }
 
-/// Returns whether dpkg will leave the module alone.
-pub(super) fn is_packaged(switch: &Switch) -> bool {
-    dpkg::library().is_some_and(|library| library == switch.library)
-}
-
-pub(super) fn check_writable(library: &Path) -> Result<(), CliError> {
-    match library.ancestors().skip(1).find(|folder| folder.exists()) {
-        Some(folder) if !system::is_writable(folder) => Err(failure(format!(
-            "this user can't write to {}: run the command with sudo, or name a library of your own with --path",
-            folder.display()
-        ))),
-        _ => Ok(()),
-    }
-}
-
-/// Keeps a second command from taking the module for the original.
+/// Locks the library's directory. Without the lock, a concurrent `on` could mistake the newly installed
+/// module for SoftHSM's library, and overwrite the backup with it.
 fn lock(library: &Path) -> Result<File, CliError> {
-    let folder = library.parent().unwrap_or(library);
-    files::lock_directory(folder).map_err(file_failure("locked", folder))
+    let directory = library.parent().unwrap_or(library);
+    files::lock_directory(directory).map_err(file_error("locked", directory))
 }
 
-fn hash(content: &[u8]) -> String {
+fn read_binary(path: &Path) -> Result<Vec<u8>, CliError> {
+    os_files::read_regular(path, MAX_BINARY_MIB).map_err(file_error("read", path))
+}
+
+/// Deletes a file if it exists.
+fn remove_file(path: &Path) -> Result<(), CliError> {
+    remove(path).map_err(file_error("deleted", path))
+}
+
+fn sha256(content: &[u8]) -> String {
     hex(&digest(Hash::Sha256, &[content]))
 }

@@ -1,4 +1,4 @@
-//! What `status` says about the configuration of commands and applications.
+//! The part of `strongroom status` that shows which client configuration files are in effect.
 
 use std::path::absolute;
 
@@ -10,43 +10,48 @@ use crate::args::HomeOption;
 use crate::config::lookup;
 use crate::output::Text;
 
-/// The files that are in use in this environment.
+/// The configuration files that would be used in this process's environment.
 pub(super) struct Configuration {
+    /// The file of the commands that manage keys and users.
     commands: Option<Choice>,
+    /// The file that the PKCS#11 module reads in applications.
     applications: Option<Choice>,
     pub(super) warnings: Vec<String>,
 }
 
 impl Configuration {
-    /// Searches as commands for keys and the module do. A running daemon checks its own file.
-    pub(super) fn find(option: &HomeOption, home: &Home, is_running: bool) -> Self {
+    /// Runs the same searches as the key commands and the PKCS#11 module, and checks the files that they
+    /// find.
+    pub(super) fn find(option: &HomeOption, home: &Home, is_daemon_running: bool) -> Self {
         let commands = lookup::for_keys(option).ok();
         let applications = lookup::for_module().ok();
 
-        let own = home.client_config();
+        let home_config = home.client_config();
         let mut warnings = Vec::new();
-        if own.exists() {
-            warnings.extend(lookup::mismatch_warning(&own, None));
+        if home_config.exists() {
+            warnings.extend(lookup::mismatch_warning(&home_config, None));
         }
 
+        // A running daemon checks the `client.toml` in its home directory itself, so that file is parsed here
+        // only if the daemon is stopped.
         let mut errors = Vec::new();
         if let Some(choice) = &applications
-            && absolute(&choice.path).is_ok_and(|file| file != own)
+            && absolute(&choice.path).is_ok_and(|file| file != home_config)
         {
             errors.extend(lookup::load_as_module(choice).err());
         }
-        if !is_running && own.exists() {
-            errors.extend(Config::from_file(&own).err());
+        if !is_daemon_running && home_config.exists() {
+            errors.extend(Config::from_file(&home_config).err());
         }
-        warnings.extend(
-            errors.iter().map(|error| format!("Applications can't use their configuration: {error}")),
-        );
+        for error in errors {
+            warnings.push(format!("Applications can't use their configuration: {error}"));
+        }
 
         Self { commands, applications, warnings }
     }
 
-    /// Adds the files to a text.
-    pub(super) fn describe(&self, text: Text) -> Text {
+    /// Appends a section with the paths of both files. The warnings aren't included.
+    pub(super) fn add_to_text(&self, text: Text) -> Text {
         let fields = [
             ("commands", to_text(self.commands.as_ref())),
             ("applications", to_text(self.applications.as_ref())),
@@ -54,14 +59,14 @@ impl Configuration {
         text.blank_line().paragraph("Configuration").fields(fields)
     }
 
-    /// Adds the members `config` and `warnings` to the JSON.
-    pub(super) fn add_to(&self, mut described: Value) -> Value {
-        described["config"] = json!({
+    /// Adds the members `config` and `warnings` to a JSON object.
+    pub(super) fn add_to_json(&self, mut data: Value) -> Value {
+        data["config"] = json!({
             "commands": self.commands.as_ref().map(to_json),
             "applications": self.applications.as_ref().map(to_json),
         });
-        described["warnings"] = json!(self.warnings);
-        described
+        data["warnings"] = json!(self.warnings);
+        data
     }
 }
 

@@ -1,4 +1,5 @@
-//! What `status` prints for people: first whether something is wrong, where, and since when.
+//! Formats the result of `strongroom status` as text. The first lines state whether anything is wrong, where,
+//! and since when. The details of the clusters and the daemon follow.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -10,59 +11,36 @@ use crate::config::{secrets, twin};
 use crate::output::Column::{Fixed, Label, Wrapped};
 use crate::output::{Row, Text, format_time};
 
-/// The most clusters for which a terminal also shows the nodes of those without trouble.
-const FEW_CLUSTERS: usize = 2;
-/// The most nodes of a cluster that a terminal shows.
-const FEW_NODES: usize = 8;
-/// The age from which a trouble has a date.
-const DAY: Duration = Duration::from_secs(24 * 3600);
+/// With more clusters than this, a terminal lists the nodes only of the clusters that have problems.
+const MAX_DETAILED_CLUSTERS: usize = 2;
+/// A terminal doesn't list the nodes of a cluster that has more nodes than this.
+const MAX_LISTED_NODES: usize = 8;
+/// A problem that is at least this old is shown with its date instead of its age.
+const MAX_RELATIVE_AGE: Duration = Duration::from_secs(24 * 3600);
 
-/// Describes the daemon and its clusters.
+/// Describes a running daemon and its clusters.
 pub(super) fn describe(
     status: &Status,
-    troubles: &[ClusterTroubles],
+    problems: &[ClusterTroubles],
     warnings: &[String],
     twins: &twin::Twins,
     has_fast_hashes: bool,
 ) -> Text {
-    let troubled: Vec<_> = troubles.iter().filter(|cluster| !cluster.troubles.is_empty()).collect();
-    let mut text = verdict(status, &troubled);
-    if !troubled.is_empty() {
-        let rows = troubled
+    let affected: Vec<_> = problems.iter().filter(|group| !group.troubles.is_empty()).collect();
+    let mut text = headline(status, &affected);
+    if !affected.is_empty() {
+        let rows = affected
             .iter()
-            .flat_map(|cluster| cluster.troubles.iter().map(|trouble| row(&cluster.name, trouble)));
+            .flat_map(|group| group.troubles.iter().map(|problem| problem_row(&group.name, problem)));
         text = text.blank_line().table(&[Label("cluster"), Wrapped("trouble"), Fixed("since")], rows);
     }
-    text = with_warnings(text, warnings);
+    text = add_warnings(text, warnings);
 
-    let rank = |cluster: &ClusterStatus| troubled.iter().position(|troubled| troubled.name == cluster.name);
-    let mut clusters: Vec<_> = status.clusters.iter().collect();
-    clusters.sort_by_key(|cluster| rank(cluster).unwrap_or(usize::MAX));
-    // The first lines must stay on the screen.
-    let is_long = |cluster: &ClusterStatus| {
-        let is_wanted = status.clusters.len() <= FEW_CLUSTERS || rank(cluster).is_some();
-        is_wanted && cluster.nodes.len() <= FEW_NODES
-    };
-
-    let (mut follows_table, mut has_all) = (true, true);
-    for cluster in clusters {
-        let has_table = text.width().is_none() || is_long(cluster);
-        text = if has_table || follows_table { text.blank_line() } else { text }
-            .paragraph(summary(cluster, twins));
-        if has_table {
-            text = node::table(text, cluster);
-        }
-        (follows_table, has_all) = (has_table, has_all && has_table);
-    }
-    if !has_all {
-        text = text
-            .blank_line()
-            .paragraph("`strongroom node list --cluster NAME` shows the nodes of a cluster.");
-    }
-
-    for cluster in super::saved_quorums(status) {
+    text = add_clusters(text, &status.clusters, &affected, twins);
+    for cluster in super::clusters_with_saved_quorum(status) {
         text = text.blank_line().paragraph(secrets::saved_quorum_note(&cluster));
     }
+
     text.blank_line().paragraph(format!("Daemon {}, process {}", status.version, status.pid)).fields([
         ("home", status.home.display().to_string()),
         ("AWS API", super::aws_endpoint(status).as_str().unwrap_or_default().to_owned()),
@@ -72,34 +50,88 @@ pub(super) fn describe(
     ])
 }
 
-/// Adds a paragraph for each warning.
-pub(super) fn with_warnings(text: Text, warnings: &[String]) -> Text {
+/// Appends each warning as a separate paragraph.
+pub(super) fn add_warnings(text: Text, warnings: &[String]) -> Text {
     warnings.iter().fold(text, |text, warning| text.blank_line().warning(format!("{warning}.")))
 }
 
-/// Returns the first line.
-fn verdict(status: &Status, troubled: &[&ClusterTroubles]) -> Text {
-    let (text, all) = (Text::new(), status.clusters.len() + status.unserved.len());
-    let nodes = status.clusters.iter().map(|cluster| cluster.nodes.len()).sum();
-    let has_own = troubled.iter().any(|troubled| troubled.is_of_daemon());
-    let (troubled, also) =
-        (troubled.len() - usize::from(has_own), if has_own { "the daemon and in " } else { "" });
-    match (all, troubled) {
-        (_, 0) if has_own => text.warning("Trouble in the daemon."),
-        (0, _) => text.paragraph("The daemon runs, but it has no cluster. Create one with `strongroom up`."),
-        (_, 0) => {
-            text.paragraph(format!("No trouble: {} with {}.", count(all, "cluster"), count(nodes, "node")))
-        }
-        (1, _) => text.warning(format!("Trouble in {also}the only cluster.")),
-        _ => text.warning(format!("Trouble in {also}{troubled} of {all} clusters.")),
+/// Starts the text with a line that states whether the daemon or any cluster has a problem.
+fn headline(status: &Status, affected: &[&ClusterTroubles]) -> Text {
+    let clusters = status.clusters.len() + status.unserved.len();
+    let is_daemon_affected = affected.iter().any(|group| group.is_of_daemon());
+    let affected_clusters = affected.len() - usize::from(is_daemon_affected);
+
+    let text = Text::new();
+    if is_daemon_affected && affected_clusters == 0 {
+        return text.warning("Trouble in the daemon.");
+    }
+    if clusters == 0 {
+        return text.paragraph("The daemon runs, but it has no cluster. Create one with `strongroom up`.");
+    }
+    if affected_clusters == 0 {
+        let nodes = status.clusters.iter().map(|cluster| cluster.nodes.len()).sum();
+        return text.paragraph(format!(
+            "No trouble: {} with {}.",
+            count(clusters, "cluster"),
+            count(nodes, "node")
+        ));
+    }
+
+    let daemon_prefix = if is_daemon_affected { "the daemon and in " } else { "" };
+    if clusters == 1 {
+        text.warning(format!("Trouble in {daemon_prefix}the only cluster."))
+    } else {
+        text.warning(format!("Trouble in {daemon_prefix}{affected_clusters} of {clusters} clusters."))
     }
 }
 
-/// Returns a line about a cluster.
-fn summary(cluster: &ClusterStatus, twins: &twin::Twins) -> String {
-    let up = cluster.nodes.iter().filter(|node| node.state == NodeState::Running).count();
+/// Appends a line for each cluster, and a table of its nodes. Clusters with problems come first.
+///
+/// On a terminal, some of the tables are omitted, so that the first lines don't scroll off the screen.
+fn add_clusters(
+    mut text: Text,
+    clusters: &[ClusterStatus],
+    affected: &[&ClusterTroubles],
+    twins: &twin::Twins,
+) -> Text {
+    let mut sorted: Vec<_> = clusters.iter().collect();
+    sorted.sort_by_key(|cluster| {
+        affected.iter().position(|group| group.name == cluster.name).unwrap_or(usize::MAX)
+    });
+
+    let is_terminal = text.width().is_some();
+    let mut follows_table = true;
+    let mut has_omitted_tables = false;
+    for cluster in sorted {
+        let is_affected = affected.iter().any(|group| group.name == cluster.name);
+        let is_relevant = is_affected || clusters.len() <= MAX_DETAILED_CLUSTERS;
+        let has_table = !is_terminal || (is_relevant && cluster.nodes.len() <= MAX_LISTED_NODES);
+
+        // Consecutive clusters without tables form one block of lines.
+        if has_table || follows_table {
+            text = text.blank_line();
+        }
+        text = text.paragraph(cluster_summary(cluster, twins));
+        if has_table {
+            text = node::table(text, cluster);
+        }
+
+        follows_table = has_table;
+        has_omitted_tables |= !has_table;
+    }
+
+    if has_omitted_tables {
+        text = text
+            .blank_line()
+            .paragraph("`strongroom node list --cluster NAME` shows the nodes of a cluster.");
+    }
+    text
+}
+
+fn cluster_summary(cluster: &ClusterStatus, twins: &twin::Twins) -> String {
+    let running = cluster.nodes.iter().filter(|node| node.state == NodeState::Running).count();
     format!(
-        "Cluster {} ({}{}): {up} of {} up, {}",
+        "Cluster {} ({}{}): {running} of {} up, {}",
         cluster.name,
         twins.get(&cluster.name).and_then(twin::title).unwrap_or_else(|| cluster.profile.to_string()),
         if cluster.initialized { "" } else { ", not initialized" },
@@ -108,21 +140,21 @@ fn summary(cluster: &ClusterStatus, twins: &twin::Twins) -> String {
     )
 }
 
-/// Returns the row of a trouble, with its cause below it.
-fn row(cluster: &str, Trouble { severity, text, cause, since_ms, .. }: &Trouble) -> Row {
+/// Builds the table row for a problem. The problem's cause is printed below the row.
+fn problem_row(cluster: &str, Trouble { severity, text, cause, since_ms, .. }: &Trouble) -> Row {
     let is_bad = *severity == Severity::Bad;
     let text = format!("{}{text}", if is_bad { "" } else { "Warning: " });
-    Row::new(&[&cluster, &text, &since_ms.map(since).unwrap_or_default()])
+    Row::new(&[&cluster, &text, &since_ms.map(format_start_time).unwrap_or_default()])
         .highlighted(is_bad)
         .with_note(cause.clone())
 }
 
-/// Formats the time at which a trouble began.
-fn since(ms: u64) -> String {
-    match (UNIX_EPOCH + Duration::from_millis(ms)).elapsed() {
+/// Formats the time at which a problem started, which is given in milliseconds since the Unix epoch.
+fn format_start_time(unix_ms: u64) -> String {
+    match (UNIX_EPOCH + Duration::from_millis(unix_ms)).elapsed() {
         Ok(age) if age.as_secs() == 0 => "just now".to_owned(),
-        Ok(age) if age < DAY => format!("{} ago", duration(age.as_secs() as f64)),
-        // The clock may have been set back.
-        _ => format!("{} UTC", format_time(ms / 1000)),
+        Ok(age) if age < MAX_RELATIVE_AGE => format!("{} ago", duration(age.as_secs() as f64)),
+        // The problem is old, or its start lies in the future because the clock was set back.
+        _ => format!("{} UTC", format_time(unix_ms / 1000)),
     }
 }

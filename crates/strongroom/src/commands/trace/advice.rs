@@ -1,142 +1,194 @@
-//! What an application should do differently, by the calls that it makes.
+//! Derives advice for an application from a recording of its PKCS#11 calls: which rules it breaks, which of
+//! its habits are slow on a network HSM, and which of its calls a real device would reject.
 
+use serde_json::{Value, json};
 use strongroom_explore::ObjectPeak;
 use strongroom_explore::report::count;
 
-use super::summary::{Refused, Summary};
+use super::summary::{Rejection, Summary};
 
-/// From how many calls on a habit shows.
-const FEW: u64 = 3;
-/// From how many operations on it matters that one thread does them all.
-const MANY_FOR_ONE_THREAD: u64 = 100;
-/// From how many uses on it matters that a session key isn't kept.
-const MANY_SESSION_KEY_USES: u64 = 100;
-/// The number of a process's session objects from which they may be a leak.
-const MANY_SESSION_OBJECTS: usize = 100;
-/// The same for each of its sessions. A large pool of sessions has many objects without a leak.
-const MANY_OBJECTS_PER_SESSION: usize = 10;
+/// The number of calls from which logging in, searching or opening a session can count as a habit.
+const MIN_REPEATED_CALLS: u64 = 3;
+/// The number of operations from which an application with a single thread is advised to use more.
+const MIN_SINGLE_THREAD_OPERATIONS: u64 = 100;
+/// The number of uses from which a session key is treated as long-lived.
+const MIN_SESSION_KEY_USES: u64 = 100;
+/// The number of session objects in one process from which they may be a leak.
+const MIN_LEAKED_OBJECTS: usize = 100;
+/// A leak also needs this many objects for each session, because a large session pool can hold many objects
+/// without leaking any.
+const MIN_LEAKED_OBJECTS_PER_SESSION: usize = 10;
 
-/// A piece of advice.
+/// One recommendation of `strongroom trace summary`.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Advice {
-    /// Names it for programs.
-    pub(super) code: &'static str,
+    /// A stable identifier for scripts, such as `one-thread`.
+    code: &'static str,
     /// What the application does.
     pub(super) finding: String,
-    /// What it should do.
+    /// What the application should do instead.
     pub(super) instead: String,
 }
 
-/// Returns the advice for a recording, beginning with the rules of PKCS#11 that it breaks.
+impl Advice {
+    fn new(code: &'static str, finding: String, instead: &str) -> Self {
+        Self { code, finding, instead: instead.to_owned() }
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        json!({ "code": self.code, "finding": self.finding, "instead": self.instead })
+    }
+}
+
+/// Returns all advice for a recording. Violations of PKCS#11's rules come first.
 pub(super) fn advice(summary: &Summary) -> Vec<Advice> {
-    let broken = summary.rules.broken().iter().map(|broken| Advice {
-        code: broken.rule.code(),
-        finding: format!("{}, first in line {}.", broken.what, broken.line),
-        instead: broken.rule.correction().to_owned(),
-    });
-    broken.chain(habits(summary)).collect()
+    let mut advice = broken_rules(summary);
+    advice.extend(repeated_setup(summary));
+    advice.extend(single_thread(summary));
+    advice.extend(long_lived_session_keys(summary));
+    advice.extend(leaked_session_objects(summary));
+    advice.extend(cloudhsm_rejections(summary));
+    advice.extend(twin_rejections(summary));
+    advice
 }
 
-/// Returns the advice about what PKCS#11 allows.
-fn habits(summary: &Summary) -> Vec<Advice> {
-    let operations = summary.operations();
-    let for_what = count(usize::try_from(operations).unwrap_or(usize::MAX), "operation");
-    let per_operation = |function: &str| {
-        let count = summary.successes(function);
-        (count >= FEW && operations > 0 && count * 2 >= operations).then_some(count)
-    };
-    let mut all = Vec::new();
-    let mut add = |code, finding: String, instead: &str| {
-        all.push(Advice { code, finding, instead: instead.to_owned() });
-    };
-    if let Some(logins) = per_operation("C_Login") {
-        add(
+fn broken_rules(summary: &Summary) -> Vec<Advice> {
+    let mut advice = Vec::new();
+    for violation in summary.rules.broken() {
+        let finding = format!("{}, first in line {}.", violation.what, violation.line);
+        advice.push(Advice::new(violation.rule.code(), finding, violation.rule.correction()));
+    }
+    advice
+}
+
+/// Finds logins, searches and new sessions that the application repeats for its operations.
+fn repeated_setup(summary: &Summary) -> Vec<Advice> {
+    let operations = count(usize::try_from(summary.operations).unwrap_or(usize::MAX), "operation");
+    let mut advice = Vec::new();
+
+    if let Some(logins) = repeated_calls(summary, "C_Login") {
+        advice.push(Advice::new(
             "login-per-operation",
-            format!("It logs in {logins} times for {for_what}."),
-            "Log in once, and keep a session open. HSMs check passwords slowly on purpose, and lock a user after wrong ones.",
-        );
+            format!("It logs in {logins} times for {operations}."),
+            "Log in once, and keep a session open. HSMs check passwords slowly on purpose, and lock a user \
+             after wrong ones.",
+        ));
     }
-    // The Java provider searches in one call.
-    let search = if summary.functions.contains_key("C_FindObjectsInit") {
-        "C_FindObjectsInit"
-    } else {
-        "C_FindObjects"
-    };
-    if let Some(searches) = per_operation(search) {
-        add(
+
+    // The Java provider records each search as a single call of `C_FindObjects`.
+    let has_search_init = summary.functions.contains_key("C_FindObjectsInit");
+    let search_function = if has_search_init { "C_FindObjectsInit" } else { "C_FindObjects" };
+    if let Some(searches) = repeated_calls(summary, search_function) {
+        advice.push(Advice::new(
             "search-per-operation",
-            format!("It searches for objects {searches} times for {for_what}."),
+            format!("It searches for objects {searches} times for {operations}."),
             "Search once, and keep the handle of the key.",
-        );
+        ));
     }
-    if let Some(sessions) = per_operation("C_OpenSession") {
-        add(
+
+    if let Some(sessions) = repeated_calls(summary, "C_OpenSession") {
+        advice.push(Advice::new(
             "session-per-operation",
-            format!("It opens {sessions} sessions for {for_what}."),
+            format!("It opens {sessions} sessions for {operations}."),
             "Keep a session for each thread.",
-        );
+        ));
     }
-    if operations >= MANY_FOR_ONE_THREAD && summary.threads.len() == 1 {
-        add(
-            "one-thread",
-            format!("One thread does all {operations} operations."),
-            "Use more threads, each with its own session: a call waits for the network most of the time. AWS advises 50 to 100.",
-        );
-    }
-    let used = summary.session_keys.values().sum::<u64>();
-    if summary.session_keys.values().any(|uses| *uses >= MANY_SESSION_KEY_USES) {
-        add(
-            "session-keys",
-            format!("It uses session keys {used} times."),
-            "Create keys for long-lived work with CKA_TOKEN = true: a session key is on one HSM only, and lost with it.",
-        );
-    }
-
-    let ObjectPeak { objects, sessions, line } = summary.session_objects.peak();
-    if objects >= MANY_SESSION_OBJECTS && objects >= MANY_OBJECTS_PER_SESSION * sessions {
-        add(
-            "many-session-objects",
-            format!("One process holds {objects} session objects in line {line}, so it may leak them."),
-            "Call C_DestroyObject after an object's last use. Otherwise it takes up the HSM's memory until its session is closed.",
-        );
-    }
-
-    for (Refused { function, code, mechanism }, (line, count)) in &summary.refused {
-        let mechanism = mechanism.as_ref().map(|name| format!(", by {name}")).unwrap_or_default();
-        add(
-            "refused-by-cloudhsm",
-            match count {
-                1 => format!(
-                    "AWS CloudHSM would refuse a call of {function} with {code}, in line {line}{mechanism}."
-                ),
-                _ => format!(
-                    "AWS CloudHSM would refuse {count} calls of {function} with {code}, the first in line {line}{mechanism}."
-                ),
-            },
-            "Run the application with `--profile cloudhsm`, and correct what fails; docs/reference/fidelity.md lists the differences.",
-        );
-    }
-    for (refusal, calls) in &summary.twin_refusals {
-        add(
-            "refused-by-twin",
-            format!("The twin's device refuses {}: {refusal}.", count(*calls, "call")),
-            "Avoid what these lines of the file name, unless the application expects the refusal.",
-        );
-    }
-    all
+    advice
 }
 
-/// Returns a sentence for the report of `explore` if AWS CloudHSM would refuse some calls.
+/// Returns the number of successful calls of a function if the application makes such a call for at least
+/// every other operation.
+fn repeated_calls(summary: &Summary, function: &str) -> Option<u64> {
+    let calls = summary.successes(function);
+    let is_habit = calls >= MIN_REPEATED_CALLS && summary.operations > 0 && calls * 2 >= summary.operations;
+    is_habit.then_some(calls)
+}
+
+fn single_thread(summary: &Summary) -> Option<Advice> {
+    if summary.operations < MIN_SINGLE_THREAD_OPERATIONS || summary.threads.len() != 1 {
+        return None;
+    }
+
+    Some(Advice::new(
+        "one-thread",
+        format!("One thread does all {} operations.", summary.operations),
+        "Use more threads, each with its own session: a call waits for the network most of the time. AWS \
+         advises 50 to 100.",
+    ))
+}
+
+fn long_lived_session_keys(summary: &Summary) -> Option<Advice> {
+    if summary.session_key_uses.values().all(|uses| *uses < MIN_SESSION_KEY_USES) {
+        return None;
+    }
+
+    let total_uses: u64 = summary.session_key_uses.values().sum();
+    Some(Advice::new(
+        "session-keys",
+        format!("It uses session keys {total_uses} times."),
+        "Create keys for long-lived work with CKA_TOKEN = true: a session key is on one HSM only, and lost \
+         with it.",
+    ))
+}
+
+fn leaked_session_objects(summary: &Summary) -> Option<Advice> {
+    let ObjectPeak { objects, sessions, line } = summary.session_objects.peak();
+    if objects < MIN_LEAKED_OBJECTS || objects < MIN_LEAKED_OBJECTS_PER_SESSION * sessions {
+        return None;
+    }
+
+    Some(Advice::new(
+        "many-session-objects",
+        format!("One process holds {objects} session objects in line {line}, so it may leak them."),
+        "Call C_DestroyObject after an object's last use. Otherwise it takes up the HSM's memory until its \
+         session is closed.",
+    ))
+}
+
+fn cloudhsm_rejections(summary: &Summary) -> impl Iterator<Item = Advice> {
+    summary.cloudhsm_rejections.iter().map(|(Rejection { function, code, mechanism }, occurrences)| {
+        let line = occurrences.first_line;
+        let mechanism = mechanism.as_ref().map(|name| format!(", by {name}")).unwrap_or_default();
+        let finding = match occurrences.calls {
+            1 => format!(
+                "AWS CloudHSM would refuse a call of {function} with {code}, in line {line}{mechanism}."
+            ),
+            calls => format!(
+                "AWS CloudHSM would refuse {calls} calls of {function} with {code}, the first in line \
+                 {line}{mechanism}."
+            ),
+        };
+
+        Advice::new(
+            "refused-by-cloudhsm",
+            finding,
+            "Run the application with `--profile cloudhsm`, and correct what fails; \
+             docs/reference/fidelity.md lists the differences.",
+        )
+    })
+}
+
+fn twin_rejections(summary: &Summary) -> impl Iterator<Item = Advice> {
+    summary.twin_rejections.iter().map(|(rejection, calls)| {
+        Advice::new(
+            "refused-by-twin",
+            format!("The twin's device refuses {}: {rejection}.", count(*calls, "call")),
+            "Avoid what these lines of the file name, unless the application expects the refusal.",
+        )
+    })
+}
+
+/// Returns a message for the report of `explore` if AWS CloudHSM would reject some of the recorded calls.
 pub(super) fn for_explore(summary: &Summary) -> Vec<String> {
-    let refused: u64 = summary.refused.values().map(|(_, calls)| calls).sum();
-    if refused == 0 {
+    let rejected: u64 = summary.cloudhsm_rejections.values().map(|occurrences| occurrences.calls).sum();
+    if rejected == 0 {
         return Vec::new();
     }
 
     vec![format!(
         "AWS CloudHSM would refuse {}. `strongroom trace summary` lists them for baseline/calls.jsonl, \
          and `--profile cloudhsm` shows whether the command has a fallback.",
-        count(refused as usize, "call")
+        count(rejected as usize, "call")
     )]
 }
 
@@ -181,7 +233,7 @@ mod tests {
             let mut summary = summary(&[("C_OpenSession", sessions)]);
             for handle in 1..=objects {
                 for function in ["C_UnwrapKey", cleanup] {
-                    let line = serde_json::json!({
+                    let line = json!({
                         "time": "t", "process": 1, "thread": handle, "function": function, "result": "CKR_OK",
                         "duration_us": 1, "arguments": {"session": 1, "object": handle}, "handles": [handle],
                     });
@@ -220,7 +272,7 @@ mod tests {
         summary.add(7, line.as_bytes()).unwrap();
         let finding = &advice(&summary)[0].finding;
         assert!(finding.contains("C_SetPIN with CKR_FUNCTION_NOT_SUPPORTED, in line 7"), "{finding}");
-        assert!(summary.add(8, b"something else").unwrap_err().contains("isn't from"));
+        assert!(summary.add(8, b"something else").unwrap_err().to_string().contains("isn't from"));
     }
 
     #[test]
@@ -233,7 +285,7 @@ mod tests {
             );
             summary.add(number, line.as_bytes()).unwrap();
         }
-        let Output::Text(text) = summary.text().without_json() else { panic!("no text") };
+        let Output::Text(text) = summary.to_text().without_json() else { panic!("no text") };
         for finding in [
             "2 calls of C_GenerateKey with CKR_MECHANISM_INVALID, the first in line 1, by CKM_DES_KEY_GEN.",
             "a call of C_GenerateKey with CKR_MECHANISM_INVALID, in line 2, by CKM_DES2_KEY_GEN.",

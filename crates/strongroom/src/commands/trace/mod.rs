@@ -1,4 +1,6 @@
-//! `strongroom trace ...`.
+//! `strongroom trace`: records the calls that applications make to a cluster, and analyzes recordings.
+//!
+//! A recording is a text file with one JSON object for each call.
 
 mod advice;
 mod errors;
@@ -6,7 +8,7 @@ pub(super) mod plans;
 mod summary;
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::thread;
 use std::time::Duration;
@@ -14,126 +16,143 @@ use std::time::Duration;
 use strongroom_daemon_control::{ControlRequest, RecordedCalls, call};
 use strongroom_daemon_home::Home;
 
+use self::summary::Summary;
 use super::node::select;
 use crate::args::TraceCommand;
 use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
-use summary::Summary;
 
-/// The variable that names the file of a recording.
-pub(super) const VARIABLE: &str = "STRONGROOM_TRACE";
+/// The environment variable that names the file to which calls are recorded.
+const TRACE_VARIABLE: &str = "STRONGROOM_TRACE";
+/// How often the daemon is queried for new calls while they are being recorded.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The maximum length of a line in a recording, in bytes.
+const MAX_LINE_LEN: u64 = 1024 * 1024;
 
-/// How often the daemon is asked for calls.
-const PAUSE: Duration = Duration::from_millis(100);
-/// The longest line of a recording, in bytes.
-const MAX_LINE: u64 = 1024 * 1024;
-
-/// Records calls, or reads a recording.
+/// Runs a subcommand of `strongroom trace`.
 pub(crate) fn run(command: &TraceCommand, printer: Printer) -> Result<Output, CliError> {
     match command {
         TraceCommand::Record { home, cluster } => {
             let (home, cluster) = select(home, cluster.as_deref())?;
             record(&home, &cluster)
         }
-        TraceCommand::Plans { file: Some(file), choice, .. } => plans::of_file(file, choice),
+        TraceCommand::Plans { file: Some(file), choice, .. } => plans::from_file(file, choice),
         TraceCommand::Plans { file: None, home, cluster, choice } => {
             let (home, cluster) = select(home, cluster.as_deref())?;
-            plans::of_cluster(&home, &cluster, choice, printer)
+            plans::from_live_calls(&home, &cluster, choice, printer)
         }
         TraceCommand::Errors { last, selection } => errors::list(selection, *last),
         TraceCommand::Summary { file } => {
-            let summary = read(file)?;
-            Ok(summary.text().with_json(summary.json()))
+            let summary = summarize_file(file)?;
+            Ok(summary.to_text().with_json(summary.to_json()))
         }
     }
 }
 
-/// Prints calls until a signal ends the process, or nobody reads them any more.
+/// Prints a cluster's calls until a signal terminates the process, or standard output is closed.
 fn record(home: &Home, cluster: &str) -> Result<Output, CliError> {
-    let mut from = None;
+    let mut next = None;
     loop {
-        let calls = fetch(home, cluster, from)?;
+        let calls = fetch_calls(home, cluster, next)?;
         if calls.lost > 0 {
-            let message = format!(
+            let _ = writeln!(
+                io::stderr(),
                 "{} calls were lost, because they came faster than this could print them",
                 calls.lost
             );
-            // Standard error may be closed.
-            let _ = writeln!(io::stderr(), "{message}");
         }
-        let mut text = calls.lines.join("\n");
-        if !text.is_empty() {
-            text.push('\n');
-        }
-        match io::stdout().write_all(text.as_bytes()).and_then(|()| io::stdout().flush()) {
+
+        match print_lines(&calls.lines) {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(Output::Nothing),
             Err(error) => {
                 return Err(CliError::new(ErrorCode::File, format!("the calls can't be written: {error}")));
             }
         }
-        from = Some(calls.next);
-        thread::sleep(PAUSE);
+
+        next = Some(calls.next);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
-/// Makes a new daemon append its AWS calls to the file in `STRONGROOM_TRACE`, if that is set. No library of
-/// Strongroom runs in an AWS client, which could do it.
+fn print_lines(lines: &[String]) -> io::Result<()> {
+    let mut text = lines.join("\n");
+    if !text.is_empty() {
+        text.push('\n');
+    }
+
+    io::stdout().write_all(text.as_bytes())?;
+    io::stdout().flush()
+}
+
+/// Returns a cluster's calls from the sequence number `from` on. The request also makes the daemon start or
+/// continue recording, and the first request passes `None`.
+fn fetch_calls(home: &Home, cluster: &str, from: Option<u64>) -> Result<RecordedCalls, CliError> {
+    let request = ControlRequest::Calls { cluster: cluster.to_owned(), from };
+    call(home, request).map_err(map_rejection(ErrorCode::NoCluster))
+}
+
+/// Tells a new daemon to append the AWS calls that it serves to the file in `STRONGROOM_TRACE`, if that is
+/// set.
+///
+/// PKCS#11 calls are recorded inside the application, but an AWS client loads no Strongroom library that
+/// could record its calls.
 pub(super) fn record_aws_calls(home: &Home) -> Result<(), CliError> {
-    match std::env::var_os(VARIABLE).and_then(|file| std::path::absolute(file).ok()) {
+    match std::env::var_os(TRACE_VARIABLE).and_then(|file| std::path::absolute(file).ok()) {
         Some(file) => Ok(call(home, ControlRequest::RecordAwsCalls { file })?),
         None => Ok(()),
     }
 }
 
-/// Begins to record, or goes on, and returns calls from a number on.
-fn fetch(home: &Home, cluster: &str, from: Option<u64>) -> Result<RecordedCalls, CliError> {
-    let request = ControlRequest::Calls { cluster: cluster.to_owned(), from };
-    call(home, request).map_err(map_rejection(ErrorCode::NoCluster))
-}
-
-/// Returns what `trace summary` advises for the lines of a recording.
-pub(super) fn advice_for(recording: &[u8]) -> Vec<String> {
+/// Returns a message for the report of `explore` if AWS CloudHSM would reject some calls in a recording.
+pub(super) fn advice_for_explore(recording: &[u8]) -> Vec<String> {
     let mut summary = Summary::default();
     for (line, number) in recording.split(|byte| *byte == b'\n').zip(1..) {
-        // A killed process leaves half a line.
+        // Invalid lines are skipped, because a process that was killed can leave an incomplete line.
         let _ = summary.add(number, line);
     }
     advice::for_explore(&summary)
 }
 
-fn read(path: &Path) -> Result<Summary, CliError> {
-    let failed = |error: io::Error| {
-        CliError::new(ErrorCode::File, format!("the recording {} can't be read: {error}", path.display()))
-    };
+/// Reads a recording line by line, and fails if it has an invalid line or no calls.
+fn summarize_file(path: &Path) -> Result<Summary, CliError> {
+    let mut input = BufReader::new(open_recording(path).map_err(|error| read_error(path, &error))?);
     let mut summary = Summary::default();
-    let mut input: Box<dyn BufRead> = if path == Path::new("-") {
-        Box::new(BufReader::new(io::stdin()))
-    } else {
-        Box::new(BufReader::new(File::open(path).map_err(failed)?))
-    };
+
     for number in 1.. {
         let mut line = Vec::new();
-        let length = io::Read::take(&mut input, MAX_LINE).read_until(b'\n', &mut line).map_err(failed)?;
+        let mut limited_input = input.by_ref().take(MAX_LINE_LEN);
+        let length = limited_input.read_until(b'\n', &mut line).map_err(|error| read_error(path, &error))?;
         if length == 0 {
             break;
         }
-        // An application that was killed, or still runs, may have written a part of its last call.
-        let is_last = !line.ends_with(b"\n") && (length as u64) < MAX_LINE;
-        if is_last && summary::is_cut(&line) {
-            summary.unfinished = true;
+
+        // An application that was killed, or is still running, may have written only part of its last call.
+        let is_last = !line.ends_with(b"\n") && (length as u64) < MAX_LINE_LEN;
+        if is_last && summary::is_truncated(&line) {
+            summary.has_truncated_line = true;
             break;
         }
-        summary.add(number, &line).map_err(|problem| {
-            let message = format!("line {number} of {} {problem}", path.display());
-            CliError::new(ErrorCode::FileContent, message)
+
+        summary.add(number, &line).map_err(|error| {
+            CliError::new(ErrorCode::FileContent, format!("line {number} of {} {error}", path.display()))
         })?;
     }
+
     if summary.is_empty() {
         let message =
             format!("the recording {} has no calls: record while the application runs", path.display());
         return Err(CliError::new(ErrorCode::FileContent, message));
     }
     Ok(summary)
+}
+
+/// Opens a recording. The path `-` stands for standard input.
+fn open_recording(path: &Path) -> io::Result<Box<dyn Read>> {
+    if path == Path::new("-") { Ok(Box::new(io::stdin())) } else { Ok(Box::new(File::open(path)?)) }
+}
+
+fn read_error(path: &Path, error: &io::Error) -> CliError {
+    CliError::new(ErrorCode::File, format!("the recording {} can't be read: {error}", path.display()))
 }

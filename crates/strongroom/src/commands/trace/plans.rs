@@ -1,127 +1,157 @@
-//! `strongroom trace plans`: the plans that `explore` would try, for the test kits.
+//! `strongroom trace plans`: lists the fault plans that `explore` would try for a recording.
+//!
+//! The test kits use this command to repeat a single test once for each plan.
 
-use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 
 use serde_json::json;
 use strongroom_daemon_home::Home;
 use strongroom_explore::report::count;
-use strongroom_explore::{FailureKind, MAX_RECORDING, Plan, Planner, Recording, Selection, Tried};
+use strongroom_explore::{FailureKind, MAX_RECORDING, Plan, Planner, Recording, Tried};
 use strongroom_os::terminal::END_OF_INPUT;
 
-use super::{PAUSE, fetch};
+use super::{POLL_INTERVAL, fetch_calls, open_recording, read_error};
 use crate::args::Choice;
 use crate::daemon;
 use crate::error::{CliError, ErrorCode};
 use crate::output::Column::{Fixed, Label, Optional};
 use crate::output::{Output, Printer, Row, Text, paragraph};
 
-/// The nodes of a cluster that only a file tells about.
-const USUAL_NODES: usize = 2;
+/// The number of nodes that is assumed for a recording from a file, where no cluster can be queried.
+const ASSUMED_NODES: usize = 2;
 
-/// Returns the plans for a recording in a file.
-pub(super) fn of_file(path: &Path, choice: &Choice) -> Result<Output, CliError> {
+/// Lists the plans for the calls in a recording. The path `-` stands for standard input.
+pub(super) fn from_file(path: &Path, choice: &Choice) -> Result<Output, CliError> {
     let mut bytes = Vec::new();
-    let limit = MAX_RECORDING + 1;
-    let read = match path == Path::new("-") {
-        true => io::stdin().take(limit).read_to_end(&mut bytes),
-        false => File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes)),
-    };
-    read.map_err(|error| {
-        CliError::new(ErrorCode::File, format!("the recording {} can't be read: {error}", path.display()))
-    })?;
+    open_recording(path)
+        .and_then(|input| input.take(MAX_RECORDING + 1).read_to_end(&mut bytes))
+        .map_err(|error| read_error(path, &error))?;
     check_length(&bytes)?;
-    let text = strongroom_text::decode(&bytes).map_err(|why| {
-        CliError::new(ErrorCode::FileContent, format!("the recording {} {why}", path.display()))
+
+    let text = strongroom_text::decode(&bytes).map_err(|error| {
+        CliError::new(ErrorCode::FileContent, format!("the recording {} {error}", path.display()))
     })?;
-    plans(text.as_bytes(), choice, USUAL_NODES)
+    list_plans(text.as_bytes(), choice, ASSUMED_NODES)
 }
 
-/// Says when it records, and returns the plans for the calls until standard input ends.
-pub(super) fn of_cluster(
+/// Records a cluster's calls until standard input is closed, and lists the plans for them.
+///
+/// A message is printed as soon as the recording has started, so that the caller knows when to run its test.
+pub(super) fn from_live_calls(
     home: &Home,
     cluster: &str,
     choice: &Choice,
     printer: Printer,
 ) -> Result<Output, CliError> {
-    let mut next = fetch(home, cluster, None)?.next;
-    let clusters = daemon::status(home)?.into_iter().flat_map(|status| status.clusters);
-    let nodes = clusters.filter(|has| has.name == cluster).map(|has| has.nodes.len()).sum();
+    let first_call = fetch_calls(home, cluster, None)?.next;
+    let nodes = daemon::status(home)?
+        .and_then(|status| status.clusters.into_iter().find(|candidate| candidate.name == cluster))
+        .map_or(0, |cluster| cluster.nodes.len());
+
     let text = paragraph(format!(
         "Recording the calls to cluster {cluster}. Run the application, then press {END_OF_INPUT}."
     ));
     printer.print(Ok(text.with_json(json!({ "recording": true }))));
-    let (open, closed) = std::sync::mpsc::channel::<()>();
+
+    let recording = record_until_end_of_input(home, cluster, first_call)?;
+    list_plans(&recording, choice, nodes)
+}
+
+/// Collects a cluster's calls, starting with the sequence number `next`, until standard input is closed.
+fn record_until_end_of_input(home: &Home, cluster: &str, mut next: u64) -> Result<Vec<u8>, CliError> {
+    // The thread disconnects the channel at the end of the input, or after a read error.
+    let (sender, end_of_input) = mpsc::channel::<()>();
     thread::spawn(move || {
-        // An error also means that nobody writes there any more.
         let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
-        drop(open);
+        drop(sender);
     });
-    let mut bytes = Vec::new();
+
+    // The calls are fetched once more after the end of the input, so that the test's last calls are included.
+    let mut recording = Vec::new();
     loop {
-        let has_ended = closed.recv_timeout(PAUSE) == Err(std::sync::mpsc::RecvTimeoutError::Disconnected);
-        loop {
-            let calls = fetch(home, cluster, Some(next))?;
-            if calls.lost > 0 {
-                return Err(CliError::new(
-                    ErrorCode::Explore,
-                    "the calls came too fast to be recorded: make the test do each operation only a few times",
-                ));
-            }
-            calls.lines.iter().for_each(|line| bytes.extend(line.bytes().chain(*b"\n")));
-            check_length(&bytes)?;
-            if std::mem::replace(&mut next, calls.next) == calls.next {
-                break;
-            }
-        }
+        let has_ended = end_of_input.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Disconnected);
+        next = append_new_calls(&mut recording, home, cluster, next)?;
         if has_ended {
-            return plans(&bytes, choice, nodes);
+            return Ok(recording);
         }
     }
 }
 
-fn plans(bytes: &[u8], choice: &Choice, nodes: usize) -> Result<Output, CliError> {
-    let recording = Recording::of_one_cluster(bytes);
+/// Fetches calls from the sequence number `next` on until the daemon has no more. Returns the next number.
+fn append_new_calls(
+    recording: &mut Vec<u8>,
+    home: &Home,
+    cluster: &str,
+    mut next: u64,
+) -> Result<u64, CliError> {
+    loop {
+        let calls = fetch_calls(home, cluster, Some(next))?;
+        if calls.lost > 0 {
+            return Err(CliError::new(
+                ErrorCode::Explore,
+                "the calls came too fast to be recorded: make the test do each operation only a few times",
+            ));
+        }
+
+        for line in &calls.lines {
+            recording.extend_from_slice(line.as_bytes());
+            recording.push(b'\n');
+        }
+        check_length(recording)?;
+
+        if calls.next == next {
+            return Ok(next);
+        }
+        next = calls.next;
+    }
+}
+
+fn list_plans(recording: &[u8], choice: &Choice, nodes: usize) -> Result<Output, CliError> {
+    let recording = Recording::of_one_cluster(recording);
     if !recording.has_targets() {
-        let message = "the recording has no PKCS#11 call that can fail, and no AWS call: record while the application makes some";
+        let message = "the recording has no PKCS#11 call that can fail, and no AWS call: record while the \
+                       application makes some";
         return Err(CliError::new(ErrorCode::Explore, message));
     }
-    let mut selection: Selection = choice.selection();
+
+    // Without `--failures`, only the kinds of failure that the test kits try by default are planned.
+    let mut selection = choice.selection();
     if selection.failures.is_empty() {
         selection.failures =
             FailureKind::ALL.into_iter().filter(|failure| failure.spec().tried == Tried::ByAll).collect();
     }
+
     let calls = recording.len();
     let mut planner = Planner::new(&selection);
     planner.add(&[recording], None, nodes);
     let plans = planner.finish();
     plans.check_limit().map_err(|message| CliError::new(ErrorCode::Explore, message))?;
+
     let total = format!("{} for {}", count(plans.required.len(), "plan"), count(calls, "call"));
-    Ok(table(Text::new(), &plans.required)
-        .blank_line()
-        .paragraph(total)
-        .with_json(json!({ "calls": calls, "plans": plans.required })))
+    let text = add_table(Text::new(), &plans.required).blank_line().paragraph(total);
+    Ok(text.with_json(json!({ "calls": calls, "plans": plans.required })))
 }
 
-/// Adds a table with a line for each plan.
-pub(crate) fn table(text: Text, plans: &[Plan]) -> Text {
-    let row = |plan: &Plan| {
-        let error = format!("{} {}", plan.failure, plan.code.as_deref().unwrap_or_default());
-        let [mechanism, key] = [&plan.mechanism, &plan.key].map(|text| text.as_deref().unwrap_or_default());
-        Row::new(&[&plan.call, &error.trim_end(), &plan.failure.round(), &key, &mechanism])
-    };
+/// Appends a table with a row for each plan.
+pub(crate) fn add_table(text: Text, plans: &[Plan]) -> Text {
     let columns = [Fixed("call"), Fixed("failure"), Fixed("round"), Label("key"), Optional("mechanism")];
-    text.table(&columns, plans.iter().map(row))
+    text.table(&columns, plans.iter().map(plan_row))
 }
 
-fn check_length(bytes: &[u8]) -> Result<(), CliError> {
-    match bytes.len() as u64 > MAX_RECORDING {
-        true => Err(CliError::new(
-            ErrorCode::Explore,
-            "the recording has more than 128 MiB: record a shorter run",
-        )),
-        false => Ok(()),
+fn plan_row(plan: &Plan) -> Row {
+    let failure = format!("{} {}", plan.failure, plan.code.as_deref().unwrap_or_default());
+    let key = plan.key.as_deref().unwrap_or_default();
+    let mechanism = plan.mechanism.as_deref().unwrap_or_default();
+    Row::new(&[&plan.call, &failure.trim_end(), &plan.failure.round(), &key, &mechanism])
+}
+
+fn check_length(recording: &[u8]) -> Result<(), CliError> {
+    if recording.len() as u64 > MAX_RECORDING {
+        let message = "the recording has more than 128 MiB: record a shorter run";
+        return Err(CliError::new(ErrorCode::Explore, message));
     }
+    Ok(())
 }

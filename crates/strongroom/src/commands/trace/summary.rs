@@ -1,4 +1,5 @@
-//! Counts the calls of a recording.
+//! `strongroom trace summary`: collects statistics about the calls in a recording, and formats them together
+//! with the advice that follows from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,13 +11,80 @@ use strongroom_explore::{ObjectCounter, RecordedCall, RuleChecker};
 use strongroom_model::ck::CKF_END_OF_MESSAGE;
 use strongroom_model::function::Stage;
 use strongroom_model::{AWS_OK, Function, Handle, ObjectLocation};
+use strongroom_text::NotText;
 use strongroom_wire::NoForecast;
 
-use super::advice::advice;
+use super::advice::{Advice, advice};
 use crate::output::Column::{Fixed, Optional, Wrapped};
 use crate::output::{Row, Text};
 
-/// A line of a recording.
+/// The names of the arguments in which PKCS#11 functions return their results.
+const OUTPUT_ARGUMENTS: [&str; 5] = ["ciphertext", "signature", "output", "wrapped", "digest"];
+
+/// Statistics about the calls in a recording.
+#[derive(Debug, Default)]
+pub(super) struct Summary {
+    /// The statistics of each function, by its name.
+    pub(super) functions: BTreeMap<String, FunctionSummary>,
+    processes: BTreeSet<u64>,
+    /// The threads that have performed operations with keys.
+    pub(super) threads: BTreeSet<u64>,
+    /// The number of successful operations with keys.
+    pub(super) operations: u64,
+    /// The calls that AWS CloudHSM would reject.
+    pub(super) cloudhsm_rejections: BTreeMap<Rejection, Occurrences>,
+    /// The processes that have called `C_GetMechanismList`.
+    mechanism_listers: BTreeSet<u64>,
+    /// The number of calls for which CloudHSM's result couldn't be forecast, by the reason.
+    no_forecast: BTreeMap<String, usize>,
+    /// The number of calls that a twin has rejected, by the twin's description of the rejection.
+    pub(super) twin_rejections: BTreeMap<String, usize>,
+    /// How often each session key was used, by its handle.
+    pub(super) session_key_uses: BTreeMap<u64, u64>,
+    pub(super) session_objects: ObjectCounter,
+    pub(super) rules: RuleChecker,
+    /// Whether the last line of the recording is incomplete. Its call isn't counted.
+    pub(super) has_truncated_line: bool,
+    first_call_time: String,
+    last_call_time: String,
+}
+
+/// Statistics about the calls of one function.
+#[derive(Debug, Default)]
+pub(super) struct FunctionSummary {
+    calls: u64,
+    total_micros: u64,
+    /// The number of failed calls, by their return code.
+    errors: BTreeMap<String, u64>,
+}
+
+/// A kind of call that AWS CloudHSM would reject.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Rejection {
+    pub(super) function: String,
+    /// The code that CloudHSM would return.
+    pub(super) code: String,
+    /// The call's mechanism, or `None` for a function that takes none.
+    pub(super) mechanism: Option<String>,
+}
+
+/// Where and how often a kind of call appears in a recording.
+#[derive(Debug)]
+pub(super) struct Occurrences {
+    pub(super) first_line: u64,
+    pub(super) calls: u64,
+}
+
+/// The reason why a line of a recording is invalid. The message completes "line N of FILE …".
+#[derive(Debug, thiserror::Error)]
+pub(super) enum LineError {
+    #[error("{0}")]
+    Encoding(NotText),
+    #[error("isn't from `strongroom trace record`: {0}")]
+    Json(serde_json::Error),
+}
+
+/// One call in a recording.
 #[derive(Debug, Deserialize)]
 struct Line {
     time: String,
@@ -27,27 +95,37 @@ struct Line {
     arguments: Map<String, Value>,
     result: String,
     duration_us: u64,
+    /// The code with which AWS CloudHSM would reject the call.
     cloudhsm: Option<String>,
+    /// The reason why CloudHSM's result for the call is unknown.
     no_forecast: Option<String>,
+    /// The reasons why the cluster's twin rejects the call.
     #[serde(default)]
     twin: Vec<String>,
 }
 
 impl Line {
-    /// Reports whether the call completes an operation with a key. Other calls prepare that.
+    /// Returns whether the call completes an operation with a key, instead of only preparing or continuing
+    /// one.
     fn is_operation(&self) -> bool {
         let Some(function) = Function::named(&self.function) else { return false };
 
-        // Only the last part of a message completes it.
+        // In the message-based functions, only the part with `CKF_END_OF_MESSAGE` completes the operation.
         let flags = self.arguments.get("flags").and_then(Value::as_u64);
         function.uses_key()
             && function.gives_result()
             && flags.is_none_or(|flags| flags & CKF_END_OF_MESSAGE != 0)
     }
 
-    /// Returns the session key with which the call begins an operation.
+    /// Returns whether the call passes a NULL output buffer, which only queries the length of the result.
+    fn is_length_query(&self) -> bool {
+        OUTPUT_ARGUMENTS.into_iter().any(|name| self.arguments.get(name).is_some_and(Value::is_null))
+    }
+
+    /// Returns the key's handle if the call starts an operation with a session key.
     fn session_key(&self) -> Option<Handle> {
-        // The provider for Java calls no `Init` function, and names the key in the operation itself.
+        // Single-part functions count too, because the Java provider calls no `Init` function, and passes the
+        // key with the operation itself.
         if !matches!(Function::named(&self.function)?.stage(), Stage::Init | Stage::Single) {
             return None;
         }
@@ -57,84 +135,42 @@ impl Line {
     }
 }
 
-/// The calls of one function.
-#[derive(Debug, Default)]
-pub(super) struct FunctionSummary {
-    pub(super) calls: u64,
-    pub(super) micros: u64,
-    /// The codes of calls that failed, with their numbers.
-    pub(super) errors: BTreeMap<String, u64>,
-}
-
-/// What AWS CloudHSM would refuse.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Refused {
-    pub(super) function: String,
-    pub(super) code: String,
-    /// `None` for functions without a mechanism.
-    pub(super) mechanism: Option<String>,
-}
-
-/// What a recording has.
-#[derive(Debug, Default)]
-pub(super) struct Summary {
-    pub(super) functions: BTreeMap<String, FunctionSummary>,
-    pub(super) processes: BTreeSet<u64>,
-    /// The threads that used keys.
-    pub(super) threads: BTreeSet<u64>,
-    /// The first line and the number of calls of each kind that AWS CloudHSM would refuse.
-    pub(super) refused: BTreeMap<Refused, (u64, u64)>,
-    /// The processes that have called `C_GetMechanismList`.
-    mechanism_listers: BTreeSet<u64>,
-    /// The number of calls without a forecast, by the reason.
-    no_forecast: BTreeMap<String, usize>,
-    operations: u64,
-    /// How often a twin has noted each refusal.
-    pub(super) twin_refusals: BTreeMap<String, usize>,
-    /// How often session keys were used, by their handles.
-    pub(super) session_keys: BTreeMap<u64, u64>,
-    pub(super) session_objects: ObjectCounter,
-    pub(super) rules: RuleChecker,
-    /// True if the last line is incomplete. Its call doesn't count.
-    pub(super) unfinished: bool,
-    first: String,
-    last: String,
-}
-
-/// The names of outputs. A call with NULL there only asks for the length, which is no use of a key.
-const OUTPUTS: [&str; 5] = ["ciphertext", "signature", "output", "wrapped", "digest"];
-
 impl Summary {
-    /// Adds a line. Blank lines count for nothing.
-    pub(super) fn add(&mut self, number: u64, line: &[u8]) -> Result<(), String> {
-        let text = strongroom_text::decode(line).map_err(|why| why.to_string())?;
-        // Under `explore`, the kits write the names of tests between the calls.
+    /// Parses a line of a recording, and adds its call to the statistics. `number` is the line number.
+    pub(super) fn add(&mut self, number: u64, line: &[u8]) -> Result<(), LineError> {
+        // Under `explore`, the test kits write a line with the name of each test between the calls.
+        let text = strongroom_text::decode(line).map_err(LineError::Encoding)?;
         if text.trim().is_empty() || text.trim_start().starts_with("{\"test\":") {
             return Ok(());
         }
-        let line: Line = serde_json::from_str(&text)
-            .map_err(|error| format!("isn't from `strongroom trace record`: {error}"))?;
+        let line: Line = serde_json::from_str(&text).map_err(LineError::Json)?;
 
         if let Some(call) = RecordedCall::parse(number as usize, &text) {
             self.rules.add(&call);
             self.session_objects.add(&call);
         }
-        for refusal in &line.twin {
-            *self.twin_refusals.entry(refusal.clone()).or_default() += 1;
-        }
-        if OUTPUTS.into_iter().any(|name| line.arguments.get(name).is_some_and(Value::is_null)) {
-            return Ok(());
+        for rejection in &line.twin {
+            *self.twin_rejections.entry(rejection.clone()).or_default() += 1;
         }
 
+        // A length query doesn't use the key. Counting it would count its operation twice.
+        if !line.is_length_query() {
+            self.count_call(&line);
+            self.count_forecast(number, line);
+        }
+        Ok(())
+    }
+
+    fn count_call(&mut self, line: &Line) {
         let has_succeeded = line.result == "CKR_OK" || line.result == AWS_OK;
         let function = self.functions.entry(line.function.clone()).or_default();
         function.calls += 1;
-        function.micros += line.duration_us;
+        function.total_micros += line.duration_us;
         if !has_succeeded {
             *function.errors.entry(line.result.clone()).or_default() += 1;
         }
 
-        // AWS calls have no process.
+        // AWS calls are recorded with process 0, because the daemon doesn't know the client's process.
         if line.process != 0 {
             self.processes.insert(line.process);
         }
@@ -143,47 +179,46 @@ impl Summary {
             self.operations += u64::from(has_succeeded);
         }
         if let Some(key) = line.session_key() {
-            *self.session_keys.entry(key.0).or_default() += 1;
+            *self.session_key_uses.entry(key.0).or_default() += 1;
         }
 
+        if self.first_call_time.is_empty() {
+            self.first_call_time.clone_from(&line.time);
+        }
+        self.last_call_time.clone_from(&line.time);
+    }
+
+    /// Counts what AWS CloudHSM would do with the call in line `number`.
+    fn count_forecast(&mut self, number: u64, line: Line) {
         if line.function == Function::C_GetMechanismList.name() {
             self.mechanism_listers.insert(line.process);
         }
-        if !self.expects_refusal(&line)
+
+        if !self.is_rejection_harmless(&line)
             && let Some(code) = line.cloudhsm
         {
             let mechanism = line.arguments.get("mechanism").and_then(Value::as_str).map(str::to_owned);
-            let refused = Refused { function: line.function, code, mechanism };
-            self.refused.entry(refused).or_insert((number, 0)).1 += 1;
+            let rejection = Rejection { function: line.function, code, mechanism };
+            let occurrences = self
+                .cloudhsm_rejections
+                .entry(rejection)
+                .or_insert(Occurrences { first_line: number, calls: 0 });
+            occurrences.calls += 1;
         }
+
         if let Some(reason) = line.no_forecast {
             *self.no_forecast.entry(reason).or_default() += 1;
         }
-
-        if self.first.is_empty() {
-            self.first.clone_from(&line.time);
-        }
-        self.last = line.time;
-        Ok(())
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.functions.is_empty()
-    }
-
-    /// Returns how often a function succeeded.
-    pub(super) fn successes(&self, function: &str) -> u64 {
-        self.functions
-            .get(function)
-            .map_or(0, |function| function.calls - function.errors.values().sum::<u64>())
-    }
-
-    /// Reports whether a call only asks what the token has, so that CloudHSM's refusal is an answer.
-    fn expects_refusal(&self, line: &Line) -> bool {
+    /// Returns whether a call only queries what the token supports, so that an error from CloudHSM wouldn't
+    /// break the application.
+    fn is_rejection_harmless(&self, line: &Line) -> bool {
         match Function::named(&line.function) {
-            // Many programs ask about each listed mechanism. On CloudHSM, their list would be shorter.
+            // Many programs query each mechanism in the token's list. CloudHSM's list wouldn't contain the
+            // rejected mechanisms in the first place.
             Some(Function::C_GetMechanismInfo) => self.mechanism_listers.contains(&line.process),
-            // The other attributes are returned all the same.
+            // Despite this error, `C_GetAttributeValue` returns all the attributes that the object does have.
             Some(Function::C_GetAttributeValue) => {
                 line.cloudhsm.as_deref() == Some("CKR_ATTRIBUTE_TYPE_INVALID")
             }
@@ -191,50 +226,52 @@ impl Summary {
         }
     }
 
-    /// Returns how many operations succeeded.
-    pub(super) fn operations(&self) -> u64 {
-        self.operations
+    /// Returns whether no call has been counted.
+    pub(super) fn is_empty(&self) -> bool {
+        self.functions.is_empty()
     }
 
-    pub(super) fn json(&self) -> Value {
+    /// Returns the number of successful calls of a function.
+    pub(super) fn successes(&self, function: &str) -> u64 {
+        self.functions
+            .get(function)
+            .map_or(0, |function| function.calls - function.errors.values().sum::<u64>())
+    }
+
+    pub(super) fn to_json(&self) -> Value {
         let functions = self.functions.iter().map(|(name, function)| {
             json!({
                 "function": name,
                 "calls": function.calls,
-                "total_ms": function.micros / 1000,
+                "total_ms": function.total_micros / 1000,
                 "errors": function.errors,
             })
         });
+
         json!({
-            "from": self.first,
-            "to": self.last,
+            "from": self.first_call_time,
+            "to": self.last_call_time,
             "processes": self.processes.len(),
             "threads": self.threads.len(),
-            "operations": self.operations(),
+            "operations": self.operations,
             "no_forecast": self.no_forecast,
-            "unfinished": self.unfinished,
+            "unfinished": self.has_truncated_line,
             "functions": functions.collect::<Vec<_>>(),
-            "advice": advice(self).iter().map(|advice| json!({
-                "code": advice.code,
-                "finding": advice.finding,
-                "instead": advice.instead,
-            })).collect::<Vec<_>>(),
+            "advice": advice(self).iter().map(Advice::to_json).collect::<Vec<_>>(),
         })
     }
 
-    pub(super) fn text(&self) -> Text {
-        let row = |(name, function): (&String, &FunctionSummary)| {
-            let errors = function.errors.iter().map(|(code, count)| format!("{count} x {code}"));
-            let each = format!("{:.3}", function.micros as f64 / 1000.0 / function.calls as f64);
-            Row::new(&[name, &function.calls, &errors.collect::<Vec<_>>().join(", "), &each])
-                .highlighted(!function.errors.is_empty())
-        };
+    pub(super) fn to_text(&self) -> Text {
         let columns = [Fixed("function"), Fixed("calls"), Wrapped("errors"), Optional("ms each")];
-        let mut text = Text::new().table(&columns, self.functions.iter().map(row));
-        for alike in advice(self).chunk_by(|one, next| one.instead == next.instead) {
-            text = alike.iter().fold(text.blank_line(), |text, advice| text.paragraph(&advice.finding));
-            text = text.detail(format!("Instead: {}", alike[0].instead));
+        let rows = self.functions.iter().map(|(name, function)| function_row(name, function));
+        let mut text = Text::new().table(&columns, rows);
+
+        // Consecutive findings with the same recommendation share one "Instead" line.
+        for group in advice(self).chunk_by(|a, b| a.instead == b.instead) {
+            text = group.iter().fold(text.blank_line(), |text, advice| text.paragraph(&advice.finding));
+            text = text.detail(format!("Instead: {}", group[0].instead));
         }
+
         if !self.no_forecast.is_empty() {
             text = text.blank_line();
         }
@@ -243,7 +280,8 @@ impl Summary {
             text = text
                 .paragraph(format!("No forecast for CloudHSM for {calls} {}.", NoForecast::explain(reason)));
         }
-        if self.unfinished {
+
+        if self.has_truncated_line {
             text = text
                 .blank_line()
                 .paragraph("The last line of the recording is incomplete, so its call isn't counted.");
@@ -252,7 +290,14 @@ impl Summary {
     }
 }
 
-/// Returns whether a line is the beginning of a JSON object, without its end.
-pub(super) fn is_cut(line: &[u8]) -> bool {
+fn function_row(name: &str, function: &FunctionSummary) -> Row {
+    let errors: Vec<String> =
+        function.errors.iter().map(|(code, count)| format!("{count} x {code}")).collect();
+    let average_ms = format!("{:.3}", function.total_micros as f64 / 1000.0 / function.calls as f64);
+    Row::new(&[&name, &function.calls, &errors.join(", "), &average_ms]).highlighted(!errors.is_empty())
+}
+
+/// Returns whether a line is the start of a JSON value whose end is missing.
+pub(super) fn is_truncated(line: &[u8]) -> bool {
     serde_json::from_slice::<IgnoredAny>(line).is_err_and(|error| error.is_eof())
 }

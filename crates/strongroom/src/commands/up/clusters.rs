@@ -1,10 +1,11 @@
-//! Creates the clusters that a daemon lacks, and gives all of them the keys of the seed.
+//! Makes sure that the daemon has a cluster for each token of a seed, and that each cluster has the seed's
+//! keys.
 
 use strongroom_daemon_control::{BackupInfo, ClusterStatus, ControlRequest, Status, call};
 use strongroom_daemon_home::Home;
 
 use super::create::create;
-use super::{DEFAULT_NODES, existing, find};
+use super::{DEFAULT_NODES, existing, find_cluster};
 use crate::commands::fault::FaultPlanFile;
 use crate::config::client_toml;
 use crate::config::secrets::Secrets;
@@ -13,20 +14,23 @@ use crate::error::{CliError, ErrorCode};
 use crate::seed::loader::Loader;
 use crate::seed::{Seed, Token};
 
-/// The clusters of one command.
+/// The state of a command while it creates or checks its clusters.
 pub(super) struct Clusters<'a> {
     home: &'a Home,
     pub(super) secrets: Secrets,
     pub(super) warnings: Vec<String>,
     /// The names of the clusters that this command has created.
     pub(super) created: Vec<&'a str>,
+    /// The loaders that create the seed's keys and certificates, at most one for each cluster.
     loaders: Vec<Loader<'a>>,
 }
 
 impl<'a> Clusters<'a> {
-    /// Makes sure that the daemon has all tokens with all their keys. If the cluster refuses a key, this
-    /// removes all that it has created.
-    pub(super) fn provide(
+    /// Creates the clusters and keys of `seed` that are missing.
+    ///
+    /// If the command has a seed file and creating something fails, everything that was created up to that
+    /// point is removed again.
+    pub(super) fn ensure(
         home: &'a Home,
         seed: &'a Seed,
         plan: Option<&FaultPlanFile>,
@@ -36,58 +40,63 @@ impl<'a> Clusters<'a> {
         let mut clusters =
             Self { home, secrets, warnings: Vec::new(), created: Vec::new(), loaders: Vec::new() };
 
-        // All clusters that exist are checked before anything is created.
+        // All tokens are checked before anything is created.
         for token in &seed.tokens {
-            // Its passwords are saved, and a new cluster would replace them.
-            daemon::check_available(status, &token.new_cluster.cluster)?;
-            if let Some(cluster) = find(status, &token.new_cluster.cluster) {
+            let name = &token.new_cluster.cluster;
+
+            // An unavailable cluster must not be created anew, because that would overwrite its saved
+            // passwords.
+            daemon::check_available(status, name)?;
+            if let Some(cluster) = find_cluster(status, name) {
                 clusters.check_existing(token, cluster)?;
             } else if let Some(plan) = plan {
-                plan.check_for_new(
-                    &token.new_cluster.cluster,
-                    token.new_cluster.nodes.unwrap_or(DEFAULT_NODES),
-                )?;
+                plan.check_for_new_cluster(name, token.new_cluster.nodes.unwrap_or(DEFAULT_NODES))?;
             }
         }
-        if let Err(error) = clusters.fill(seed, status) {
-            return Err(if seed.first().seed.is_some() { clusters.undo(error) } else { error });
+
+        if let Err(error) = clusters.create_missing(seed, status) {
+            let has_seed_file = seed.first().seed.is_some();
+            return Err(if has_seed_file { clusters.roll_back(error) } else { error });
         }
 
-        // Dropping a loader closes its connections, which a fault plan must not see.
+        // The loaders are dropped here. That closes their connections before the caller loads a fault plan,
+        // which must see only the application's calls.
         for loader in std::mem::take(&mut clusters.loaders) {
             loader.write_public_files(&home.public_files(loader.session().cluster()))?;
-            for (place, warning) in loader.warnings() {
-                clusters.warnings.push(format!("{place}: {warning}"));
+            for (location, warning) in loader.warnings() {
+                clusters.warnings.push(format!("{location}: {warning}"));
             }
         }
         Ok(clusters)
     }
 
-    /// Fails if a cluster differs from its options, or has objects that are in the way of its entries.
+    /// Fails if an existing cluster differs from the token's options, or has objects that conflict with the
+    /// token's entries in the seed file.
     fn check_existing(&mut self, token: &'a Token, cluster: &ClusterStatus) -> Result<(), CliError> {
         let home = self.home;
-        let new = &token.new_cluster;
+        let options = &token.new_cluster;
 
-        existing::check_same(new, home, cluster, self.secrets.of(&new.cluster))?;
-        client_toml::assign_slot(home, &new.cluster)?;
-        existing::check_quorum(new, home)?;
-        self.warnings.extend(existing::check_passwords(new, home, &mut self.secrets)?);
+        existing::check_settings(options, home, cluster, self.secrets.of(&options.cluster))?;
+        client_toml::assign_slot(home, &options.cluster)?;
+        existing::check_quorum(options, home)?;
+        self.warnings.extend(existing::check_passwords(options, home, &mut self.secrets)?);
 
         self.loaders.extend(token.open(home)?);
         Ok(())
     }
 
-    fn fill(&mut self, seed: &'a Seed, status: &Status) -> Result<(), CliError> {
+    fn create_missing(&mut self, seed: &'a Seed, status: &Status) -> Result<(), CliError> {
         for (index, token) in seed.tokens.iter().enumerate() {
             let name = &token.new_cluster.cluster;
-            if find(status, name).is_none() {
-                self.create(token)?;
+            if find_cluster(status, name).is_none() {
+                self.create_cluster(token)?;
             }
             if let Some(loader) = self.loaders.iter_mut().find(|loader| loader.session().cluster() == name) {
                 loader.load()?;
             }
 
-            // Clusters that get their slots at once would get them in the order of their names.
+            // Each cluster gets its slot before the next one is created, so that the slots are in the order
+            // of the seed file. Clusters that got their slots together would be sorted by name.
             if index + 1 < seed.tokens.len() {
                 client_toml::assign_slot(self.home, name)?;
             }
@@ -95,27 +104,28 @@ impl<'a> Clusters<'a> {
         Ok(())
     }
 
-    fn create(&mut self, token: &'a Token) -> Result<(), CliError> {
+    fn create_cluster(&mut self, token: &'a Token) -> Result<(), CliError> {
         let name = &token.new_cluster.cluster;
 
-        let Err(error) = create(&token.new_cluster, self.home, &mut self.secrets) else {
-            self.created.push(name);
-            self.loaders.extend(token.open(self.home)?);
-            return Ok(());
-        };
-
-        // The daemon may have been creating the cluster for an `up` that was killed.
-        if error.has_code(ErrorCode::ClusterExists)
-            && let Ok(Some(status)) = daemon::status(self.home)
-            && let Some(cluster) = find(&status, name)
-        {
-            return self.check_existing(token, cluster);
+        if let Err(error) = create(&token.new_cluster, self.home, &mut self.secrets) {
+            // The daemon may have just finished creating the cluster for an earlier `up` that was killed.
+            if error.has_code(ErrorCode::ClusterExists)
+                && let Ok(Some(status)) = daemon::status(self.home)
+                && let Some(cluster) = find_cluster(&status, name)
+            {
+                return self.check_existing(token, cluster);
+            }
+            return Err(error);
         }
-        Err(error)
+
+        self.created.push(name);
+        self.loaders.extend(token.open(self.home)?);
+        Ok(())
     }
 
-    /// Removes the new objects and clusters, so that the user can repeat the command with other options.
-    fn undo(mut self, mut error: CliError) -> CliError {
+    /// Removes the objects and clusters that this command has created, so that the user can retry with other
+    /// options. Returns `error`, extended by anything that couldn't be removed.
+    fn roll_back(mut self, mut error: CliError) -> CliError {
         for mut loader in std::mem::take(&mut self.loaders) {
             error = loader.undo(error);
         }

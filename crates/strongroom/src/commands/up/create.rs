@@ -1,4 +1,4 @@
-//! `up` for a cluster that doesn't exist yet.
+//! Creates a new cluster for `strongroom up`, together with its users, passwords and approval keys.
 
 use std::thread;
 
@@ -16,68 +16,34 @@ use crate::input::password::{self, blob};
 use crate::seed;
 use crate::tokens::SigningKey;
 
-/// Creates the cluster. It saves the passwords first, so that a crash can't lose them.
+/// Creates a cluster. Its passwords are saved first, so that a crash can't lose them.
 ///
-/// The daemon may still be creating the cluster for an `up` that was killed. A repeated command must save the
-/// same passwords and approval keys, so this generates only those that aren't saved yet.
-pub(super) fn create(new: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), CliError> {
-    let earlier = secrets.of(&new.cluster).cloned().unwrap_or_default();
-    let mut users = new_users(new, &earlier)?;
-    let officers = with_approval_keys(new, home, &mut users, &earlier)?;
-    secrets.set(&new.cluster, users.clone());
+/// The daemon may still be creating the same cluster for an earlier `up` that was killed. The repeated
+/// command must then save the same passwords and approval keys, so only those that aren't saved yet are
+/// generated.
+pub(super) fn create(options: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), CliError> {
+    let saved = secrets.of(&options.cluster).cloned().unwrap_or_default();
+    let mut users = choose_users(options, &saved)?;
+    let officers = assign_approval_keys(options, home, &mut users, &saved)?;
+    secrets.set(&options.cluster, users.clone());
     secrets.save(home)?;
 
     let request = CreateCluster {
-        name: new.cluster.clone(),
-        nodes: new.nodes.unwrap_or(DEFAULT_NODES),
-        profile: new.node_profile().unwrap_or(Profile::Standard),
-        cloudhsm_options: new.new_cloudhsm_options(),
+        name: options.cluster.clone(),
+        nodes: options.nodes.unwrap_or(DEFAULT_NODES),
+        profile: options.node_profile().unwrap_or(Profile::Standard),
+        cloudhsm_options: options.new_cloudhsm_options(),
         officer_password: users.officer.as_ref().map(|officer| blob(&officer.password)),
-        crypto_users: logins(&users.crypto_users),
-        uninitialized: new.uninitialized || new.own_ca,
-        password_reset: new.password_reset,
-        own_ca: new.own_ca,
+        crypto_users: credentials(&users.crypto_users),
+        uninitialized: options.uninitialized || options.own_ca,
+        password_reset: options.password_reset,
+        own_ca: options.own_ca,
     };
-    request_cluster(home, secrets, request, new.token_label.clone(), officers)
+    request_cluster(home, secrets, request, options.token_label.clone(), officers)
 }
 
-/// Gives each officer an approval key, unless `admin` is alone and needs no approval.
-fn with_approval_keys(
-    new: &NewCluster,
-    home: &Home,
-    users: &mut ClusterSecrets,
-    earlier: &ClusterSecrets,
-) -> Result<Option<Officers>, CliError> {
-    users.approval_keys.clear();
-    if users.other_officers.is_empty() && new.quorum.is_none() {
-        return Ok(None);
-    }
-
-    let mut officers =
-        Officers { others: logins(&users.other_officers), quorum: new.quorum, ..Officers::default() };
-    let names: Vec<UserName> = users.officers().map(|officer| officer.username.clone()).collect();
-    let keys: Vec<_> = thread::scope(|scope| {
-        let threads: Vec<_> = names.iter().map(|name| scope.spawn(|| approval_key(name, earlier))).collect();
-        threads.into_iter().map(|thread| thread.join().expect("generating a key doesn't panic")).collect()
-    });
-
-    for (name, key) in names.into_iter().zip(keys) {
-        let key = key?;
-        officers.approval_keys.insert(name.clone(), SigningKey::from_saved(home, &key)?.public_key()?);
-        users.approval_keys.insert(name, key);
-    }
-    Ok(Some(officers))
-}
-
-fn approval_key(officer: &UserName, earlier: &ClusterSecrets) -> Result<ApprovalKey, CliError> {
-    earlier.approval_keys.get(officer).cloned().map_or_else(SigningKey::generate, Ok)
-}
-
-fn logins(users: &[UserSecret]) -> Vec<(UserName, Blob)> {
-    users.iter().map(|user| (user.username.clone(), blob(&user.password))).collect()
-}
-
-/// Asks the daemon for a cluster whose passwords are saved already. Removes them if the daemon refuses.
+/// Requests a new cluster from the daemon. The caller must have saved the cluster's passwords in `secrets`,
+/// and they are removed again if the daemon rejects the request.
 pub(crate) fn request_cluster(
     home: &Home,
     secrets: &mut Secrets,
@@ -86,55 +52,63 @@ pub(crate) fn request_cluster(
     officers: Option<Officers>,
 ) -> Result<(), CliError> {
     let name = cluster.name.clone();
-    let request = match (label, officers) {
-        (label, Some(officers)) => ControlRequest::CreateClusterWithOfficers { cluster, label, officers },
-        (Some(label), None) => ControlRequest::CreateLabeledCluster { cluster, label },
-        (None, None) => ControlRequest::CreateCluster(cluster),
+    let request = if let Some(officers) = officers {
+        ControlRequest::CreateClusterWithOfficers { cluster, label, officers }
+    } else if let Some(label) = label {
+        ControlRequest::CreateLabeledCluster { cluster, label }
+    } else {
+        ControlRequest::CreateCluster(cluster)
     };
-    match call(home, request) {
-        Ok(()) => {
-            twin::remove(home, &name)?;
-            seed::remove_public_files(home, &name)
+
+    if let Err(error) = call::<()>(home, request) {
+        // After any error other than a rejection, the cluster may exist, so its passwords must be kept.
+        if matches!(error, ControlError::Refused(_)) {
+            secrets.remove(&name);
+            secrets.save(home)?;
         }
-        Err(error) => {
-            // After any other error the cluster may exist, and its passwords are needed.
-            if matches!(error, ControlError::Refused(_)) {
-                secrets.remove(&name);
-                secrets.save(home)?;
-            }
-            Err(map_rejection(ErrorCode::Cluster)(error))
-        }
+        return Err(map_rejection(ErrorCode::Cluster)(error));
     }
+
+    // The new cluster must not inherit the files of a deleted cluster with the same name.
+    twin::remove(home, &name)?;
+    seed::remove_public_files(home, &name)
 }
 
-/// Returns the users to create: those of the options, those that an interrupted `up` has saved, or the
-/// default ones.
-fn new_users(new: &NewCluster, earlier: &ClusterSecrets) -> Result<ClusterSecrets, CliError> {
-    if new.uninitialized || new.own_ca {
+/// Returns the users of a new cluster: those that the options name, else those that an interrupted `up` has
+/// saved, else the default officer and crypto user.
+fn choose_users(options: &NewCluster, saved: &ClusterSecrets) -> Result<ClusterSecrets, CliError> {
+    if options.uninitialized || options.own_ca {
         return Ok(ClusterSecrets::default());
     }
-    let nothing_asked =
-        new.officer_password.is_none() && new.officers.is_empty() && new.crypto_users.is_empty();
-    if nothing_asked && earlier.officer.is_some() {
-        return Ok(ClusterSecrets { first_crypto_user: None, ..earlier.clone() });
+
+    let has_user_options = options.officer_password.is_some()
+        || !options.officers.is_empty()
+        || !options.crypto_users.is_empty();
+    if !has_user_options && saved.officer.is_some() {
+        return Ok(ClusterSecrets { first_crypto_user: None, ..saved.clone() });
     }
 
-    let admin = NewUser { name: UserName::first_officer(), password: new.officer_password.clone() };
-    let admin = new_secret(&admin, earlier.officers())?;
-    let other_officers =
-        new.officers.iter().map(|user| new_secret(user, earlier.officers())).collect::<Result<_, _>>()?;
+    let admin = NewUser { name: UserName::first_officer(), password: options.officer_password.clone() };
+    let admin = choose_password(&admin, saved.officers())?;
+    let other_officers = options
+        .officers
+        .iter()
+        .map(|user| choose_password(user, saved.officers()))
+        .collect::<Result<_, _>>()?;
 
-    let usual = [NewUser { name: UserName::first_user(), password: None }];
-    let asked: &[NewUser] = if new.crypto_users.is_empty() { &usual } else { &new.crypto_users };
+    let default_users = [NewUser { name: UserName::first_user(), password: None }];
+    let requested: &[NewUser] =
+        if options.crypto_users.is_empty() { &default_users } else { &options.crypto_users };
     let crypto_users =
-        asked.iter().map(|user| new_secret(user, &earlier.crypto_users)).collect::<Result<_, _>>()?;
+        requested.iter().map(|user| choose_password(user, &saved.crypto_users)).collect::<Result<_, _>>()?;
+
     Ok(ClusterSecrets { other_officers, ..ClusterSecrets::new(admin, crypto_users) })
 }
 
-/// Reads the password of a user, takes it from the `saved` users, or generates it.
-fn new_secret<'a>(
+/// Takes a user's password from the command line, or else from `saved_users`, or else generates one.
+fn choose_password<'a>(
     NewUser { name, password }: &NewUser,
-    saved: impl IntoIterator<Item = &'a UserSecret>,
+    saved_users: impl IntoIterator<Item = &'a UserSecret>,
 ) -> Result<UserSecret, CliError> {
     let username = name.clone();
     if let Some(given) = password {
@@ -142,13 +116,60 @@ fn new_secret<'a>(
         return Ok(UserSecret { username, password, is_unseen: given.is_from_stdin() });
     }
 
-    // The saved password can also be one that somebody chose for a deleted cluster. It may be weak, or not
-    // meant to be printed.
-    let password = match saved.into_iter().find(|saved| saved.username == username) {
+    // A saved password is reused only if it was generated. It could also be one that the user chose for a
+    // deleted cluster, which may be weak or not meant to be printed.
+    let password = match saved_users.into_iter().find(|saved| saved.username == username) {
         Some(saved) if !saved.is_unseen && password::looks_generated(name, &saved.password) => {
             saved.password.clone()
         }
         _ => password::generate(name).to_string(),
     };
     Ok(UserSecret { username, password, is_unseen: false })
+}
+
+/// Stores an approval key for each officer in `users`, and returns the officers' part of the daemon request.
+///
+/// Returns `None` if `admin` is the only officer and there is no quorum, because no approvals are needed
+/// then.
+fn assign_approval_keys(
+    options: &NewCluster,
+    home: &Home,
+    users: &mut ClusterSecrets,
+    saved: &ClusterSecrets,
+) -> Result<Option<Officers>, CliError> {
+    users.approval_keys.clear();
+    if users.other_officers.is_empty() && options.quorum.is_none() {
+        return Ok(None);
+    }
+
+    // Generating a key is slow, so each officer's key is generated in its own thread.
+    let names: Vec<UserName> = users.officers().map(|officer| officer.username.clone()).collect();
+    let keys: Vec<_> = thread::scope(|scope| {
+        let threads: Vec<_> =
+            names.iter().map(|name| scope.spawn(|| saved_or_new_key(name, saved))).collect();
+        threads.into_iter().map(|thread| thread.join().expect("generating a key doesn't panic")).collect()
+    });
+
+    let mut officers = Officers {
+        others: credentials(&users.other_officers),
+        quorum: options.quorum,
+        ..Officers::default()
+    };
+    for (name, key) in names.into_iter().zip(keys) {
+        let key = key?;
+        officers.approval_keys.insert(name.clone(), SigningKey::from_saved(home, &key)?.public_key()?);
+        users.approval_keys.insert(name, key);
+    }
+    Ok(Some(officers))
+}
+
+fn saved_or_new_key(officer: &UserName, saved: &ClusterSecrets) -> Result<ApprovalKey, CliError> {
+    match saved.approval_keys.get(officer) {
+        Some(key) => Ok(key.clone()),
+        None => SigningKey::generate(),
+    }
+}
+
+fn credentials(users: &[UserSecret]) -> Vec<(UserName, Blob)> {
+    users.iter().map(|user| (user.username.clone(), blob(&user.password))).collect()
 }

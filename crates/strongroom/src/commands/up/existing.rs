@@ -1,102 +1,142 @@
-//! `up` for a cluster that exists. It changes nothing, and fails if an option asks for something else.
+//! Checks the options of `strongroom up` against a cluster that already exists.
+//!
+//! `up` never changes an existing cluster, so it fails if an option requests something different. It only
+//! updates the passwords that are saved for the cluster in `secrets.json`.
 
 use strongroom_daemon_control::{ClusterStatus, ControlRequest, PasswordCheck, call};
 use strongroom_daemon_home::Home;
-use strongroom_model::{Blob, Role, Service, UserName};
+use strongroom_model::{Role, Service, UserName};
 use zeroize::Zeroizing;
 
 use crate::args::{NewCluster, ProfileArg};
 use crate::config::secrets::{self, ClusterSecrets, Secrets, UserSecret};
 use crate::config::twin;
 use crate::error::{CliError, ErrorCode};
-use crate::input::password;
+use crate::input::password::{self, PasswordArg};
 
-fn refuse<T>(cluster: &str, what: &str) -> Result<T, CliError> {
-    Err(CliError::new(
-        ErrorCode::ClusterExists,
-        format!(
-            "cluster {cluster} already exists, and {what}. `up` doesn't change an existing cluster: \
-             choose another --cluster or --home"
-        ),
-    ))
+/// A user whom an option of `up` names.
+struct RequestedUser {
+    role: Role,
+    name: UserName,
+    /// The password from the option, if the option has one.
+    password: Option<Zeroizing<String>>,
+    /// Whether the password came from standard input. Such a password is never printed.
+    is_password_hidden: bool,
 }
 
-/// Fails if the cluster differs from what the options ask for.
-pub(super) fn check_same(
-    new: &NewCluster,
+impl RequestedUser {
+    fn read(role: Role, name: UserName, password: Option<&PasswordArg>) -> Result<Self, CliError> {
+        Ok(Self {
+            role,
+            name,
+            password: password.map(PasswordArg::read).transpose()?,
+            is_password_hidden: password.is_some_and(PasswordArg::is_from_stdin),
+        })
+    }
+}
+
+/// Fails if the cluster's settings differ from those that the options request. Options that the user has
+/// omitted match any cluster.
+pub(super) fn check_settings(
+    options: &NewCluster,
     home: &Home,
     cluster: &ClusterStatus,
-    known: Option<&ClusterSecrets>,
+    saved: Option<&ClusterSecrets>,
 ) -> Result<(), CliError> {
-    let refuse = |what: &str| refuse(&cluster.name, what);
-    if let Some(nodes) = new.nodes.filter(|nodes| usize::from(*nodes) != cluster.nodes.len()) {
-        return refuse(&format!("it has {} nodes, not {nodes}", cluster.nodes.len()));
+    let name = &cluster.name;
+    if let Some(nodes) = options.nodes
+        && usize::from(nodes) != cluster.nodes.len()
+    {
+        return Err(conflict(name, &format!("it has {} nodes, not {nodes}", cluster.nodes.len())));
     }
-    if let Some(label) = new.token_label.as_ref().filter(|label| **label != cluster.label) {
-        return refuse(&format!("its token's label is {:?}, not {label:?}", cluster.label));
+    if let Some(label) = &options.token_label
+        && *label != cluster.label
+    {
+        return Err(conflict(name, &format!("its token's label is {:?}, not {label:?}", cluster.label)));
     }
-    match (&new.profile, twin::describe_all(home).get(&cluster.name).and_then(twin::title)) {
-        (Some(ProfileArg::Twin(_)), None) if home.twin_files(&cluster.name).is_empty() => {
-            return refuse(&format!("it isn't a twin, and has the profile {}", cluster.profile));
+
+    check_profile(options, home, cluster)?;
+
+    if let Some(allows_reset) = options.password_reset
+        && allows_reset != call::<bool>(home, ControlRequest::HasPasswordReset { cluster: name.clone() })?
+    {
+        let difference =
+            if allows_reset { "it forbids password resets" } else { "it allows password resets" };
+        return Err(conflict(name, difference));
+    }
+
+    let has_users = saved.is_some_and(|saved| *saved != ClusterSecrets::default());
+    if has_users && (options.uninitialized || options.own_ca) {
+        return Err(conflict(name, "it has users"));
+    }
+    Ok(())
+}
+
+/// Checks `--profile`, and the options that refine the `cloudhsm` profile.
+fn check_profile(options: &NewCluster, home: &Home, cluster: &ClusterStatus) -> Result<(), CliError> {
+    let name = &cluster.name;
+    let twin_title = twin::describe_all(home).get(name).and_then(twin::title);
+    match (&options.profile, twin_title) {
+        (Some(ProfileArg::Twin(_)), None) if home.twin_files(name).is_empty() => {
+            return Err(conflict(name, &format!("it isn't a twin, and has the profile {}", cluster.profile)));
         }
-        (Some(ProfileArg::BuiltIn(_)), Some(title)) => return refuse(&format!("it's a {title}")),
+        (Some(ProfileArg::BuiltIn(_)), Some(title)) => {
+            return Err(conflict(name, &format!("it's a {title}")));
+        }
         _ => {}
     }
-    if let Some(profile) = new.node_profile().filter(|profile| *profile != cluster.profile) {
-        return refuse(&format!("its profile is {}, not {profile}", cluster.profile));
-    }
-    if new.cloudhsm_options(cluster.cloudhsm_options) != cluster.cloudhsm_options {
-        return refuse("its HSM type, mode or quirks differ");
-    }
-    if let Some(wanted) = new.password_reset
-        && wanted != call::<bool>(home, ControlRequest::HasPasswordReset { cluster: cluster.name.clone() })?
+
+    if let Some(profile) = options.node_profile()
+        && profile != cluster.profile
     {
-        return refuse(if wanted { "it forbids password resets" } else { "it allows password resets" });
+        return Err(conflict(name, &format!("its profile is {}, not {profile}", cluster.profile)));
     }
-    let has_users = known.is_some_and(|known| *known != ClusterSecrets::default());
-    if has_users && (new.uninitialized || new.own_ca) {
-        return refuse("it has users");
+    if options.cloudhsm_options(cluster.cloudhsm_options) != cluster.cloudhsm_options {
+        return Err(conflict(name, "its HSM type, mode or quirks differ"));
     }
     Ok(())
 }
 
-/// Fails if the cluster has another quorum than `--quorum` asks for.
-pub(super) fn check_quorum(new: &NewCluster, home: &Home) -> Result<(), CliError> {
-    let Some(wanted) = new.quorum else { return Ok(()) };
+/// Fails if one of the cluster's quorum values differs from `--quorum`.
+pub(super) fn check_quorum(options: &NewCluster, home: &Home) -> Result<(), CliError> {
+    let Some(requested) = options.quorum else { return Ok(()) };
 
-    let settings = secrets::quorum_settings(home, &new.cluster)?;
+    let settings = secrets::quorum_settings(home, &options.cluster)?;
     for service in Service::ALL {
         if let Some(value) = settings.of(service)
-            && value != wanted
+            && value != requested
         {
-            return refuse(&new.cluster, &format!("its quorum value for {service} is {value}, not {wanted}"));
+            let difference = format!("its quorum value for {service} is {value}, not {requested}");
+            return Err(conflict(&options.cluster, &difference));
         }
     }
     Ok(())
 }
 
-/// Checks the given and the saved passwords, because users can change them, for example with `C_SetPIN`.
-/// Saves the new ones, forgets wrong ones, and returns warnings.
+/// Verifies the saved passwords and those in the options, because users can change their passwords, for
+/// example with `C_SetPIN`.
+///
+/// Saved passwords that have become wrong are removed, and correct ones from the options are saved. Returns
+/// warnings for the user.
 pub(super) fn check_passwords(
-    new: &NewCluster,
+    options: &NewCluster,
     home: &Home,
     secrets: &mut Secrets,
 ) -> Result<Vec<String>, CliError> {
-    let cluster = &new.cluster;
+    let cluster = &options.cluster;
     let before = secrets.of(cluster).cloned();
-    let asked = asked(new)?;
+    let requested_users = read_requested_users(options)?;
 
     for (role, saved) in before.iter().flat_map(ClusterSecrets::users) {
-        // The password stays if the daemon can't check it.
-        if let Ok(PasswordCheck::Wrong | PasswordCheck::NoUser) =
-            check(home, cluster, role, &saved.username, Some(&saved.password))
-        {
+        // A saved password is kept if the daemon can't verify it.
+        let result = verify_password(home, cluster, role, &saved.username, Some(&saved.password));
+        if let Ok(PasswordCheck::Wrong | PasswordCheck::NoUser) = result {
             secrets.forget_password(cluster, role, &saved.username);
         }
     }
 
     let mut warnings = Vec::new();
-    for user in asked {
+    for user in requested_users {
         warnings.extend(check_user(home, cluster, user, secrets)?);
     }
 
@@ -106,98 +146,113 @@ pub(super) fn check_passwords(
     Ok(warnings)
 }
 
-/// Checks a user that an option names, and saves the option's password. Returns a warning, if there is one.
+/// Returns the users that the options name. Each password can be a line of standard input, so they are read
+/// in the same order as for a new cluster.
+fn read_requested_users(options: &NewCluster) -> Result<Vec<RequestedUser>, CliError> {
+    let mut users = Vec::new();
+    if let Some(password) = &options.officer_password {
+        users.push(RequestedUser::read(Role::Admin, UserName::first_officer(), Some(password))?);
+    }
+
+    for (role, new_users) in [(Role::Admin, &options.officers), (Role::CryptoUser, &options.crypto_users)] {
+        for user in new_users {
+            users.push(RequestedUser::read(role, user.name.clone(), user.password.as_ref())?);
+        }
+    }
+    Ok(users)
+}
+
+/// Checks that a user exists and has the requested password, and records that password in `secrets`. Returns
+/// a warning if the user's password remains unsaved.
 fn check_user(
     home: &Home,
     cluster: &str,
-    (role, name, mut given): Asked,
+    RequestedUser { role, name, mut password, is_password_hidden }: RequestedUser,
     secrets: &mut Secrets,
 ) -> Result<Option<String>, CliError> {
+    // When `up` created the cluster, it removed any byte-order mark and line ending from the password. The
+    // same option must match again when `up` is repeated.
     let saved = secrets.user_mut(cluster, role, &name).map(|saved| Zeroizing::new(saved.password.clone()));
-    // `up` with the same options saved the password as it's typed.
-    if let Some((password, _)) = &mut given
+    if let Some(password) = &mut password
         && saved == Some(password::trimmed(password))
     {
         *password = password::trimmed(password);
     }
 
-    let password = given.as_ref().map(|(password, _)| password.as_str());
-    let is_checked = saved.as_ref().is_some_and(|saved| password.is_none_or(|given| given == **saved));
-    let result = if is_checked { PasswordCheck::Right } else { check(home, cluster, role, &name, password)? };
+    // The caller has already verified the saved passwords.
+    let given = password.as_ref().map(|password| password.as_str());
+    let is_verified = saved.as_ref().is_some_and(|saved| given.is_none_or(|given| given == **saved));
+    let result =
+        if is_verified { PasswordCheck::Right } else { verify_password(home, cluster, role, &name, given)? };
 
-    match (result, given) {
+    match (result, password) {
         (PasswordCheck::NoUser, _) => {
-            let remedy = format!("create one with `strongroom user create --cluster {cluster}`");
-            refuse(cluster, &format!("it has no {role} {name} ({remedy})"))
+            let hint = format!("create one with `strongroom user create --cluster {cluster}`");
+            Err(conflict(cluster, &format!("it has no {role} {name} ({hint})")))
         }
-        (_, None) if saved.is_none() && role == Role::CryptoUser => Ok(unsaved(cluster, &name, secrets)),
+        (_, None) if saved.is_none() && role == Role::CryptoUser => {
+            Ok(unsaved_password_warning(cluster, &name, secrets))
+        }
         (_, None) => Ok(None),
-        (PasswordCheck::Right, Some((password, is_unseen))) => {
-            secrets.note(
-                cluster,
-                role,
-                UserSecret { username: name, password: password.to_string(), is_unseen },
-            );
+        (PasswordCheck::Right, Some(password)) => {
+            let user =
+                UserSecret { username: name, password: password.to_string(), is_unseen: is_password_hidden };
+            secrets.note(cluster, role, user);
             Ok(None)
         }
-        // The guide tells the officers of a quorum to change their passwords and to remove their entries.
+        // The manual tells the officers of a quorum to change their passwords and to remove them from
+        // `secrets.json`. Repeating the original `up` must still succeed after that.
         (PasswordCheck::Wrong, Some(_))
-            if role == Role::Admin
-                && saved.is_none()
-                && secrets::quorum_settings(home, cluster)?.smallest_quorum().is_some() =>
+            if role == Role::Admin && saved.is_none() && requires_quorum(home, cluster)? =>
         {
             Ok(Some(format!(
                 "The officer {name} has another password than the given one, which wasn't saved"
             )))
         }
-        (PasswordCheck::Wrong, Some(_)) => {
-            let is_first_officer = role == Role::Admin && name == UserName::first_officer();
-            let user = if is_first_officer { "the officer" } else { name.as_str() };
-            let remedy = format!("change it with `strongroom user change-password --cluster {cluster}`");
-            refuse(cluster, &format!("{user} has another password ({remedy})"))
-        }
+        (PasswordCheck::Wrong, Some(_)) => Err(wrong_password_error(cluster, role, &name)),
     }
 }
 
-/// Returns the warning for a crypto user whose PIN `up` can't print. The first crypto user has a warning of
-/// its own.
-fn unsaved(cluster: &str, name: &UserName, secrets: &Secrets) -> Option<String> {
+fn requires_quorum(home: &Home, cluster: &str) -> Result<bool, CliError> {
+    Ok(secrets::quorum_settings(home, cluster)?.smallest_quorum().is_some())
+}
+
+/// Returns the warning for a crypto user whose PIN `up` can't print because the password isn't saved. Returns
+/// `None` for the first crypto user, who gets a separate warning in the cluster's description.
+fn unsaved_password_warning(cluster: &str, name: &UserName, secrets: &Secrets) -> Option<String> {
     if secrets.first(cluster, Role::CryptoUser).as_ref() == Some(name) {
         return None;
     }
     Some(format!("The password of {name} isn't saved: add `--crypto-user {name}:-` to save it"))
 }
 
-/// A user that an option names, with the password if it has one, and whether that is unseen.
-type Asked = (Role, UserName, Option<(Zeroizing<String>, bool)>);
-
-/// Returns the users that the options name. Passwords are read in the same order as for a new cluster, because each can be a
-/// line of standard input.
-fn asked(new: &NewCluster) -> Result<Vec<Asked>, CliError> {
-    let read = |given: &password::PasswordArg| given.read().map(|password| (password, given.is_from_stdin()));
-    let mut asked = Vec::new();
-    if let Some(given) = &new.officer_password {
-        asked.push((Role::Admin, UserName::first_officer(), Some(read(given)?)));
-    }
-    for (role, users) in [(Role::Admin, &new.officers), (Role::CryptoUser, &new.crypto_users)] {
-        for user in users {
-            asked.push((role, user.name.clone(), user.password.as_ref().map(read).transpose()?));
-        }
-    }
-    Ok(asked)
-}
-
-/// Asks the daemon about a user. A login with an outdated password would count toward the user's lockout.
-fn check(
+/// Has the daemon check that a user exists and, if `password` is set, that the password is correct. This
+/// isn't done with a login, because an outdated password would count toward the user's lockout.
+fn verify_password(
     home: &Home,
     cluster: &str,
     role: Role,
     user: &UserName,
     password: Option<&str>,
 ) -> Result<PasswordCheck, CliError> {
-    let password = password.map(|password| Blob::from(password.as_bytes().to_vec()));
-    Ok(call(
-        home,
-        ControlRequest::CheckPassword { cluster: cluster.to_owned(), role, user: user.clone(), password },
-    )?)
+    let password = password.map(password::blob);
+    let request =
+        ControlRequest::CheckPassword { cluster: cluster.to_owned(), role, user: user.clone(), password };
+    Ok(call(home, request)?)
+}
+
+fn wrong_password_error(cluster: &str, role: Role, name: &UserName) -> CliError {
+    let is_first_officer = role == Role::Admin && *name == UserName::first_officer();
+    let user = if is_first_officer { "the officer" } else { name.as_str() };
+    let hint = format!("change it with `strongroom user change-password --cluster {cluster}`");
+    conflict(cluster, &format!("{user} has another password ({hint})"))
+}
+
+/// Returns the error for an existing cluster that differs from the options in the described way.
+fn conflict(cluster: &str, difference: &str) -> CliError {
+    let message = format!(
+        "cluster {cluster} already exists, and {difference}. `up` doesn't change an existing cluster: choose \
+         another --cluster or --home"
+    );
+    CliError::new(ErrorCode::ClusterExists, message)
 }

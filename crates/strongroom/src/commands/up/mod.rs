@@ -1,7 +1,11 @@
-//! `strongroom up`.
+//! `strongroom up`: starts the daemon, creates a cluster, and prints how to use it.
+//!
+//! The command is idempotent: it leaves a running daemon and an existing cluster unchanged. `run` and
+//! `explore` create their clusters with the same functions, [`provision`] and [`activate`].
 
 mod clusters;
 mod create;
+mod description;
 mod existing;
 pub(super) mod text;
 
@@ -11,95 +15,65 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use strongroom_daemon_control::{
-    ClusterStatus, ControlError, ControlRequest, FAULT_PORT, Status, ambiguous_label, call,
-};
+use strongroom_daemon_control::{ClusterStatus, ControlError, ControlRequest, FAULT_PORT, Status, call};
 use strongroom_daemon_home::Home;
 use strongroom_daemon_machines::use_etcd;
-use strongroom_model::{Profile, Role};
 use strongroom_os::process;
 use strongroom_text::CommandTarget;
 
 use self::clusters::Clusters;
 pub(super) use self::create::request_cluster;
+use self::description::add_warnings;
+pub(super) use self::description::redact_hidden_pins;
 use super::explore::own_clusters;
 use super::fault::FaultPlanFile;
 use super::run::kit_clusters::ClusterOptions;
 use super::run::kms_seed::SeedFile;
+use super::status::{aws_ca_bundle, aws_endpoint, inactive_apis_warning, name_conflict_warning};
+use super::{console, serve};
 use crate::args::{self, NewCluster};
-use crate::config::secrets::{self, ClusterSecrets, Secrets};
+use crate::config::secrets::{self, Secrets};
 use crate::config::twin::{self, TwinFile};
 use crate::config::{client_toml, lookup};
 use crate::daemon::{self, StartOptions, map_rejection};
 use crate::error::{CliError, ErrorCode};
-use crate::input::password::PORTABLE_PIN_LEN;
 use crate::output::{Output, Printer};
 use crate::seed::Seed;
 use crate::system::libraries;
 
+/// The number of nodes in a new cluster without `--nodes`.
 pub(super) const DEFAULT_NODES: u16 = 2;
-/// How often `--foreground` looks for the daemon's end.
-const PAUSE: Duration = Duration::from_millis(50);
+/// How often `--foreground` checks whether the daemon has exited.
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Starts the daemon and creates a cluster. Changes nothing that exists.
+/// Starts the daemon and creates a cluster, unless they exist, and describes the cluster.
 pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliError> {
     let module = libraries::find_module()?;
     let seed = Seed::read(&arguments.new_cluster)?;
     let kms_seed = arguments.kms_seed.as_deref().map(SeedFile::read).transpose()?;
     let home = super::enter_home(&arguments.home)?;
-    let mut described =
-        without_unseen_pins(&home, start(arguments, &seed, kms_seed.as_ref(), &home, &module)?)?;
-    ClusterOptions::of(seed.first(), &[]).report(&home);
-    if arguments.console || arguments.metrics.is_some() {
-        let console = arguments.console.then_some(SocketAddr::from(([127, 0, 0, 1], 0)));
-        let status = super::console::start(&home, console, arguments.metrics)?;
-        described["console"] = super::console::url(&status);
-        described["metrics"] = super::console::metrics_url(&status);
-    }
-    add_warnings(
-        &mut described,
-        lookup::mismatch_warning(&home.client_config(), Some(&arguments.new_cluster.cluster)),
-    );
-    add_warnings(&mut described, super::status::inactive_apis(&home));
 
-    let mut text = text::describe(&described);
-    if arguments.new_cluster.own_ca
-        && client_toml::anchor_file(&home, &arguments.new_cluster.cluster)?.is_none()
-    {
-        text = text::with_certification(text, &arguments.new_cluster.cluster);
+    let description = start(arguments, &seed, kms_seed.as_ref(), &home, &module)?;
+    let mut description = redact_hidden_pins(&home, description)?;
+    ClusterOptions::new(seed.first(), &[]).report_to_outer_run(&home);
+    for (name, url) in start_monitoring(&home, arguments.console, arguments.metrics)? {
+        description[name] = url;
     }
-    let described = text.with_json(described);
-    if !arguments.foreground {
-        return Ok(described);
+
+    let cluster = &arguments.new_cluster.cluster;
+    add_warnings(&mut description, lookup::mismatch_warning(&home.client_config(), Some(cluster)));
+    add_warnings(&mut description, inactive_apis_warning(&home));
+
+    let mut text = text::describe(&description);
+    if arguments.new_cluster.own_ca && client_toml::anchor_file(&home, cluster)?.is_none() {
+        text = text::add_certificate_step(text, cluster);
     }
-    stay(&home, || _ = printer.print(Ok(described)))
+
+    let output = text.with_json(description);
+    if arguments.foreground { wait_in_foreground(&home, output, printer) } else { Ok(output) }
 }
 
-/// Adds warnings to the description of a cluster.
-fn add_warnings(described: &mut Value, warnings: impl IntoIterator<Item = String>) {
-    if let Some(all) = described["warnings"].as_array_mut() {
-        all.extend(warnings.into_iter().map(Value::from));
-    }
-}
-
-/// Removes the PINs that must not be printed from the description of a cluster.
-pub(super) fn without_unseen_pins(home: &Home, mut described: Value) -> Result<Value, CliError> {
-    for token in described.get_mut("other_tokens").and_then(Value::as_array_mut).into_iter().flatten() {
-        *token = without_unseen_pins(home, token.take())?;
-    }
-
-    let mut secrets = Secrets::load(home)?;
-    let cluster = described["cluster"].as_str().unwrap_or_default().to_owned();
-    for user in described["crypto_users"].as_array_mut().into_iter().flatten() {
-        let name = user["username"].as_str().unwrap_or_default().parse()?;
-        if secrets.user_mut(&cluster, Role::CryptoUser, &name).is_none_or(|saved| saved.is_unseen) {
-            user["pin"] = Value::Null;
-        }
-    }
-    Ok(described)
-}
-
-/// Starts the daemon and creates a cluster, unless they're there, and describes how to use it.
+/// Starts the daemon unless it's running, creates what is missing, and returns the cluster's description.
 fn start(
     arguments: &args::Up,
     seed: &Seed,
@@ -107,41 +81,54 @@ fn start(
     home: &Home,
     module: &Path,
 ) -> Result<Value, CliError> {
-    home.prepare().map_err(CliError::from)?;
-    // Two commands at once would both generate passwords, and one would save the wrong ones.
-    let _alone = secrets::lock(home)?;
+    // Without the lock, two concurrent commands would both generate passwords, and one would save passwords
+    // that the cluster doesn't have.
+    home.prepare()?;
+    let _lock = secrets::lock(home)?;
+
     let options = StartOptions {
-        aws: arguments.aws.or(kms_seed.map(|_| None)),
+        // `--kms-seed` implies `--aws` at the default address.
+        aws: if kms_seed.is_some() { Some(arguments.aws.flatten()) } else { arguments.aws },
         aws_env_credentials: arguments.aws_env_credentials,
         insecure_fast_password_hashes: arguments.insecure_fast_password_hashes,
     };
 
-    if let Some(status) = daemon::status(home)? {
-        check_options(options, &status, home)?;
-        use_store(arguments, home)?;
-        // The user may just have freed some space.
-        let status =
-            if status.unserved.is_empty() { status } else { call(home, ControlRequest::RetryUnserved)? };
-        return fill(arguments, seed, kms_seed, home, module, &status);
+    if let Some(mut status) = daemon::status(home)? {
+        check_daemon_options(options, &status, home)?;
+        if let Some(address) = &arguments.store {
+            let request = ControlRequest::UseEtcd(arguments.certificates.settings(address));
+            call::<()>(home, request).map_err(map_rejection(ErrorCode::Store))?;
+        }
+
+        // The user may have just removed the reason why a cluster is unavailable, such as a full disk.
+        if !status.unserved.is_empty() {
+            status = call(home, ControlRequest::RetryUnserved)?;
+        }
+        return populate(arguments, seed, kms_seed, home, module, &status);
     }
+
     if let Some(address) = &arguments.store {
-        use_etcd(home, &super::serve::key_source(home)?, &arguments.certificates.settings(address))
+        use_etcd(home, &serve::key_source(home)?, &arguments.certificates.settings(address))
             .map_err(|error| CliError::new(ErrorCode::Store, error.to_string()))?;
     }
-    let work = |status| {
-        // Another daemon may have been starting already, or the service's unit may lack the options.
-        check_options(StartOptions { aws_env_credentials: false, ..options }, &status, home)?;
-        fill(arguments, seed, kms_seed, home, module, &status)
+
+    let after_start = |status| {
+        // The daemon that responds doesn't necessarily have the requested options: another daemon may have
+        // been starting already, or the systemd unit may not pass the options on.
+        check_daemon_options(StartOptions { aws_env_credentials: false, ..options }, &status, home)?;
+        populate(arguments, seed, kms_seed, home, module, &status)
     };
-    // With --foreground, the caller manages the daemon.
+
+    // With `--foreground`, the caller supervises the daemon, so the systemd service isn't used.
     if arguments.foreground {
-        return daemon::launch_and_run(home, options, work);
+        daemon::launch_and_run(home, options, after_start)
+    } else {
+        daemon::start_and_run(home, options, after_start)
     }
-    daemon::start_and_run(home, options, work)
 }
 
-/// Gives a running daemon the KMS keys and the clusters that it lacks, and describes how to use them.
-fn fill(
+/// Creates the missing KMS keys and clusters in a running daemon, and returns the cluster's description.
+fn populate(
     arguments: &args::Up,
     seed: &Seed,
     kms_seed: Option<&SeedFile>,
@@ -149,43 +136,54 @@ fn fill(
     module: &Path,
     status: &Status,
 ) -> Result<Value, CliError> {
-    // The keys come first, so that a health check for the cluster also waits for them.
-    let seeded = kms_seed.map(|file| file.load(home)).transpose()?;
+    // The KMS keys are created first, so that a health check that waits for the cluster also waits for them.
+    let seeded_kms = kms_seed.map(|file| file.load(home)).transpose()?;
 
     let plan = arguments.new_cluster.faults.as_deref().map(FaultPlanFile::read).transpose()?;
-    let mut described = bring_up(home, module, seed, plan.as_ref(), status)?;
-    if let Some(seeded) = seeded {
-        described["kms_seed"] = json!(seeded);
+    let mut description = provision(home, module, seed, plan.as_ref(), status)?;
+    if let Some(seeded_kms) = seeded_kms {
+        description["kms_seed"] = json!(seeded_kms);
     }
-    Ok(described)
+    Ok(description)
 }
 
-/// Makes a running daemon put new clusters into etcd, if `--store` says so.
-fn use_store(arguments: &args::Up, home: &Home) -> Result<(), CliError> {
-    let Some(address) = &arguments.store else { return Ok(()) };
-    let request = ControlRequest::UseEtcd(arguments.certificates.settings(address));
-    call(home, request).map_err(map_rejection(ErrorCode::Store))
-}
-
-/// Waits until the daemon ends, and ends it at a signal. A supervisor may send the signal as soon as it has
-/// read the output of `print_ready`, so the handlers are installed first.
-fn stay(home: &Home, print_ready: impl FnOnce()) -> Result<Output, CliError> {
+/// Prints `output`, and waits until the daemon exits. A stop signal to this process stops the daemon.
+fn wait_in_foreground(home: &Home, output: Output, printer: Printer) -> Result<Output, CliError> {
+    // A supervisor may send a signal as soon as it has read the output, so the handlers are installed first.
     let (sender, signals) = mpsc::channel();
     process::on_stop_signals(move |signal| _ = sender.send(signal))
         .map_err(|error| CliError::new(ErrorCode::Internal, format!("signals can't be watched: {error}")))?;
-    print_ready();
+    printer.print(Ok(output));
 
     while home.is_taken() {
-        if signals.recv_timeout(PAUSE).is_ok() {
+        if signals.recv_timeout(EXIT_POLL_INTERVAL).is_ok() {
             daemon::stop(home)?;
         }
     }
     Ok(Output::Nothing)
 }
 
-/// Creates the clusters of a seed in a running daemon, or checks that they're there. Describes how to use the
-/// first one, with the others as a member.
-pub(super) fn bring_up(
+/// Starts the servers for `--console` and `--metrics`, and returns the members with their URLs for the
+/// cluster's description. Returns no members if neither option is set.
+pub(super) fn start_monitoring(
+    home: &Home,
+    has_console: bool,
+    metrics_address: Option<SocketAddr>,
+) -> Result<Vec<(&'static str, Value)>, CliError> {
+    if !has_console && metrics_address.is_none() {
+        return Ok(Vec::new());
+    }
+
+    let console_address = if has_console { Some(console::ANY) } else { None };
+    let status = console::start(home, console_address, metrics_address)?;
+    Ok(vec![("console", console::url(&status)), ("metrics", console::metrics_url(&status))])
+}
+
+/// Creates or checks the clusters of a seed in a running daemon, and installs their twin and fault plan.
+///
+/// Returns the JSON description of the first cluster. Those of the other clusters are in its member
+/// `other_tokens`.
+pub(super) fn provision(
     home: &Home,
     module: &Path,
     seed: &Seed,
@@ -193,137 +191,107 @@ pub(super) fn bring_up(
     status: &Status,
 ) -> Result<Value, CliError> {
     let twin_file = TwinFile::read(seed.first())?;
-    let Clusters { secrets, mut warnings, created, .. } = Clusters::provide(home, seed, plan, status)?;
+    let Clusters { secrets, mut warnings, created, .. } = Clusters::ensure(home, seed, plan, status)?;
     for name in created {
         own_clusters::adopt(home, name)?;
     }
 
-    let mut tokens = Vec::new();
-    for new in seed.tokens.iter().map(|token| &token.new_cluster) {
-        if let Some(file) = &twin_file {
-            client_toml::assign_slot(home, &new.cluster)?;
-            file.install(home, new)?;
+    let mut descriptions = Vec::new();
+    for options in seed.tokens.iter().map(|token| &token.new_cluster) {
+        if let Some(twin_file) = &twin_file {
+            client_toml::assign_slot(home, &options.cluster)?;
+            twin_file.install(home, options)?;
         }
         if let Some(plan) = plan {
-            warnings.extend(plan.load(home, &new.cluster)?);
+            warnings.extend(plan.load(home, &options.cluster)?);
         }
-        tokens.push(activate(home, module, new, &secrets, daemon::running_status(home)?)?);
+        descriptions.push(activate(home, module, options, &secrets, daemon::running_status(home)?)?);
     }
 
-    let mut described = tokens.remove(0);
+    let mut description = descriptions.remove(0);
     if let Some(mut twin) = twin::describe_all(home).remove(&seed.first().cluster) {
         twin["overridden"] = json!(twin::load_described(&twin)?.overridden());
-        described["twin"] = twin;
+        description["twin"] = twin;
     }
     if seed.first().seed.is_some() {
-        described["other_tokens"] = tokens.into();
+        description["other_tokens"] = descriptions.into();
     }
+
     warnings.dedup();
-    add_warnings(&mut described, warnings);
-    Ok(described)
+    add_warnings(&mut description, warnings);
+    Ok(description)
 }
 
-/// Applies the options that end with the daemon to a cluster that exists, and describes how to use it.
+/// Applies `--capacity`, `--listen` and `--remote-faults` to an existing cluster, and returns its
+/// description. These options last only until the daemon exits.
 pub(super) fn activate(
     home: &Home,
     module: &Path,
-    new: &NewCluster,
+    options: &NewCluster,
     secrets: &Secrets,
     mut status: Status,
 ) -> Result<Value, CliError> {
-    if new.capacity.is_some() {
-        let request = ControlRequest::LimitCapacity { cluster: new.cluster.clone(), hsm_type: new.capacity };
+    let name = &options.cluster;
+    if options.capacity.is_some() {
+        let request = ControlRequest::LimitCapacity { cluster: name.clone(), hsm_type: options.capacity };
         call::<()>(home, request).map_err(map_rejection(ErrorCode::FaultPlan))?;
     }
-    if new.listen {
-        call::<()>(home, ControlRequest::Listen { cluster: new.cluster.clone() })
+    if options.listen {
+        call::<()>(home, ControlRequest::Listen { cluster: name.clone() })
             .map_err(map_rejection(ErrorCode::Cluster))?;
         status = daemon::running_status(home)?;
     }
 
-    let slot_index = client_toml::assign_slot(home, &new.cluster)?;
-    let cluster = find(&status, &new.cluster).ok_or(ControlError::UnexpectedResponse)?;
-    let secrets = secrets.of(&cluster.name);
-    let mut described = describe(home, module, slot_index, cluster, secrets, status.pid);
-    described["saved_quorum"] =
-        secrets.is_some_and(|saved| secrets::has_quorum(home, &cluster.name, saved)).into();
-    described["warnings"] = json!(warnings(new, &status, cluster, secrets));
+    let slot_index = client_toml::assign_slot(home, name)?;
+    let cluster = find_cluster(&status, name).ok_or(ControlError::UnexpectedResponse)?;
+    let saved = secrets.of(name);
+    let mut description = description::describe(home, module, slot_index, cluster, saved, status.pid);
+    description["saved_quorum"] = saved.is_some_and(|saved| secrets::has_quorum(home, name, saved)).into();
+
+    description["warnings"] = json!(description::warnings(options, &status, cluster, saved));
     if status.etcd.is_some() {
-        add_warnings(&mut described, super::status::name_conflict(home, &cluster.name));
+        add_warnings(&mut description, name_conflict_warning(home, name));
     }
+
     if cluster.nodes.iter().any(|node| node.address.is_some()) {
-        described["hsm_ca_cert"] = json!(client_toml::anchor_file(home, &cluster.name)?);
+        description["hsm_ca_cert"] = json!(client_toml::anchor_file(home, name)?);
+    }
+    if let Some(port) = options.remote_faults {
+        let port = allow_remote_faults(home, options, port.unwrap_or(FAULT_PORT))?;
+        description["remote_faults"] = json!({ "port": port });
+    }
+    if options.seed.is_some() {
+        description["public_files"] = json!(home.public_files(name));
     }
 
-    if let Some(port) = new.remote_faults {
-        let cluster = new.cluster.clone();
-        let port = port.unwrap_or(FAULT_PORT);
-        let request = match new.daemon_wide_faults {
-            true => ControlRequest::AllowDaemonWideFaults { cluster, port },
-            false => ControlRequest::AllowRemoteFaults { cluster, port },
-        };
-        let port: Option<u16> = call(home, request).map_err(map_rejection(ErrorCode::FaultPlan))?;
-        described["remote_faults"] = json!({ "port": port });
+    description["aws_endpoint"] = aws_endpoint(&status);
+    if let Some(file) = aws_ca_bundle(&status) {
+        description["aws_ca_bundle"] = json!(file.to_string_lossy());
     }
-
-    if new.seed.is_some() {
-        described["public_files"] = json!(home.public_files(&new.cluster));
-    }
-    described["aws_endpoint"] = super::status::aws_endpoint(&status);
-    if let Some(file) = super::status::aws_ca_bundle(&status) {
-        described["aws_ca_bundle"] = json!(file.to_string_lossy());
-    }
-    Ok(described)
+    Ok(description)
 }
 
-/// Returns what could make an application use another token or user than it means, or fail to log in.
-fn warnings(
-    new: &NewCluster,
-    status: &Status,
-    cluster: &ClusterStatus,
-    secrets: Option<&ClusterSecrets>,
-) -> Vec<String> {
-    let mut warnings = Vec::new();
-
-    let same = status.clusters.iter().filter(|other| other.label == cluster.label);
-    let same: Vec<_> = same.map(|other| other.name.as_str()).collect();
-    if let Some((problem, remedy)) = ambiguous_label(&cluster.label, &same) {
-        warnings.push(format!("{problem}. {remedy}"));
-    }
-
-    if let Some(user) = secrets.and_then(|secrets| secrets.first_crypto_user.as_ref()) {
-        warnings.push(format!(
-            "The first crypto user, {user}, has changed the password: add `--crypto-user {user}:-` to save it"
-        ));
-    }
-
-    for user in secrets.iter().flat_map(|secrets| &secrets.crypto_users) {
-        if user.pin().len() > PORTABLE_PIN_LEN {
-            warnings.push(format!(
-                "Some clients read only {PORTABLE_PIN_LEN} bytes of a PIN, and that of {} is longer",
-                user.username
-            ));
-        }
-    }
-
-    let has_cloudhsm_options = !new.quirks.is_empty() || new.hsm_type.is_some() || new.mode.is_some();
-    if has_cloudhsm_options && cluster.profile != Profile::CloudHsm {
-        warnings.push("--hsm-type, --mode and --quirk change only clusters of --profile cloudhsm".to_owned());
-    }
-    warnings
-}
-
-/// Fails if the daemon runs without something that the options ask for.
-fn check_options(options: StartOptions, status: &Status, home: &Home) -> Result<(), CliError> {
-    let serves_aws = |wanted: Option<SocketAddr>| {
-        status.aws.is_some_and(|has| {
-            wanted.is_none_or(|wanted| has == wanted || (wanted.port() == 0 && has.ip() == wanted.ip()))
-        })
+/// Lets the cluster's clients inject faults. Returns the TCP port for that, or `None` if the cluster accepts
+/// faults only on a local socket.
+fn allow_remote_faults(home: &Home, options: &NewCluster, port: u16) -> Result<Option<u16>, CliError> {
+    let cluster = options.cluster.clone();
+    let request = if options.daemon_wide_faults {
+        ControlRequest::AllowDaemonWideFaults { cluster, port }
+    } else {
+        ControlRequest::AllowRemoteFaults { cluster, port }
     };
-    let has = if !options.aws.is_none_or(serves_aws) {
-        status
-            .aws
-            .map_or_else(|| "without the AWS API".to_owned(), |has| format!("with the AWS API at {has}"))
+    call(home, request).map_err(map_rejection(ErrorCode::FaultPlan))
+}
+
+/// Fails if the options request something that the running daemon can provide only after a restart.
+fn check_daemon_options(options: StartOptions, status: &Status, home: &Home) -> Result<(), CliError> {
+    let difference = if let Some(requested) = options.aws
+        && !serves_aws_at(status, requested)
+    {
+        match status.aws {
+            Some(address) => format!("with the AWS API at {address}"),
+            None => "without the AWS API".to_owned(),
+        }
     } else if options.insecure_fast_password_hashes && !daemon::has_fast_password_hashes(home) {
         "with secure password hashes".to_owned()
     } else if options.aws_env_credentials {
@@ -331,58 +299,24 @@ fn check_options(options: StartOptions, status: &Status, home: &Home) -> Result<
     } else {
         return Ok(());
     };
-    Err(CliError::new(
-        ErrorCode::DaemonRuns,
-        format!(
-            "the daemon (process {}) is already running, {has}: run `{}`, then this \
-             command again",
-            status.pid,
-            CommandTarget::of_home(home.path()).command("down")
-        ),
-    ))
+
+    let message = format!(
+        "the daemon (process {}) is already running, {difference}: run `{}`, then this command again",
+        status.pid,
+        CommandTarget::of_home(home.path()).command("down")
+    );
+    Err(CliError::new(ErrorCode::DaemonRuns, message))
 }
 
-fn find<'a>(status: &'a Status, name: &str) -> Option<&'a ClusterStatus> {
-    status.clusters.iter().find(|cluster| cluster.name == name)
-}
-
-fn describe(
-    home: &Home,
-    module: &Path,
-    slot_index: usize,
-    cluster: &ClusterStatus,
-    secrets: Option<&ClusterSecrets>,
-    pid: u32,
-) -> Value {
-    let officer = secrets.and_then(|secrets| secrets.officer.as_ref());
-    let crypto_users = secrets.map(|secrets| secrets.crypto_users.as_slice()).unwrap_or_default();
-    json!({
-        "home": home.path(),
-        "module": module,
-        "config": home.client_config(),
-        "cluster": cluster.name,
-        "slot": client_toml::slot_id(cluster, slot_index),
-        "slot_id": client_toml::slot_id(cluster, slot_index).to_string(),
-        "slot_index": slot_index,
-        "token_label": cluster.label,
-        "profile": cluster.profile.to_string(),
-        "variant": super::status::cloudhsm_options(cluster),
-        "initialized": cluster.initialized,
-        "officer": officer.map(|officer| json!({
-            "username": officer.username.as_str(),
-            "password_file": home.secrets(),
-        })),
-        "approvers": secrets.iter().flat_map(|secrets| secrets.approval_keys.keys()).collect::<Vec<_>>(),
-        "crypto_users": crypto_users.iter().map(|user| json!({
-            "username": user.username.as_str(),
-            "pin": user.pin().as_str(),
-        })).collect::<Vec<_>>(),
-        "nodes": cluster.nodes.iter().map(|node| json!({
-            "node": node.node.0,
-            "socket": node.socket,
-            "address": node.address.map(|address| address.to_string()),
-        })).collect::<Vec<_>>(),
-        "hsm_ca_cert": null,
-        "pid": pid,
+/// Returns whether the daemon serves the AWS APIs at the requested address. `None` matches any address, and
+/// port 0 matches any port.
+fn serves_aws_at(status: &Status, requested: Option<SocketAddr>) -> bool {
+    let Some(actual) = status.aws else { return false };
+    requested.is_none_or(|requested| {
+        actual == requested || (requested.port() == 0 && actual.ip() == requested.ip())
     })
+}
+
+fn find_cluster<'a>(status: &'a Status, name: &str) -> Option<&'a ClusterStatus> {
+    status.clusters.iter().find(|cluster| cluster.name == name)
 }

@@ -1,4 +1,4 @@
-//! What `up` prints on a terminal: what a person needs next.
+//! Formats the result of `strongroom up` as text: the cluster's connection details, and a command to try it.
 
 use std::env;
 
@@ -10,109 +10,110 @@ use crate::config::{secrets, twin};
 use crate::output::{Text, paragraph, quoted_label, suggestions};
 use crate::system::files::quoted;
 
-/// Describes a cluster, from the JSON that `up` prints otherwise.
+/// Converts the JSON description of a cluster into text.
 pub(crate) fn describe(cluster: &Value) -> Text {
-    let member = |name: &str| cluster[name].as_str().unwrap_or_default();
-    let list = |name: &str| cluster[name].as_array().map(Vec::as_slice).unwrap_or_default();
-    let (nodes, slot) = (list("nodes").len(), cluster["slot"].to_string());
-    let pins: Vec<String> = list("crypto_users").iter().map(pin).collect();
-    let addresses: Vec<String> = list("nodes").iter().filter_map(address).collect();
-    let remote_faults = cluster["remote_faults"].get("port").map(|port| match port.as_u64() {
-        Some(port) => format!("all clients can cause them, over TLS at port {port}"),
-        None if strongroom_os::is_portable() => {
-            "only this user can cause them; add --listen for others".to_owned()
-        }
-        None => "all users of this machine can cause them".to_owned(),
-    });
-    let officer = cluster["officer"]["password_file"]
-        .as_str()
-        .map(|file| format!("admin. All passwords are saved in {file}"));
-    let approvers: Vec<&str> = list("approvers").iter().filter_map(Value::as_str).collect();
-    let approvers = approvers.join(", ");
-    let seed = &cluster["kms_seed"];
-    let seeded = seed["account"].as_str().zip(seed["region"].as_str());
-    let seeded = seeded.map(|(account, region)| format!("in account {account} and region {region}"));
+    let name = string(&cluster["cluster"]);
+    let nodes = count(elements(&cluster["nodes"]).count(), "node");
+    let profile =
+        twin::title(&cluster["twin"]).unwrap_or_else(|| format!("profile {}", string(&cluster["profile"])));
+    let heading = paragraph(format!("Cluster {name} is running: {nodes}, {profile}."));
 
-    let other_tokens: Vec<String> = list("other_tokens").iter().map(other_token).collect();
+    // `STRONGROOM_HOME` is suggested unless `STRONGROOM_CONFIG` is already set. An exported
+    // `STRONGROOM_CONFIG` would also override the `STRONGROOM_HOME` of the next cluster that the user starts.
+    let export = match env::var_os("STRONGROOM_CONFIG") {
+        Some(_) => command_to_export("STRONGROOM_CONFIG", string(&cluster["config"])),
+        None => command_to_export("STRONGROOM_HOME", string(&cluster["home"])),
+    };
+    let module = quoted(string(&cluster["module"]));
 
-    let mut fields = vec![
-        ("module", member("module")),
-        ("token label", member("token_label")),
-        ("slot", &slot),
-        ("config", member("config")),
-    ];
-    fields.extend(pins.iter().map(|pin| ("PIN", pin.as_str())));
-    fields.push(("officer", officer.as_deref().unwrap_or_default()));
-    fields.push(("approvers", &approvers));
-    fields.extend(addresses.iter().map(|address| ("address", address.as_str())));
-    fields.push(("public keys", member("public_files")));
-    fields.extend(other_tokens.iter().map(|token| ("other token", token.as_str())));
-    fields.extend([
-        ("CA for TLS", member("hsm_ca_cert")),
-        ("faults", remote_faults.as_deref().unwrap_or_default()),
-        ("AWS API", member("aws_endpoint")),
-        ("CA for AWS", member("aws_ca_bundle")),
-        ("KMS keys", seeded.as_deref().unwrap_or_default()),
-        ("console", member("console")),
-        ("metrics", member("metrics")),
-    ]);
-    let module = quoted(member("module"));
-    let trial = trial(cluster);
-    let rules = twin::title(&cluster["twin"]).unwrap_or_else(|| format!("profile {}", member("profile")));
-    let mut text =
-        paragraph(format!("Cluster {} is running: {}, {rules}.", member("cluster"), count(nodes, "node")));
-    let overridden: Vec<_> =
-        cluster["twin"]["overridden"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    add_warnings(heading, cluster)
+        .blank_line()
+        .fields(fields(cluster))
+        .blank_line()
+        .paragraph("Try it:")
+        .copyable(format!("  {export}"))
+        .copyable(format!("  pkcs11-tool --module {module} {}", pkcs11_tool_arguments(cluster)))
+}
+
+/// Appends the next step for a cluster that is waiting for a certificate from the user's CA (`--own-ca`).
+pub(super) fn add_certificate_step(text: Text, cluster: &str) -> Text {
+    let instruction =
+        "Then save its certificate request, sign that with your CA, and run `strongroom cluster initialize`:";
+    let command = suggestions::command(&format!("cluster certificates --cluster {cluster} --save pems"));
+    text.blank_line().paragraph(instruction).copyable(format!("  {command}"))
+}
+
+fn add_warnings(mut text: Text, cluster: &Value) -> Text {
+    let overridden: Vec<_> = strings(&cluster["twin"]["overridden"]).collect();
     if !overridden.is_empty() {
         let overridden = overridden.join(", ");
         text = text
             .paragraph(format!("These answers would weaken keys, and need --weak-defaults: {overridden}."));
     }
     if cluster["saved_quorum"] == true {
-        text = text.paragraph(secrets::saved_quorum_note(member("cluster")));
+        text = text.paragraph(secrets::saved_quorum_note(string(&cluster["cluster"])));
     }
-    for warning in list("warnings").iter().filter_map(Value::as_str) {
+
+    for warning in strings(&cluster["warnings"]) {
         text = text.warning(format!("{warning}."));
     }
-    for alias in seed["moved_aliases"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+    for alias in strings(&cluster["kms_seed"]["moved_aliases"]) {
         text = text
             .warning(format!("{alias} keeps another target than the seed file's. UpdateAlias changes it."));
     }
-
-    // STRONGROOM_CONFIG would also override the STRONGROOM_HOME of the reader's next cluster.
-    let export = match env::var_os("STRONGROOM_CONFIG") {
-        Some(_) => command_to_export("STRONGROOM_CONFIG", member("config")),
-        None => command_to_export("STRONGROOM_HOME", member("home")),
-    };
-    text.blank_line()
-        .fields(fields)
-        .blank_line()
-        .paragraph("Try it:")
-        .copyable(format!("  {export}"))
-        .copyable(format!("  pkcs11-tool --module {module} {trial}"))
+    text
 }
 
-/// Adds the next step for a cluster that waits for a certificate from the user's CA.
-pub(super) fn with_certification(text: Text, cluster: &str) -> Text {
-    text.blank_line()
-        .paragraph("Then save its certificate request, sign that with your CA, and run `strongroom cluster initialize`:")
-        .copyable(format!("  {}", suggestions::command(&format!("cluster certificates --cluster {cluster} --save pems"))))
+/// Returns the connection details as pairs of label and value. A detail that doesn't apply to the cluster has
+/// an empty value, and isn't printed.
+fn fields(cluster: &Value) -> Vec<(&'static str, String)> {
+    let member = |name: &str| string(&cluster[name]).to_owned();
+    let officer = cluster["officer"]["password_file"]
+        .as_str()
+        .map(|file| format!("admin. All passwords are saved in {file}"));
+    let addresses = elements(&cluster["nodes"]).filter_map(describe_address);
+
+    let mut fields = vec![
+        ("module", member("module")),
+        ("token label", member("token_label")),
+        ("slot", cluster["slot"].to_string()),
+        ("config", member("config")),
+    ];
+    fields.extend(elements(&cluster["crypto_users"]).map(|user| ("PIN", describe_pin(user))));
+    fields.push(("officer", officer.unwrap_or_default()));
+    fields.push(("approvers", strings(&cluster["approvers"]).collect::<Vec<_>>().join(", ")));
+    fields.extend(addresses.map(|address| ("address", address)));
+    fields.push(("public keys", member("public_files")));
+    fields.extend(elements(&cluster["other_tokens"]).map(|token| ("other token", describe_token(token))));
+
+    fields.extend([
+        ("CA for TLS", member("hsm_ca_cert")),
+        ("faults", describe_remote_faults(&cluster["remote_faults"]).unwrap_or_default()),
+        ("AWS API", member("aws_endpoint")),
+        ("CA for AWS", member("aws_ca_bundle")),
+        ("KMS keys", describe_kms_seed(&cluster["kms_seed"]).unwrap_or_default()),
+        ("console", member("console")),
+        ("metrics", member("metrics")),
+    ]);
+    fields
 }
 
-fn pin(user: &Value) -> String {
-    let hidden = || {
-        format!("{}:PASSWORD, with the password that you gave", user["username"].as_str().unwrap_or_default())
-    };
-    user["pin"].as_str().map_or_else(hidden, str::to_owned)
+/// Returns a crypto user's PIN, or a placeholder if the PIN has been redacted.
+fn describe_pin(user: &Value) -> String {
+    match user["pin"].as_str() {
+        Some(pin) => pin.to_owned(),
+        None => format!("{}:PASSWORD, with the password that you gave", string(&user["username"])),
+    }
 }
 
-fn other_token(token: &Value) -> String {
-    let label = quoted_label(token["token_label"].as_str().unwrap_or_default());
-    let cluster = token["cluster"].as_str().unwrap_or_default();
-    format!("{label} in slot {}, cluster {cluster}, PIN {}", token["slot"], pin(&token["crypto_users"][0]))
+fn describe_token(token: &Value) -> String {
+    let label = quoted_label(string(&token["token_label"]));
+    let cluster = string(&token["cluster"]);
+    let pin = describe_pin(&token["crypto_users"][0]);
+    format!("{label} in slot {}, cluster {cluster}, PIN {pin}", token["slot"])
 }
 
-fn address(node: &Value) -> Option<String> {
+fn describe_address(node: &Value) -> Option<String> {
     let address = node["address"].as_str()?;
     Some(match address.strip_prefix("0.0.0.0:") {
         Some(port) => format!("port {port} of all addresses of this machine (node {})", node["node"]),
@@ -120,23 +121,57 @@ fn address(node: &Value) -> Option<String> {
     })
 }
 
-/// Returns arguments for `pkcs11-tool` that work with this cluster. Labels needn't be unique, so they name the slot.
-fn trial(cluster: &Value) -> String {
+/// States who can inject faults. Returns `None` for a cluster without `--remote-faults`.
+fn describe_remote_faults(remote_faults: &Value) -> Option<String> {
+    Some(match remote_faults.get("port")?.as_u64() {
+        Some(port) => format!("all clients can cause them, over TLS at port {port}"),
+        None if strongroom_os::is_portable() => {
+            "only this user can cause them; add --listen for others".to_owned()
+        }
+        None => "all users of this machine can cause them".to_owned(),
+    })
+}
+
+fn describe_kms_seed(kms_seed: &Value) -> Option<String> {
+    let account = kms_seed["account"].as_str()?;
+    let region = kms_seed["region"].as_str()?;
+    Some(format!("in account {account} and region {region}"))
+}
+
+/// Returns arguments for `pkcs11-tool` that succeed with this cluster's profile and users. They select the
+/// token by its slot, because labels needn't be unique.
+fn pkcs11_tool_arguments(cluster: &Value) -> String {
     let user = &cluster["crypto_users"][0];
     if user.is_null() {
         return "--list-token-slots".to_owned();
     }
-    // Without the option, the tool asks for the PIN.
+
+    // If the PIN has been redacted, `--pin` is omitted, and `pkcs11-tool` prompts for it.
     let pin = user["pin"].as_str().map(|pin| format!(" --pin {}", quoted(pin))).unwrap_or_default();
     let login = format!("--slot {} --login{pin}", cluster["slot"]);
     let generate = "--keypairgen --key-type EC:prime256v1 --label first --id f1";
+
     match cluster["profile"].as_str() {
-        // The key availability check needs two nodes.
+        // CloudHSM's key availability check requires a token key to be on two nodes, so the example for a
+        // single node generates no key.
         Some("cloudhsm") if cluster["nodes"][1].is_null() => format!("{login} --session-rw --list-objects"),
         Some("cloudhsm") => format!("{login} --session-rw {generate} --usage-sign --private"),
         Some("strict") => format!("{login} {generate} --usage-sign"),
         _ => format!("{login} {generate}"),
     }
+}
+
+/// Returns a JSON string's content, or the empty string for a missing member.
+fn string(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+fn elements(array: &Value) -> impl Iterator<Item = &Value> {
+    array.as_array().into_iter().flatten()
+}
+
+fn strings(array: &Value) -> impl Iterator<Item = &str> {
+    elements(array).filter_map(Value::as_str)
 }
 
 #[cfg(test)]

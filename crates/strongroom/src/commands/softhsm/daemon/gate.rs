@@ -1,4 +1,7 @@
-//! The daemon's side of the handshake (`crates/wire/src/token_gate.rs`).
+//! The daemon's side of the handshake that precedes each connection to a SoftHSM token's nodes.
+//!
+//! Client and daemon prove to each other that they can read the token's files. The messages are defined in
+//! `crates/wire/src/token_gate.rs`.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,46 +14,58 @@ use strongroom_wire::token_gate::{Answer, Greeting, Request, receive, send};
 
 use super::Daemon;
 
-/// How long a client may take for its request.
+/// How long a client may take to send its request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// The most handshakes of other users at a time. They can't keep the daemon's own user out.
-const MAX_STRANGERS: usize = 256;
-/// The pause after the system had no descriptors left.
-const EXHAUSTION_DELAY: Duration = Duration::from_millis(50);
+/// The limit on concurrent handshakes of users other than root and the daemon's own user. Those two are
+/// exempt, so other users can't lock them out.
+const MAX_UNTRUSTED_HANDSHAKES: usize = 256;
+/// The delay after `accept` has failed, which happens when the process has run out of file descriptors.
+const ACCEPT_ERROR_DELAY: Duration = Duration::from_millis(50);
 
-/// Answers handshakes until the result is dropped.
+/// Accepts handshakes on `socket`, each in its own thread, until the returned value is dropped.
 pub(super) fn listen(socket: &Path, daemon: Arc<Daemon>) -> io::Result<Listening> {
-    let strangers = Arc::new(());
+    // Each handshake of an untrusted user holds a clone, so the reference count is the number of handshakes.
+    let untrusted_handshakes = Arc::new(());
+
     Listener::local(socket, Access::Everybody)?.spawn("gate".to_owned(), move |stream| {
-        let Ok(mut stream) = stream else { return thread::sleep(EXHAUSTION_DELAY) };
+        let Ok(mut stream) = stream else { return thread::sleep(ACCEPT_ERROR_DELAY) };
         let Some(user) = stream.peer_process().map(|peer| peer.uid) else { return };
-        let counted = (!AccessSecret::is_exempt(user)).then(|| Arc::clone(&strangers));
-        if counted.is_some() && Arc::strong_count(&strangers) > MAX_STRANGERS {
+
+        let permit =
+            if AccessSecret::is_exempt(user) { None } else { Some(Arc::clone(&untrusted_handshakes)) };
+        if permit.is_some() && Arc::strong_count(&untrusted_handshakes) > MAX_UNTRUSTED_HANDSHAKES {
             return;
         }
+
+        // Errors are ignored, because a client retries a failed handshake.
         let daemon = Arc::clone(&daemon);
-        // A client whose handshake fails tries again.
         let _ = thread::Builder::new().spawn(move || {
-            let _counted = counted;
+            let _permit = permit;
             handshake(&mut stream, user, &daemon)
         });
     })
 }
 
+/// Performs one handshake. A daemon that is shutting down closes the connection without a response, and the
+/// client then starts a new daemon.
 fn handshake(stream: &mut Stream, user: u32, daemon: &Daemon) -> io::Result<()> {
-    // The key of replaced files would make this daemon look like an impostor.
-    if daemon.end_if_outdated() {
+    // If the token's files were replaced, this daemon's proof could be based on the old key, and the client
+    // would treat the daemon as an impostor.
+    if daemon.shut_down_if_outdated() {
         return Ok(());
     }
+
     let secret = daemon.secret();
     send(stream, &Greeting { proof: secret.prove(Prover::Daemon) })?;
+
     let Some(request) = receive::<Request>(stream, REQUEST_TIMEOUT)? else { return Ok(()) };
-    let answer: Answer =
-        if AccessSecret::is_exempt(user) || secret.verify(Prover::Client, user, &request.proof) {
-            let Some(answer) = daemon.admit(user, request).transpose() else { return Ok(()) };
-            answer.map_err(|error| error.message().to_owned())
-        } else {
-            Err("this user can't read strongroom.key".to_owned())
-        };
-    send(stream, &answer)
+    if !AccessSecret::is_exempt(user) && !secret.verify(Prover::Client, user, &request.proof) {
+        return send(stream, &Answer::Err("this user can't read strongroom.key".to_owned()));
+    }
+
+    match daemon.authorize(user, request) {
+        Ok(Some(authorization)) => send(stream, &Answer::Ok(authorization)),
+        Ok(None) => Ok(()),
+        Err(error) => send(stream, &Answer::Err(error.message().to_owned())),
+    }
 }

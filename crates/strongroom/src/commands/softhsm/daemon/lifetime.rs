@@ -1,50 +1,61 @@
-//! Decides when a token's daemon ends.
+//! Decides when the daemon of a SoftHSM token exits.
 
 use std::time::Duration;
 
 use strongroom_daemon::TokenState;
 
-/// How long an unused daemon waits for a script's next program.
+/// How long a daemon without clients keeps running, so that the next program of a script can reuse it.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The same with a plan or a console that somebody has started by hand.
+/// The idle timeout while the daemon has a fault, a fault plan, a recording or a console that the user has
+/// started manually. These would be lost when the daemon exits.
 const OBSERVED_TIMEOUT: Duration = Duration::from_secs(3600);
-/// The same for a deleted token, so that a client can connect after its handshake.
+/// The idle timeout for a deleted token. It gives a client that has just completed its handshake time to
+/// connect.
 const DELETED_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// What has happened to a token's files.
+/// What has happened to the token's files since the daemon read them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Files {
+pub(super) enum FileState {
+    /// The files still match what the daemon serves.
     Current,
-    /// Programs that use the token can go on reading, since many tests delete it before they log out.
+    /// The token was deleted. Connected programs can keep reading it, because many tests delete their token
+    /// before they log out.
     Deleted,
-    /// Another daemon must read them.
+    /// The files have different content, which only a new daemon can serve.
     Replaced,
 }
 
-/// The state of the `run` or `explore` whose options the daemon has.
+/// The state of the `strongroom run` or `explore` whose options the daemon has applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RunState {
+    /// The daemon has applied no run's options.
     None,
-    /// Its plan counts the calls of many processes.
+    /// The daemon must keep running, because the run's fault plan counts calls across many client processes.
     Running,
-    /// Its faults must end with it.
+    /// The daemon must exit, so that the run's faults don't affect later programs.
     Ended,
 }
 
-/// Returns whether the daemon must not serve another call.
-pub(super) fn is_outdated(files: Files, run: RunState) -> bool {
-    files == Files::Replaced || run == RunState::Ended
+/// Returns whether the daemon must not serve another call, even to connected clients.
+pub(super) fn is_outdated(files: FileState, run: RunState) -> bool {
+    files == FileState::Replaced || run == RunState::Ended
 }
 
-/// Returns whether the daemon ends, after it has had no client for some time.
-pub(super) fn is_over(files: Files, run: RunState, state: TokenState, idle: Duration) -> bool {
-    let timeout = match (files, run) {
-        (Files::Deleted, _) => DELETED_TIMEOUT,
-        (_, RunState::Running) => Duration::MAX,
-        _ if state.is_observed => OBSERVED_TIMEOUT,
-        _ => IDLE_TIMEOUT,
-    };
-    is_outdated(files, run) || !state.has_clients && idle >= timeout
+/// Returns whether the daemon should exit. `idle` is the time since it last had a client.
+pub(super) fn should_exit(files: FileState, run: RunState, state: TokenState, idle: Duration) -> bool {
+    is_outdated(files, run) || (!state.has_clients && idle >= idle_timeout(files, run, state))
+}
+
+fn idle_timeout(files: FileState, run: RunState, state: TokenState) -> Duration {
+    if files == FileState::Deleted {
+        DELETED_TIMEOUT
+    } else if run == RunState::Running {
+        Duration::MAX
+    } else if state.is_observed {
+        OBSERVED_TIMEOUT
+    } else {
+        IDLE_TIMEOUT
+    }
 }
 
 #[cfg(test)]
@@ -57,16 +68,17 @@ mod tests {
         let connected = TokenState { has_clients: true, ..unused };
         let observed = TokenState { is_observed: true, ..unused };
         for (files, run, state, ends_after) in [
-            (Files::Current, RunState::None, unused, Some(2)),
-            (Files::Current, RunState::None, connected, None),
-            (Files::Current, RunState::None, observed, Some(3600)),
-            (Files::Current, RunState::Running, observed, None),
-            (Files::Current, RunState::Ended, connected, Some(0)),
-            (Files::Deleted, RunState::Running, observed, Some(1)),
-            (Files::Deleted, RunState::None, connected, None),
-            (Files::Replaced, RunState::Running, connected, Some(0)),
+            (FileState::Current, RunState::None, unused, Some(2)),
+            (FileState::Current, RunState::None, connected, None),
+            (FileState::Current, RunState::None, observed, Some(3600)),
+            (FileState::Current, RunState::Running, observed, None),
+            (FileState::Current, RunState::Ended, connected, Some(0)),
+            (FileState::Deleted, RunState::Running, observed, Some(1)),
+            (FileState::Deleted, RunState::None, connected, None),
+            (FileState::Replaced, RunState::Running, connected, Some(0)),
         ] {
-            let end = (0..10_000).find(|seconds| is_over(files, run, state, Duration::from_secs(*seconds)));
+            let end =
+                (0..10_000).find(|seconds| should_exit(files, run, state, Duration::from_secs(*seconds)));
             assert_eq!(end, ends_after, "{files:?}, {run:?}, {state:?}");
         }
     }

@@ -1,4 +1,6 @@
-//! A daemon's part in the `run` or `explore` that its clients belong to.
+//! Connects a SoftHSM token's daemon to the `strongroom run` or `explore` that its clients belong to.
+//!
+//! The daemon applies the run's options, such as its fault plan, and leaves a [`Report`] for the run.
 
 use std::path::{Path, PathBuf};
 
@@ -9,133 +11,161 @@ use strongroom_wire::token_gate::{CLUSTER, Run};
 use super::Daemon;
 use super::lifetime::RunState;
 use crate::commands::explore::own_clusters;
-use crate::commands::softhsm::run_directory::{self, Options, Report, RunFolder};
-use crate::commands::softhsm::{bookmark, failure, lossy};
+use crate::commands::softhsm::run_directory::{self, Options, Report, RunDirectory};
+use crate::commands::softhsm::{bookmark, lossy, softhsm_error};
 use crate::commands::{console, fault};
 use crate::error::CliError;
 
-/// The runs that know of this daemon.
+/// The runs that a daemon has joined.
 #[derive(Default)]
 pub(super) struct Membership {
-    /// The last run that has a report.
-    known: Option<PathBuf>,
-    /// The run whose options apply. There can only be one.
-    owner: Option<(RunFolder, Options, Report)>,
+    /// The directory of the run that the daemon has joined most recently.
+    last_joined: Option<PathBuf>,
+    /// The run whose options apply. Any number of runs without options can share the daemon, but only one run
+    /// with options can.
+    owner: Option<Owner>,
+}
+
+/// The run whose options a daemon has applied.
+struct Owner {
+    directory: RunDirectory,
+    options: Options,
+    report: Report,
 }
 
 impl Membership {
-    /// Applies the options of a client's run, and reports to it. `may_write` says whether the client may make
-    /// this daemon write to a folder of its choice.
-    pub(super) fn join(&mut self, daemon: &Daemon, run: &Run, may_write: bool) -> Result<(), CliError> {
-        let owner = self.owner.as_ref().map(|(folder, ..)| &folder.0);
-        if [owner, self.known.as_ref()].contains(&Some(&run.folder)) {
+    /// Applies the options of a client's run, and writes a report into the run's directory.
+    ///
+    /// The client chooses that directory, so the daemon writes there only if `is_trusted`: the client is root
+    /// or the daemon's own user.
+    pub(super) fn join(&mut self, daemon: &Daemon, run: &Run, is_trusted: bool) -> Result<(), CliError> {
+        if self.has_joined(&run.folder) {
             return Ok(());
         }
-        let folder = RunFolder(run.folder.clone());
-        let Some(options) = folder.options() else { return Ok(()) };
-        let has_effect = options.has_effect() || run.exploration.is_some();
-        match (has_effect, may_write) {
-            (true, _) if self.owner.is_some() => {
-                return Err(failure(
-                    "another `strongroom run` or `explore` is using it: give each its own tokens",
-                ));
-            }
-            (true, false) => {
-                return Err(failure(
-                    "another user's daemon serves it, so it can't get this run's options: end that user's programs",
-                ));
-            }
-            (false, false) => return Ok(()),
-            (_, true) => {}
+        let directory = RunDirectory::at(&run.folder);
+        let Some(options) = directory.options() else { return Ok(()) };
+
+        let needs_ownership = options.has_effect() || run.exploration.is_some();
+        if needs_ownership {
+            self.check_can_be_owned(is_trusted)?;
+        } else if !is_trusted {
+            return Ok(());
         }
 
-        let token = daemon.named.path();
-        let console = apply(daemon, &folder, &options, run.exploration.as_deref())?;
+        let token = daemon.original_directory.path();
+        let console = apply_options(daemon, &directory, &options, run.exploration.as_deref())?;
         let report =
             Report { directory: lossy(token), home: daemon.home.path().to_owned(), console, plan: None };
-        let written = folder.write(&report);
-        self.known = Some(folder.0.clone());
-        if has_effect {
-            if !options.is_of_explore || run.exploration.is_some() {
+
+        // The options are already in effect, so the membership is recorded even if the report can't be
+        // written.
+        let write_result = directory.write_report(&report);
+        self.last_joined = Some(run.folder.clone());
+        if needs_ownership {
+            let is_explore_setup = options.is_of_explore && run.exploration.is_none();
+            if !is_explore_setup {
                 bookmark::write(token, run);
             }
-            self.owner = Some((folder, options, report));
+            self.owner = Some(Owner { directory, options, report });
         }
-        written
+        write_result
     }
 
-    /// Joins the run of the token's last daemon, if that run goes on.
+    /// Joins the run in the token's bookmark, which a previous daemon has left, if that run is still going
+    /// on.
     pub(super) fn rejoin(&mut self, daemon: &Daemon) -> Result<(), CliError> {
-        // All runs of `explore` have the same folders, but each numbers the tokens anew.
-        let goes_on = |run: &Run| {
-            run.exploration
-                .as_ref()
-                .is_none_or(|folder| run_directory::number_file(folder, daemon.slot()).exists())
-        };
+        let Some(run) = bookmark::read(daemon.original_directory.path()) else { return Ok(()) };
 
-        match bookmark::read(daemon.named.path()).filter(goes_on) {
-            Some(run) if self.owner.is_none() => self.join(daemon, &run, true),
-            _ => Ok(()),
+        // Successive runs of `explore` reuse the same directories, but each run numbers the tokens anew. A
+        // token without a number therefore has a bookmark from an earlier run.
+        if let Some(exploration) = &run.exploration
+            && !run_directory::cluster_number_file(exploration, daemon.slot()).exists()
+        {
+            return Ok(());
         }
+
+        if self.owner.is_some() { Ok(()) } else { self.join(daemon, &run, true) }
     }
 
-    pub(super) fn state(&self) -> RunState {
+    /// Returns the state of the run whose options apply. A run deletes its directory when it ends.
+    pub(super) fn run_state(&self) -> RunState {
         match &self.owner {
             None => RunState::None,
-            Some((folder, ..)) if folder.0.exists() => RunState::Running,
+            Some(owner) if owner.directory.path().exists() => RunState::Running,
             Some(_) => RunState::Ended,
         }
     }
 
-    /// Returns the file with the clients' options.
+    /// Returns the `client.toml` with the options that the run has set for the token's clients.
     pub(super) fn client_config(&self) -> Option<PathBuf> {
-        self.owner.as_ref()?.1.client_config.clone()
+        self.owner.as_ref()?.options.client_config.clone()
     }
 
-    /// Tells the run what became of its plan.
+    /// Adds the final status of the fault plan to the report. The daemon calls this before it exits.
     pub(super) fn leave(&mut self, home: &Home) {
-        if let Some((folder, _, report)) = self.owner.take() {
-            let plan = fault::send(home, CLUSTER, FaultPlanCommand::Status).ok();
-            // The run may have ended.
-            let _ = folder.write(&Report { plan, ..report });
+        let Some(Owner { directory, report, .. }) = self.owner.take() else { return };
+
+        // Writing fails harmlessly if the run has already ended and deleted its directory.
+        let plan = fault::send_plan_command(home, CLUSTER, FaultPlanCommand::Status).ok();
+        let _ = directory.write_report(&Report { plan, ..report });
+    }
+
+    fn has_joined(&self, directory: &Path) -> bool {
+        self.last_joined.as_deref() == Some(directory)
+            || self.owner.as_ref().is_some_and(|owner| owner.directory.path() == directory)
+    }
+
+    /// Fails if this daemon can't apply the options of a client's run.
+    fn check_can_be_owned(&self, is_trusted: bool) -> Result<(), CliError> {
+        if self.owner.is_some() {
+            return Err(softhsm_error(
+                "another `strongroom run` or `explore` is using it: give each its own tokens",
+            ));
         }
+        if !is_trusted {
+            return Err(softhsm_error(
+                "another user's daemon serves it, so it can't get this run's options: end that user's \
+                 programs",
+            ));
+        }
+        Ok(())
     }
 }
 
-/// Applies options, and returns the address of the console if they have one.
-fn apply(
+/// Applies the options of a run to the token's cluster. Returns the URL of the console if the run starts one.
+fn apply_options(
     daemon: &Daemon,
-    folder: &RunFolder,
+    directory: &RunDirectory,
     options: &Options,
     exploration: Option<&Path>,
 ) -> Result<Option<String>, CliError> {
     let Daemon { home, service, .. } = daemon;
     let slot = daemon.slot();
 
-    match (exploration, options.plan.clone()) {
-        (Some(exploration), None) => {
-            own_clusters::load(exploration, run_directory::number(exploration, slot)?, home, CLUSTER, true)?;
-            service.share_counts(run_directory::counts(exploration, slot)?);
-        }
-        (_, Some((source, text))) => {
-            fault::send(home, CLUSTER, FaultPlanCommand::Load { source, text: text.into_bytes() })?;
-            service.share_counts(run_directory::counts(&folder.0, slot)?);
-        }
-        (None, None) => {}
+    if let Some((source, text)) = options.plan.clone() {
+        fault::send_plan_command(home, CLUSTER, FaultPlanCommand::Load { source, text: text.into_bytes() })?;
+        service.share_counts(run_directory::open_call_counts(directory.path(), slot)?);
+    } else if let Some(exploration) = exploration {
+        let number = run_directory::cluster_number(exploration, slot)?;
+        own_clusters::load(exploration, number, home, CLUSTER, true)?;
+        service.share_counts(run_directory::open_call_counts(exploration, slot)?);
     }
 
     if options.has_twin {
         service.expect_twin();
     }
     if options.metrics {
-        service.export_figures(&folder.0);
+        service.export_figures(directory.path());
     }
     if options.capacity.is_some() {
-        call::<()>(
-            home,
-            ControlRequest::LimitCapacity { cluster: CLUSTER.to_owned(), hsm_type: options.capacity },
-        )?;
+        let request =
+            ControlRequest::LimitCapacity { cluster: CLUSTER.to_owned(), hsm_type: options.capacity };
+        call::<()>(home, request)?;
     }
-    let status = options.console.then(|| console::start(home, Some(console::ANY), None)).transpose()?;
-    Ok(status.and_then(|status| console::url(&status).as_str().map(str::to_owned)))
+
+    if !options.console {
+        return Ok(None);
+    }
+    let status = console::start(home, Some(console::ANY), None)?;
+    Ok(console::url(&status).as_str().map(str::to_owned))
 }

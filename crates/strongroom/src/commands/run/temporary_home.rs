@@ -1,0 +1,61 @@
+//! Creates and deletes the temporary home directory of `strongroom run`.
+
+use std::env;
+use std::path::{Path, PathBuf};
+
+use strongroom_os::files::{create_folder, remove_tree};
+use strongroom_os::places::TEMPORARY_VARIABLE;
+
+use crate::error::{CliError, ErrorCode};
+
+/// The maximum length of the path above a temporary home directory, in bytes. The path of a Unix socket is
+/// limited to 107 bytes, and the sockets in the home directory add up to 61 bytes to this path.
+const MAX_PARENT_LEN: usize = 46;
+
+/// A home directory with a random name, which is deleted when this value is dropped.
+pub(super) struct TemporaryHome(PathBuf);
+
+impl TemporaryHome {
+    /// Creates an empty directory. Other users can traverse it, so that their programs can reach the sockets.
+    pub(super) fn create() -> Result<Self, CliError> {
+        let parent = parent_directory();
+        let result = tempfile::Builder::new()
+            .prefix("strongroom-")
+            .disable_cleanup(true)
+            .make_in(&parent, |path| create_folder(path, 0o711));
+
+        let directory = result.map_err(|error| {
+            let message = format!(
+                "no directory can be made in {}: {error}; set {TEMPORARY_VARIABLE} to a directory that you \
+                 can write to",
+                parent.display()
+            );
+            CliError::new(ErrorCode::File, message)
+        })?;
+        Ok(Self(directory.path().to_owned()))
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for TemporaryHome {
+    fn drop(&mut self) {
+        // A temporary daemon deletes its home directory when it exits, so the directory is usually gone
+        // already. It remains if the daemon was killed or never started.
+        let _ = remove_tree(&self.0);
+    }
+}
+
+/// Returns the system's directory for temporary files, or `/tmp` if socket paths below that directory would
+/// be too long.
+fn parent_directory() -> PathBuf {
+    let default = env::temp_dir();
+    let limits_socket_paths = strongroom_os::socket::max_path_len().is_some();
+    if limits_socket_paths && default.as_os_str().len() > MAX_PARENT_LEN {
+        PathBuf::from("/tmp")
+    } else {
+        default
+    }
+}

@@ -105,7 +105,7 @@ impl AwsService {
         not_found: "CloudHsmResourceNotFoundException",
     };
 
-    /// All services that Strongroom emulates.
+    /// All services into whose calls a fault plan can inject failures.
     pub const ALL: [&'static Self; 3] = [&Self::KMS, &Self::PRIVATE_CA, &Self::CLOUDHSM];
 
     /// Returns the service that a name such as `kms:Encrypt` belongs to, or `None` for a PKCS#11 function.

@@ -7,8 +7,8 @@ const OCTET_STRING: u8 = 4;
 /// In DER, this byte introduces a length from 128 to 255.
 const LONG_LENGTH: u8 = 0x81;
 
-/// The lengths of the raw points of all supported curves. No two of them differ by two bytes, the size of a
-/// DER header, so a raw point is never mistaken for a wrapped one.
+/// The lengths of the raw points of all supported curves. None equals another plus its DER header of two or
+/// three bytes, so a raw point is never mistaken for a wrapped one.
 const POINT_LENGTHS: [usize; 8] = [32, 49, 56, 57, 65, 97, 129, 133];
 
 /// Returns the form of a point, which is either [`Word::DerPoint`] or [`Word::RawPoint`].

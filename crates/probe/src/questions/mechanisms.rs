@@ -23,7 +23,7 @@ pub(crate) struct Family {
     pub(super) mechanisms: &'static [M],
 }
 
-/// The hashes that are tried in the parameters of PSS, OAEP and ECDH. The first that works is the baseline.
+/// The hashes that are tried in the parameters of PSS, OAEP and ECDH, in this order.
 const HASHES: [Hash; 5] = [Hash::Sha256, Hash::Sha1, Hash::Sha224, Hash::Sha384, Hash::Sha512];
 const SIGNING: &[Operation] = &[Sign, Verify];
 const CIPHERING: &[Operation] = &[Encrypt, Decrypt, Wrap, Unwrap];

@@ -104,8 +104,8 @@ impl Target {
     }
 }
 
-/// Returns the user's own configuration file, which comes first in the module's search order. The file
-/// doesn't have to exist.
+/// Returns the file that the module reads before any other: the file of `STRONGROOM_CONFIG` or
+/// `STRONGROOM_HOME`, or else the user's own configuration file. The file doesn't have to exist.
 fn user_file() -> Option<PathBuf> {
     let choice = Resolver::new(Caller::Configure, &|name| env::var_os(name)).resolve().ok()?;
     Some(choice.path)

@@ -15,7 +15,7 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, paragraph};
 
 /// The address that lets the operating system choose a free port on the loopback interface.
-pub(super) const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+pub(super) const ANY_LOOPBACK_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 /// Starts the console if it isn't running, and prints its URL. With `--stop`, stops the console instead.
 pub(crate) fn run(arguments: &args::Console) -> Result<Output, CliError> {

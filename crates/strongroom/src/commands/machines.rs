@@ -96,7 +96,7 @@ fn describe_join(home: &Home, module: &Path, status: &Status) -> Output {
         "home": home.path(),
         "module": module,
         "config": home.client_config(),
-        "clusters": status.clusters.iter().map(status::cluster).collect::<Vec<_>>(),
+        "clusters": status.clusters.iter().map(status::cluster_json).collect::<Vec<_>>(),
     }))
 }
 
@@ -125,7 +125,7 @@ fn move_store(arguments: &MoveStore) -> Result<Output, CliError> {
 
     let destination = if to_etcd { "etcd" } else { "the home directory" };
     let text = paragraph(format!("The state of cluster {} is in {destination} now.", cluster.name));
-    Ok(text.with_json(status::cluster(&cluster)))
+    Ok(text.with_json(status::cluster_json(&cluster)))
 }
 
 /// Makes the daemon accept a store that is older than the last acknowledged state, or the loss of files.

@@ -26,7 +26,7 @@ pub(crate) fn run(command: &NodeCommand) -> Result<Output, CliError> {
 }
 
 fn list(selection: &ClusterArgs) -> Result<Output, CliError> {
-    let (home, name) = cluster_of(selection)?;
+    let (home, name) = selected_cluster(selection)?;
     let Some(status) = daemon::status(&home)? else {
         return Err(ControlError::NotRunning { home: home.path().to_owned() }.into());
     };
@@ -35,11 +35,11 @@ fn list(selection: &ClusterArgs) -> Result<Output, CliError> {
         let message = format!("the daemon has no cluster {name}: run `strongroom status`");
         return Err(CliError::new(ErrorCode::NoCluster, message));
     };
-    Ok(show(Text::new(), cluster))
+    Ok(nodes_output(Text::new(), cluster))
 }
 
 fn add(selection: &ClusterArgs) -> Result<Output, CliError> {
-    let (home, cluster) = cluster_of(selection)?;
+    let (home, cluster) = selected_cluster(selection)?;
     let (node, cluster): (NodeId, ClusterStatus) =
         call(&home, ControlRequest::AddNode { cluster }).map_err(map_rejection(ErrorCode::Node))?;
     update_client_toml(&home, &cluster)?;
@@ -47,18 +47,18 @@ fn add(selection: &ClusterArgs) -> Result<Output, CliError> {
     let added = cluster.nodes.iter().find(|status| status.node == node);
     let added = added.ok_or(ControlError::UnexpectedResponse)?;
     let text = paragraph(format!("Added node {} to cluster {}.", node.0, cluster.name));
-    Ok(table(text.blank_line(), &cluster).with_json(json(added)))
+    Ok(append_table(text.blank_line(), &cluster).with_json(node_json(added)))
 }
 
 fn remove(arguments: &NodeArgs) -> Result<Output, CliError> {
-    let (home, cluster) = cluster_of(&arguments.selection)?;
+    let (home, cluster) = selected_cluster(&arguments.selection)?;
     let node = NodeId(arguments.node);
     let cluster: ClusterStatus =
         call(&home, ControlRequest::RemoveNode { cluster, node }).map_err(map_rejection(ErrorCode::Node))?;
     update_client_toml(&home, &cluster)?;
 
     let text = paragraph(format!("Removed node {} from cluster {}.", node.0, cluster.name));
-    Ok(show(text, &cluster))
+    Ok(nodes_output(text, &cluster))
 }
 
 /// Writes the current node addresses to `client.toml`, after the nodes of `cluster` have changed.
@@ -68,7 +68,7 @@ fn update_client_toml(home: &Home, cluster: &ClusterStatus) -> Result<(), CliErr
 }
 
 /// Returns the home directory and the name of the cluster that `--home` and `--cluster` select.
-pub(super) fn cluster_of(selection: &ClusterArgs) -> Result<(Home, String), CliError> {
+pub(super) fn selected_cluster(selection: &ClusterArgs) -> Result<(Home, String), CliError> {
     select(&selection.home, selection.cluster.as_deref())
 }
 
@@ -85,8 +85,8 @@ pub(super) fn select(home: &HomeOption, cluster: Option<&str>) -> Result<(Home, 
 }
 
 /// Returns the output of a command that shows a cluster's nodes, with the table of nodes below `text`.
-pub(super) fn show(text: Text, cluster: &ClusterStatus) -> Output {
-    table(text.blank_line(), cluster).with_json(json!({
+pub(super) fn nodes_output(text: Text, cluster: &ClusterStatus) -> Output {
+    append_table(text.blank_line(), cluster).with_json(json!({
         "cluster": cluster.name,
         "revision": cluster.revision,
         "nodes": cluster.nodes.iter().map(json).collect::<Vec<_>>(),
@@ -94,7 +94,7 @@ pub(super) fn show(text: Text, cluster: &ClusterStatus) -> Output {
 }
 
 /// Returns the status of a node as JSON. For a node on another machine, only its state and address are known.
-pub(super) fn json(node: &NodeStatus) -> Value {
+pub(super) fn node_json(node: &NodeStatus) -> Value {
     let address = node.address.map(|address| address.to_string());
     if let Some(machine) = &node.machine {
         return json!({
@@ -120,7 +120,7 @@ pub(super) fn json(node: &NodeStatus) -> Value {
 
 /// Appends a table with a row for each node. The columns for the machine and the TCP address appear only if
 /// some node is on another machine, or has an address.
-pub(super) fn table(text: Text, cluster: &ClusterStatus) -> Text {
+pub(super) fn append_table(text: Text, cluster: &ClusterStatus) -> Text {
     let has_machine_column = cluster.nodes.iter().any(|node| node.machine.is_some());
     let has_address_column = cluster.nodes.iter().any(|node| node.address.is_some());
 
@@ -137,7 +137,7 @@ pub(super) fn table(text: Text, cluster: &ClusterStatus) -> Text {
 }
 
 fn row(node: &NodeStatus, has_machine_column: bool, has_address_column: bool) -> Row {
-    let faults = faults(node);
+    let faults = describe_faults(node);
     let has_faults = !faults.is_empty();
 
     let mut cells = vec![node.node.0.to_string(), node.state.to_string(), faults];
@@ -166,7 +166,7 @@ fn local_cells(node: &NodeStatus) -> [String; 4] {
 
 /// Describes what is wrong with a node, in a phrase without a subject such as "is stopped". Returns the empty
 /// string for a healthy node.
-pub(super) fn faults(node: &NodeStatus) -> String {
+pub(super) fn describe_faults(node: &NodeStatus) -> String {
     if !node.faults.is_empty() {
         return node.faults.join(", ");
     }

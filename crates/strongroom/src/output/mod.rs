@@ -259,6 +259,11 @@ pub(crate) fn format_time(seconds: u64) -> String {
     format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}")
 }
 
+/// Iterates over a JSON array. Any other value, such as that of a missing member, has no elements.
+pub(crate) fn elements(array: &Value) -> impl Iterator<Item = &Value> {
+    array.as_array().into_iter().flatten()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -93,7 +93,7 @@ pub(super) fn describe_cluster(
         "label": cluster.label,
         "slot": slot,
         "objects": cluster.objects,
-        "nodes": cluster.nodes.iter().map(node::json).collect::<Vec<_>>(),
+        "nodes": cluster.nodes.iter().map(node::node_json).collect::<Vec<_>>(),
     });
     add_paths(&mut data, home, module, restored);
     finish_output(text, data, restored)

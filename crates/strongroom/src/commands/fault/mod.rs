@@ -16,7 +16,7 @@ use strongroom_model::NodeId;
 
 use self::nodes::NodeFaults;
 pub(super) use self::plan_file::FaultPlanFile;
-use super::node::show;
+use super::node::nodes_output;
 use crate::args::{ClusterArgs, FaultCommand, NodeArgs, NodeFault};
 use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
@@ -119,7 +119,7 @@ fn change_node(subcommand: &NodeFault) -> Result<Output, CliError> {
     let request = FaultRequest::Node(NodeId(*node), fault);
     let (_, cluster): (_, ClusterStatus) = target::request(selection, &request, ErrorCode::Node)?;
 
-    Ok(show(paragraph(format!("{action} node {node} of cluster {}.", cluster.name)), &cluster))
+    Ok(nodes_output(paragraph(format!("{action} node {node} of cluster {}.", cluster.name)), &cluster))
 }
 
 /// Returns the node that a subcommand selects, the fault to request, and the start of the success message.

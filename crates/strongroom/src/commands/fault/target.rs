@@ -18,7 +18,7 @@ use strongroom_model::is_service_cluster;
 use strongroom_wire::Stream;
 
 use crate::args::{ClusterArgs, ClusterSelector};
-use crate::commands::node::cluster_of;
+use crate::commands::node::selected_cluster;
 use crate::config::lookup;
 use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
@@ -64,7 +64,7 @@ pub(super) fn send<T: FromResponse>(
     request: &FaultRequest,
     rejection_code: ErrorCode,
 ) -> Result<Response<T>, CliError> {
-    let (home, cluster) = match cluster_of(selection) {
+    let (home, cluster) = match selected_cluster(selection) {
         Ok(local) => local,
         Err(error) if selection.home.home.is_some() => return Err(error),
         Err(_) => return send_as_client(client_config(selection)?, request, rejection_code),

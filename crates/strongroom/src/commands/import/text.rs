@@ -3,7 +3,7 @@
 use serde_json::Value;
 use strongroom_explore::report::count;
 
-use crate::output::{Text, plain_text, quoted_label};
+use crate::output::{Text, elements, plain_text, quoted_label};
 
 /// Converts the JSON result of an import into text.
 pub(super) fn describe(import: &Value) -> Text {
@@ -49,10 +49,6 @@ fn add_differences(mut text: Text, report: &Value) -> Text {
         text = text.paragraph(format!("Changed {attribute} of {}.", object_count(&change["objects"])));
     }
     text
-}
-
-fn elements(array: &Value) -> impl Iterator<Item = &Value> {
-    array.as_array().into_iter().flatten()
 }
 
 fn object_count(number: &Value) -> String {

@@ -93,7 +93,7 @@ fn daemon_json(
         "version": status.version,
         "aws_endpoint": aws_endpoint(status),
         "insecure_fast_password_hashes": has_fast_hashes,
-        "clusters": status.clusters.iter().map(cluster).collect::<Vec<_>>(),
+        "clusters": status.clusters.iter().map(cluster_json).collect::<Vec<_>>(),
         "troubles": problems.collect::<Vec<_>>(),
         "unserved": unavailable.collect::<Vec<_>>(),
     });
@@ -148,7 +148,7 @@ pub(super) fn aws_ca_bundle(status: &Status) -> Option<PathBuf> {
 }
 
 /// Describes a cluster and its nodes as JSON.
-pub(super) fn cluster(cluster: &ClusterStatus) -> Value {
+pub(super) fn cluster_json(cluster: &ClusterStatus) -> Value {
     json!({
         "name": cluster.name,
         "token_label": cluster.label,
@@ -158,7 +158,7 @@ pub(super) fn cluster(cluster: &ClusterStatus) -> Value {
         "initialized": cluster.initialized,
         "revision": cluster.revision,
         "objects": cluster.objects,
-        "nodes": cluster.nodes.iter().map(node::json).collect::<Vec<_>>(),
+        "nodes": cluster.nodes.iter().map(node::node_json).collect::<Vec<_>>(),
     })
 }
 

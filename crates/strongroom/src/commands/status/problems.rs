@@ -41,7 +41,7 @@ fn node_problems(cluster: &ClusterStatus) -> ClusterTroubles {
 }
 
 fn node_problem(node: &NodeStatus) -> Option<Trouble> {
-    let faults = node::faults(node);
+    let faults = node::describe_faults(node);
     if faults.is_empty() {
         return None;
     }

@@ -113,7 +113,7 @@ fn add_clusters(
         }
         text = text.paragraph(cluster_summary(cluster, twins));
         if has_table {
-            text = node::table(text, cluster);
+            text = node::append_table(text, cluster);
         }
 
         follows_table = has_table;

@@ -6,7 +6,7 @@ use serde_json::json;
 use strongroom_daemon_control::{CallOrigin, ControlRequest, FailedCall, call};
 
 use crate::args::ClusterArgs;
-use crate::commands::node::cluster_of;
+use crate::commands::node::selected_cluster;
 use crate::daemon::map_rejection;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Text, paragraph};
@@ -26,7 +26,7 @@ struct Listed {
 
 /// Lists the last `limit` failed calls, oldest first.
 pub(super) fn list(selection: &ClusterArgs, limit: u16) -> Result<Output, CliError> {
-    let (home, cluster) = cluster_of(selection)?;
+    let (home, cluster) = selected_cluster(selection)?;
     let request = ControlRequest::FailedCallsWithOrigins { cluster: cluster.clone(), limit };
     let calls: Vec<(FailedCall, CallOrigin)> =
         call(&home, request).map_err(map_rejection(ErrorCode::NoCluster))?;

@@ -174,7 +174,7 @@ pub(super) fn start_monitoring(
         return Ok(Vec::new());
     }
 
-    let console_address = if has_console { Some(console::ANY) } else { None };
+    let console_address = if has_console { Some(console::ANY_LOOPBACK_PORT) } else { None };
     let status = console::start(home, console_address, metrics_address)?;
     Ok(vec![("console", console::url(&status)), ("metrics", console::metrics_url(&status))])
 }

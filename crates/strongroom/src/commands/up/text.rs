@@ -7,7 +7,7 @@ use strongroom_explore::report::count;
 use strongroom_os::terminal::command_to_export;
 
 use crate::config::{secrets, twin};
-use crate::output::{Text, paragraph, quoted_label, suggestions};
+use crate::output::{Text, elements, paragraph, quoted_label, suggestions};
 use crate::system::files::quoted;
 
 /// Converts the JSON description of a cluster into text.
@@ -164,10 +164,6 @@ fn pkcs11_tool_arguments(cluster: &Value) -> String {
 /// Returns a JSON string's content, or the empty string for a missing member.
 fn string(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
-}
-
-fn elements(array: &Value) -> impl Iterator<Item = &Value> {
-    array.as_array().into_iter().flatten()
 }
 
 fn strings(array: &Value) -> impl Iterator<Item = &str> {

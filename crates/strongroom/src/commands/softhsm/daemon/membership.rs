@@ -166,6 +166,6 @@ fn apply_options(
     if !options.console {
         return Ok(None);
     }
-    let status = console::start(home, Some(console::ANY), None)?;
+    let status = console::start(home, Some(console::ANY_LOOPBACK_PORT), None)?;
     Ok(console::url(&status).as_str().map(str::to_owned))
 }

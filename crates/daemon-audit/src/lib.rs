@@ -7,15 +7,15 @@
 
 #![forbid(unsafe_code)]
 
-mod capped;
+mod capped_sink;
 mod chain;
-mod ended;
+mod ended_streams;
 mod files;
+mod head_syncer;
 mod line;
 mod logs;
 mod record;
 mod retention;
-mod settler;
 mod sink;
 mod verify;
 mod verify_error;

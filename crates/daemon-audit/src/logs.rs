@@ -17,11 +17,11 @@ use strongroom_node::Node;
 use strongroom_node::audit::{AuditSink, Beginning, OwnerAction};
 use strongroom_os::files::{PRIVATE_FOLDER, open_folder, remove_tree};
 
-use super::capped::CappedSink;
+use super::capped_sink::CappedSink;
 use super::chain::ChainKey;
-use super::settler::Settler;
+use super::head_syncer::Settler;
 use super::sink::{FileSink, Found};
-use super::{ended, files, retention};
+use super::{ended_streams, files, retention};
 
 /// The highest revision of a cluster that may have no logs yet, because the daemon was killed before it wrote
 /// any. Only the creation and two starts lead to this revision, so no log would have another event.
@@ -132,7 +132,7 @@ impl Logs {
         make_directory(&self.home.audit_of(cluster), PRIVATE_FOLDER)?;
         let is_young = node.revision() <= MAX_YOUNG;
         if is_young || is_added {
-            ended::retire(&self.home, cluster, node.id(), &self.key.lock())?;
+            ended_streams::retire(&self.home, cluster, node.id(), &self.key.lock())?;
         }
         let hsm = format!("{}-{}", strongroom_model::split_serial(node.serial()).1, node.id().0);
         let (sink, found) = FileSink::open(&dir, &hsm, &self.key.lock(), node.boot(), now)?;
@@ -220,9 +220,9 @@ impl Logs {
         let nodes = files::nodes(&self.home, cluster, None).unwrap_or_default();
         for node in nodes.into_iter().filter(|node| !open.contains_key(&(cluster.to_owned(), *node))) {
             let dir = self.home.audit_of_node(cluster, node);
-            let last = ended::last_record(&dir, &self.key.lock());
+            let last = ended_streams::last_record(&dir, &self.key.lock());
             if last.is_some_and(|last| retention::has_expired(&last, retention_days, now)) {
-                match ended::remove(&dir) {
+                match ended_streams::remove(&dir) {
                     Ok(()) => tracing::info!("deleted the expired audit log {}", dir.display()),
                     Err(error) => {
                         tracing::warn!("the expired log {} can't be deleted: {error}", dir.display())
@@ -230,7 +230,7 @@ impl Logs {
                 }
             }
         }
-        ended::tidy(&self.home.audit_of(cluster));
+        ended_streams::tidy(&self.home.audit_of(cluster));
     }
 
     /// Returns the logs that are damaged or can't be written. Reads no records.

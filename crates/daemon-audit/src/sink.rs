@@ -23,7 +23,7 @@ use self::end::End;
 use super::chain::{ChainKey, Hash, Head, hash, hex};
 use super::files::{self, HEAD};
 use super::line::{Description, RecordPosition};
-use super::settler::Settler;
+use super::head_syncer::Settler;
 use super::verify::Anchor;
 use super::{MAX_FILE, MAX_FILES, MAX_GROUP, MAX_PENDING};
 

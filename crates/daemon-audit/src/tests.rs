@@ -13,7 +13,7 @@ use strongroom_model::{NodeId, Role};
 use strongroom_node::audit::{AuditSink, Event, HsmReturn, NODE_SESSION, opcode};
 use strongroom_testkit::wait_until;
 
-use super::settler::Settler;
+use super::head_syncer::Settler;
 use super::sink::{FileSink, Found};
 use super::verify_error::VerifyError;
 use super::*;

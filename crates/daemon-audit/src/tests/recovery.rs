@@ -152,9 +152,9 @@ fn only_an_ended_stream_makes_way_for_a_new_node() {
     fs::create_dir_all(&bench.dir).unwrap();
     for retired in ["shop.deleted-1", "shop.deleted-2"] {
         bench.five();
-        ended::retire(&home, "shop", node, &bench.key).unwrap();
+        ended_streams::retire(&home, "shop", node, &bench.key).unwrap();
         bench.open(0).0.write(&[strongroom_node::audit::end()]).unwrap();
-        ended::retire(&home, "shop", node, &bench.key).unwrap();
+        ended_streams::retire(&home, "shop", node, &bench.key).unwrap();
         let report = verify(&bench.key, &streams(&home, retired, None).unwrap()[0], None, 0, &[]);
         assert_eq!((report.records, report.problems), (6, Vec::new()));
     }

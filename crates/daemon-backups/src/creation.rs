@@ -13,8 +13,8 @@ use strongroom_model::{BackupParts, NodeId, is_managed_cluster, is_service_clust
 use strongroom_store::Export;
 
 use super::entry::{Entry, EntryError};
-use super::opened_image::{self, backup_roots, wiping_stack};
-use super::{BackupError, Backups, ImageFile, OutdatedKeysError, catalogue, images, millis_of};
+use super::opened_archive::{self, backup_roots, wiping_stack};
+use super::{BackupError, Backups, ImageFile, OutdatedKeysError, archive_store, catalog, millis_of};
 
 /// The records of the AWS APIs.
 pub trait RecordSource: Send + Sync {
@@ -102,7 +102,7 @@ impl Backups {
         let images = self.catalogue.images();
         for (index, entry) in image.nested_entries().iter().enumerate() {
             let info = Entry::read(entry).map_err(unreadable)?;
-            if !images::is_id(&info.id) {
+            if !archive_store::is_id(&info.id) {
                 return Err(unreadable(EntryError::OtherId));
             }
             let is_listed = self.list(None).iter().any(|listed| listed.id == info.id);
@@ -169,7 +169,7 @@ impl Backups {
         let mut image = self.without_download(&info.id)?;
         if info.parts.is_installation {
             // Otherwise each backup of the installation would contain the one before.
-            let whole = opened_image::open(image, Some(&self.keys()), None)?.image;
+            let whole = opened_archive::open(image, Some(&self.keys()), None)?.image;
             image = self.first_cluster_of(whole).map_err(&unwritten)?;
         }
         let bytes = image.len().map_err(&unwritten)?;
@@ -217,7 +217,7 @@ impl Backups {
         }
         let now = SystemClock::since_epoch();
         let serial = first.map(|cluster| cluster.info().serial).unwrap_or_default();
-        let id = catalogue::new_id();
+        let id = catalog::new_id();
         let header = BackupHeader { id: id.clone(), created: now.as_secs(), serial };
         let unwritten = self.catalogue.images().unwritten(&id);
         let draft = wiping_stack(|| self.write_image(header, &keys, content)).map_err(&unwritten)?;

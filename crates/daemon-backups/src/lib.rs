@@ -6,21 +6,21 @@
 
 #![forbid(unsafe_code)]
 
+mod archive_file;
+mod archive_store;
 mod bucket;
-mod catalogue;
-mod copying;
+mod catalog;
 mod creation;
 mod entry;
 mod error;
 mod health;
-mod image_file;
-mod images;
 mod inventory;
 mod lineage;
 mod local_list;
-mod opened_image;
+mod lost_entries;
+mod opened_archive;
 mod policy;
-mod relisting;
+mod replication;
 mod shared_list;
 
 #[cfg(test)]
@@ -38,16 +38,16 @@ use strongroom_daemon_home::{Home, InventoryFile, KeyRing};
 use strongroom_store::Store;
 
 use bucket::Bucket;
-use catalogue::Catalogue;
+use catalog::Catalogue;
 use health::Check;
 
+pub use archive_file::ImageFile;
+pub use archive_store::{OtherMachines, check_file};
 pub use bucket::{BucketConfig, BucketError};
 pub use creation::{ApiExport, RecordSource};
 pub use error::{BackupError, OpenError, OutdatedKeysError};
-pub use image_file::ImageFile;
-pub use images::{OtherMachines, check_file};
 pub use inventory::lacking_parts;
-pub use opened_image::{OpenedImage, open_file, verify_file, wiping_stack};
+pub use opened_archive::{OpenedImage, open_file, verify_file, wiping_stack};
 pub use policy::{BackupPolicy, RetentionError};
 
 /// The backups of a home directory.
@@ -63,7 +63,7 @@ pub struct Backups {
     /// The clusters whose backups the AWS API expires.
     left: Mutex<BTreeSet<String>>,
     /// The last request for each image that only other machines can have, by the id of its backup.
-    requests: Mutex<BTreeMap<String, copying::Request>>,
+    requests: Mutex<BTreeMap<String, replication::Request>>,
 }
 
 impl Backups {
@@ -168,7 +168,7 @@ impl Backups {
         }
         let now = SystemClock::since_epoch();
         let copy = BackupInfo {
-            id: catalogue::new_id(),
+            id: catalog::new_id(),
             created: now.as_secs(),
             millis: millis_of(now),
             reason: BackupReason::Copied,
@@ -188,7 +188,7 @@ impl Backups {
         let info = self.catalogue.ready(id)?;
         let image = self.intact_image(id)?;
         let copy = BackupInfo {
-            id: catalogue::new_id(),
+            id: catalog::new_id(),
             reason: BackupReason::Copied,
             source: Some(info.id.clone()),
             never_expires: false,

@@ -14,9 +14,9 @@ use strongroom_daemon_home::{HomeError, files};
 use strongroom_os::files::read_regular;
 
 use super::BackupError;
+use super::archive_store::Images;
 use super::bucket::Bucket;
 use super::entry::{Entry, EntryError};
-use super::images::Images;
 
 /// The size of the largest entry.
 const MAX_ENTRY_MIB: u64 = 1;

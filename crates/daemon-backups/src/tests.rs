@@ -10,7 +10,7 @@ use strongroom_daemon_home::{AwsApi, Home, Inventory, KeyRing, KeySource, Listed
 use strongroom_model::{Blob, Profile};
 use strongroom_store::MemoryStore;
 
-use super::catalogue::{Catalogue, new_id};
+use super::catalog::{Catalogue, new_id};
 use super::inventory::of_list;
 use super::lineage::{backups_of, needed};
 use super::policy::{BackupPolicy, DELETION_WINDOW};

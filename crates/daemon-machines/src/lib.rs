@@ -5,10 +5,10 @@
 
 #![forbid(unsafe_code)]
 
+mod archive_transfer;
 mod clusters;
 mod error;
 mod history;
-mod images;
 mod invitation;
 mod joining;
 mod layout;

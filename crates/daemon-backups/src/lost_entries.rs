@@ -7,7 +7,7 @@ use strongroom_daemon_control::BackupInfo;
 use strongroom_os::terminal::quoted_path;
 
 use super::creation::describe;
-use super::{Backups, opened_image};
+use super::{Backups, opened_archive};
 
 impl Backups {
     /// Writes entries for the intact images that have none.
@@ -46,7 +46,7 @@ impl Backups {
             return None;
         }
 
-        let opened = opened_image::open(self.image_here(id)?, Some(&self.keys()), None).ok()?;
+        let opened = opened_archive::open(self.image_here(id)?, Some(&self.keys()), None).ok()?;
         let described = describe(&opened.image, opened.bytes);
         // A copy has the header of its source. The lost entry may have said to keep the backup.
         let source = Some(described.id.clone()).filter(|source| source != id);

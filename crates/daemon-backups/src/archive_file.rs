@@ -120,7 +120,7 @@ fn check_space(folder: &Path, size: usize) -> io::Result<()> {
 impl ImageFile {
     /// Returns a temporary file with some bytes.
     pub(super) fn with(bytes: &[u8]) -> Self {
-        let path = std::env::temp_dir().join(super::catalogue::new_id());
+        let path = std::env::temp_dir().join(super::catalog::new_id());
         let mut image = Self::create(&path).unwrap();
         image.write_all(bytes).unwrap();
         image

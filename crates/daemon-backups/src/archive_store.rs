@@ -17,7 +17,7 @@ use strongroom_os::files::{IfExists, PRIVATE, PRIVATE_FOLDER, create, flush, flu
 use strongroom_store::etcd::DaemonId;
 
 use super::bucket::Bucket;
-use super::catalogue::new_id;
+use super::catalog::new_id;
 use super::{BackupError, ImageFile};
 
 /// The images of a home directory.

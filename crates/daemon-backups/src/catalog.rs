@@ -9,8 +9,8 @@ use strongroom_daemon_control::{BackupInfo, BackupState};
 use strongroom_daemon_home::HomeError;
 use strongroom_store::{Attempt, Records, Store};
 
+use super::archive_store::Images;
 use super::bucket::Bucket;
-use super::images::Images;
 use super::local_list::LocalList;
 use super::shared_list::{Change, SharedList};
 use super::{BackupError, ImageFile};

@@ -3,7 +3,7 @@
 mod bound_module;
 mod builder;
 mod guard;
-mod life;
+mod lifecycle;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

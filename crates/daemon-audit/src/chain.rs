@@ -1,37 +1,38 @@
 //! Chains and authenticates the records of a stream.
 //!
-//! The line of a record is `{...,"previous":"HASH","mac":"MAC"}`. `HASH` is the SHA-256 of the previous line
-//! (zeros for the first). `MAC` is the HMAC-SHA-256 (FIPS 198-1) of everything before `,"mac"`. The head is
-//! such a line, too. Its MAC is computed differently, so a head can't pass for a record.
+//! The line of a record is `{...,"previous":"HASH","mac":"MAC"}`. `HASH` is the SHA-256 of the previous line,
+//! or zeros in the first record. `MAC` is the HMAC-SHA-256 (FIPS 198-1) of everything before `,"mac"`. The
+//! head is a line with a MAC, too. Records and heads use different domain separators in their MACs, so a head
+//! can't be passed off as a record.
 
 use serde::{Deserialize, Serialize};
 use strongroom_crypto::seal::SealingKey;
 use strongroom_crypto::{digest, mac};
-pub(super) use strongroom_model::hex;
-use strongroom_model::{Blob, Hash as Function};
+use strongroom_model::{Blob, Hash as HashAlgorithm, hex};
 
 use super::line::{Description, RecordPosition};
 use super::record::Record;
 
-/// The SHA-256 of a line without its end.
+/// The SHA-256 of a line without its newline.
 pub(super) type Hash = [u8; 32];
 
-/// The previous hash of the first record.
-pub(super) const START: Hash = [0; 32];
+/// The value of `previous` in the first record of a stream.
+pub(super) const INITIAL_HASH: Hash = [0; 32];
 
 /// The sequence number in the head of a stream without records.
-const NONE: u64 = u64::MAX;
+const NO_RECORDS: u64 = u64::MAX;
 const MAC_FIELD: &str = ",\"mac\":\"";
-const RECORD: &[u8] = b"strongroom audit record\0";
-const HEAD: &[u8] = b"strongroom audit head\0";
+const RECORD_DOMAIN: &[u8] = b"strongroom audit record\0";
+const HEAD_DOMAIN: &[u8] = b"strongroom audit head\0";
 
 /// The key that authenticates the audit logs of a home directory.
 #[derive(Clone)]
 pub struct ChainKey(Blob);
 
-/// The end of a stream.
+/// The identity of a stream's last record. It's stored separately, so that truncation can be detected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Head {
+    /// The name of the stream.
     pub(super) hsm: String,
     /// The sequence number of the last record; `None` if there is none.
     pub(super) sequence: Option<u64>,
@@ -39,11 +40,12 @@ pub(super) struct Head {
     pub(super) hash: Hash,
 }
 
-/// The stored form of a head. It always has the same length, so that replacing it is one small write.
+/// The stored form of a head. All heads of a stream have the same length, so one small write replaces a head.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct HeadLine {
     hsm: String,
+    /// The sequence number of the last record, as `0x` and 16 hexadecimal digits.
     head: String,
     hash: String,
 }
@@ -54,73 +56,87 @@ impl ChainKey {
         Self(root.derive("audit log").to_bytes())
     }
 
-    /// Reads the result of [`Self::into_bytes`].
+    /// Creates a key from the result of [`Self::into_bytes`].
     pub const fn from_bytes(bytes: Blob) -> Self {
         Self(bytes)
     }
 
-    /// Returns the key, for a command of the daemon's owner.
+    /// Returns the raw key, which the daemon passes to its owner's `strongroom audit verify`.
     pub fn into_bytes(self) -> Blob {
         self.0
     }
 
-    /// Returns the line of a record, without its end.
+    /// Returns the authenticated line of a record, without a newline.
     pub(super) fn seal(&self, description: &Description, position: &RecordPosition<'_>) -> Vec<u8> {
-        self.close(RECORD, |line| description.write_record(position, line))
+        self.seal_line(RECORD_DOMAIN, |line| description.write_record(position, line))
     }
 
-    /// Reads the line of a record. Returns `None` if it wasn't written with this key.
+    /// Parses the line of a record. Returns `None` unless the line is a record with a valid MAC.
     pub(super) fn open(&self, line: &[u8]) -> Option<Record> {
-        serde_json::from_str(&self.opened(RECORD, line)?).ok()
+        serde_json::from_str(&self.open_line(RECORD_DOMAIN, line)?).ok()
     }
 
-    /// Returns the line of a head, with its end.
+    /// Returns the authenticated line of a head, including the newline.
     pub(super) fn seal_head(&self, head: &Head) -> Vec<u8> {
         let content = HeadLine {
             hsm: head.hsm.clone(),
-            head: format!("{:#018x}", head.sequence.unwrap_or(NONE)),
+            head: format!("{:#018x}", head.sequence.unwrap_or(NO_RECORDS)),
             hash: hex(&head.hash),
         };
-        let mut line = self.close(HEAD, |line| {
+
+        let mut line = self.seal_line(HEAD_DOMAIN, |line| {
             serde_json::to_writer(&mut *line, &content).expect("strings can be written as JSON");
+            // Remove the closing brace, because the MAC follows as the object's last member.
             line.pop();
         });
         line.push(b'\n');
         line
     }
 
-    /// Reads the line of a head. Returns `None` if it wasn't written with this key.
+    /// Parses the line of a head. Returns `None` unless the line is a head with a valid MAC.
     pub(super) fn open_head(&self, line: &[u8]) -> Option<Head> {
         let line = line.strip_suffix(b"\n").unwrap_or(line);
-        let HeadLine { hsm, head, hash } = serde_json::from_str(&self.opened(HEAD, line)?).ok()?;
-        let sequence = u64::from_str_radix(head.strip_prefix("0x")?, 16).ok()?;
-        Some(Head { hsm, sequence: (sequence != NONE).then_some(sequence), hash: unhex(&hash)? })
+        let json = self.open_line(HEAD_DOMAIN, line)?;
+        let HeadLine { hsm, head, hash } = serde_json::from_str(&json).ok()?;
+
+        let sequence = match parse_sequence(&head)? {
+            NO_RECORDS => None,
+            sequence => Some(sequence),
+        };
+        Some(Head { hsm, sequence, hash: parse_hash(&hash)? })
     }
 
-    /// Returns a line with its MAC. `write` appends a JSON object without the brace that closes it.
-    fn close(&self, domain: &[u8], write: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+    /// Builds a line that ends with its MAC. `write` must append a JSON object without the closing brace.
+    fn seal_line(&self, domain: &[u8], write: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
         let mut line = Vec::with_capacity(1000);
         line.extend_from_slice(domain);
         write(&mut line);
-        let code = hex(&mac::hmac(Function::Sha256, &self.0, &[&line]));
+        let mac = self.mac(&[&line]);
+
+        // The MAC covers the domain separator, but the stored line doesn't contain it.
         line.drain(..domain.len());
         line.extend_from_slice(MAC_FIELD.as_bytes());
-        line.extend_from_slice(code.as_bytes());
+        line.extend_from_slice(mac.as_bytes());
         line.extend_from_slice(b"\"}");
         line
     }
 
-    /// Returns the JSON object in a line with a valid MAC.
-    fn opened(&self, domain: &[u8], line: &[u8]) -> Option<String> {
+    /// Checks the MAC of a line, and returns the line's JSON object without the member `mac`.
+    fn open_line(&self, domain: &[u8], line: &[u8]) -> Option<String> {
         let text = str::from_utf8(line).ok()?;
         let (content, rest) = text.rsplit_once(MAC_FIELD)?;
-        let code = rest.strip_suffix("\"}")?;
-        // Who can ask for this can read the key, so there's nobody to hide the time it takes from.
-        (code == self.mac(domain, content.as_bytes())).then(|| format!("{content}}}"))
+        let stored_mac = rest.strip_suffix("\"}")?;
+
+        // The comparison needn't take constant time: every user who can run it can also read the key.
+        if stored_mac != self.mac(&[domain, content.as_bytes()]) {
+            return None;
+        }
+        Some(format!("{content}}}"))
     }
 
-    fn mac(&self, domain: &[u8], content: &[u8]) -> String {
-        hex(&mac::hmac(Function::Sha256, &self.0, &[domain, content]))
+    /// Returns the MAC of the concatenated parts, in hexadecimal.
+    fn mac(&self, parts: &[&[u8]]) -> String {
+        hex(&mac::hmac(HashAlgorithm::Sha256, &self.0, parts))
     }
 }
 
@@ -130,16 +146,26 @@ impl std::fmt::Debug for ChainKey {
     }
 }
 
-/// Returns the hash of a line without its end.
+/// Hashes a line, which must not include its newline.
 pub(super) fn hash(line: &[u8]) -> Hash {
-    let mut hash = START;
-    hash.copy_from_slice(&digest::digest(Function::Sha256, &[line]));
+    let mut hash = Hash::default();
+    hash.copy_from_slice(&digest::digest(HashAlgorithm::Sha256, &[line]));
     hash
 }
 
-/// Decodes lowercase hexadecimal digits.
-pub(super) fn unhex(text: &str) -> Option<Hash> {
-    // Only one spelling is valid, so that a check notices every changed byte.
+/// Returns the sequence number in the line of a head, without checking the line's MAC.
+pub(super) fn unverified_head_sequence(line: &[u8]) -> Option<u64> {
+    let members: serde_json::Value = serde_json::from_slice(line).ok()?;
+    parse_sequence(members["head"].as_str()?)
+}
+
+fn parse_sequence(text: &str) -> Option<u64> {
+    u64::from_str_radix(text.strip_prefix("0x")?, 16).ok()
+}
+
+/// Parses a hash from lowercase hexadecimal digits.
+pub(super) fn parse_hash(text: &str) -> Option<Hash> {
+    // Each hash has only one valid spelling, so that verification detects every changed byte.
     if text.bytes().any(|byte| byte.is_ascii_uppercase()) {
         return None;
     }
@@ -174,9 +200,9 @@ mod tests {
     #[test]
     fn hash_round_trips_through_hex() {
         let bytes = hash(b"digits");
-        assert_eq!(unhex(&hex(&bytes)), Some(bytes));
-        assert_eq!(unhex(&hex(&bytes).to_uppercase()), None);
-        assert_eq!(unhex("00"), None);
+        assert_eq!(parse_hash(&hex(&bytes)), Some(bytes));
+        assert_eq!(parse_hash(&hex(&bytes).to_uppercase()), None);
+        assert_eq!(parse_hash("00"), None);
     }
 
     /// The root key of `tests/released/1`, and lines of a log in it.
@@ -223,9 +249,9 @@ mod tests {
         for (line, event) in [(USER, login), (KEY, pair)] {
             let record = key.open(line.as_bytes()).unwrap();
             let Record { time_usecs, sequence, reboot_counter, .. } = record;
-            let (hsm, previous) = (&record.hsm, &unhex(&record.previous).unwrap());
+            let (hsm, previous) = (&record.hsm, &parse_hash(&record.previous).unwrap());
             let position = RecordPosition { hsm, time_usecs, sequence, reboot_counter, previous };
-            assert_eq!(String::from_utf8(key.seal(&Description::of(&event), &position)).unwrap(), line);
+            assert_eq!(String::from_utf8(key.seal(&Description::new(&event), &position)).unwrap(), line);
         }
         let head = key.open_head(LAST.as_bytes()).unwrap();
         assert_eq!(String::from_utf8(key.seal_head(&head)).unwrap(), format!("{LAST}\n"));

@@ -1,4 +1,4 @@
-//! Reads the files of streams.
+//! Lists and reads the files of audit streams.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -6,117 +6,181 @@ use std::{fs, io};
 use strongroom_daemon_home::{Home, HomeError};
 use strongroom_model::NodeId;
 
-use super::chain::ChainKey;
+use super::chain::{ChainKey, unverified_head_sequence};
 use super::record::stored;
 
-/// The name of the file with the end of a stream.
-pub(super) const HEAD: &str = "head";
-/// The greatest length of a file that is read into memory, in bytes. All files of a stream are shorter.
-const MAX_READ: u64 = 64 * 1024 * 1024;
+/// The name of the file that identifies a stream's last record.
+pub(super) const HEAD_FILE: &str = "head";
+/// The maximum size in bytes of a file that is read into memory. The daemon writes only smaller files.
+const MAX_READ_SIZE: u64 = 64 * 1024 * 1024;
 
-/// The files of a node's stream.
+/// The content of all files of a node's stream.
 #[derive(Clone, Debug)]
 pub struct Stream {
-    /// The node.
+    /// The node that wrote the stream.
     pub node: NodeId,
-    /// The files with records, in order.
+    /// The files with records, oldest first.
     pub files: Vec<LogFile>,
-    /// The content of `head` before the records were read; `None` if it doesn't exist.
+    /// The content of the file `head` before the records were read; `None` if the file doesn't exist.
     pub head: Option<Vec<u8>>,
-    /// The content of `head` afterwards. It differs if a daemon wrote records meanwhile.
+    /// The content of the file `head` after the records were read. It differs from [`Self::head`] if a daemon
+    /// wrote records in between.
     pub later_head: Option<Vec<u8>>,
 }
 
-/// A file of a stream.
+/// One of a stream's numbered files.
 #[derive(Clone, Debug)]
 pub struct LogFile {
-    /// Its name, `00000000.log`.
+    /// The file's name, such as `00000000.log`.
     pub name: String,
-    /// The content.
+    /// The file's bytes, with one record per line.
     pub content: Vec<u8>,
 }
 
 impl Stream {
-    /// Returns the end of the names of this node's streams.
-    pub(super) fn end_of_name(&self) -> String {
+    /// Returns the suffix that the stream's name must have: a dash and the node's number.
+    pub(super) fn name_suffix(&self) -> String {
         format!("-{}", self.node.0)
     }
 
-    /// Returns the name that the stream itself has: of its head, or of a record. Returns `None` if neither is
-    /// intact.
+    /// Returns the stream's name according to its head, or else its first authentic record. Returns `None` if
+    /// neither the head nor any record is authentic.
     pub fn hsm(&self, key: &ChainKey) -> Option<String> {
-        let of_head = self.head.as_ref().and_then(|line| key.open_head(line)).map(|head| head.hsm);
-        of_head.or_else(|| self.lines().find_map(|(.., line)| key.open(line)).map(|record| record.hsm))
+        if let Some(line) = &self.head
+            && let Some(head) = key.open_head(line)
+        {
+            return Some(head.hsm);
+        }
+
+        self.lines().find_map(|(.., line)| key.open(line)).map(|record| record.hsm)
     }
 
-    /// Returns the lines up to the record that the head names, and the head. [`super::verify_export`] checks
-    /// them.
+    /// Returns an export for [`super::verify_export`]: the records up to the one that the head identifies,
+    /// followed by the head.
     pub fn export(&self) -> Vec<u8> {
-        let end = self.head.as_deref().and_then(end_of);
-        let is_within = |line: &[u8]| {
-            let number = str::from_utf8(line).ok().and_then(stored).map(|record| record.sequence);
-            // A daemon that runs has written on since the head was read.
-            !matches!((number, end), (Some(number), Some(end)) if number > end)
-        };
-        let lines = self.lines().filter(|(.., line)| is_within(line));
-        let mut content: Vec<u8> = lines.flat_map(|(.., line)| [line, b"\n"].concat()).collect();
-        content.extend(self.head.iter().flatten());
-        content
+        let head_sequence = self.head.as_deref().and_then(unverified_head_sequence);
+
+        let mut export = Vec::new();
+        for (.., line) in self.lines() {
+            // A running daemon may have appended records since the head was read.
+            if let Some(head_sequence) = head_sequence
+                && let Some(record) = str::from_utf8(line).ok().and_then(stored)
+                && record.sequence > head_sequence
+            {
+                continue;
+            }
+            export.extend_from_slice(line);
+            export.push(b'\n');
+        }
+
+        export.extend(self.head.iter().flatten());
+        export
     }
 
-    /// Returns all lines, with the file and the number of each.
+    /// Returns the file name, the line number (from 1) and the content of each line.
     pub fn lines(&self) -> impl Iterator<Item = (&str, usize, &[u8])> {
         self.files.iter().flat_map(|file| {
-            let lines = file.content.split_inclusive(|byte| *byte == b'\n').enumerate();
-            lines.map(|(at, line)| (file.name.as_str(), at + 1, line.strip_suffix(b"\n").unwrap_or(line)))
+            let lines = split_lines(&file.content).enumerate();
+            lines.map(|(index, line)| (file.name.as_str(), index + 1, line))
         })
     }
 }
 
-/// Returns the names of the clusters that have streams, and of those in the home directory that must have
-/// some, in order.
+/// Follows a stream while it grows, like `tail -f`.
+#[derive(Debug)]
+pub struct Tail {
+    dir: PathBuf,
+    /// The number of the current file and the offset of its next line; `None` until a file has been read.
+    position: Option<(u32, u64)>,
+}
+
+impl Tail {
+    /// Creates a reader that starts at the first record of a node's stream.
+    pub fn new(home: &Home, cluster: &str, node: NodeId) -> Self {
+        Self { dir: home.audit_of_node(cluster, node), position: None }
+    }
+
+    /// Returns the complete lines that follow those of the previous call, from at most one file. The result
+    /// is empty if there are no new lines.
+    ///
+    /// # Errors
+    ///
+    /// [`HomeError::Io`] if the stream's directory or one of its files can't be read.
+    pub fn next_lines(&mut self) -> Result<Vec<Vec<u8>>, HomeError> {
+        loop {
+            let numbers = file_numbers(&self.dir)?;
+            let start_of_stream = numbers.first().map(|first| (*first, 0));
+            let Some((number, offset)) = self.position.or(start_of_stream) else {
+                return Ok(Vec::new());
+            };
+
+            // If the file has expired or was removed, the stream continues in a later file.
+            let content = read_if_exists(&file_path(&self.dir, number))?.unwrap_or_default();
+            let unread = content.get(usize::try_from(offset).unwrap_or(usize::MAX)..).unwrap_or_default();
+            let complete = complete_lines(unread);
+            self.position = Some((number, offset + complete.len() as u64));
+            if !complete.is_empty() {
+                return Ok(split_lines(complete).map(<[u8]>::to_vec).collect());
+            }
+
+            match numbers.iter().find(|next| **next > number) {
+                Some(next) => self.position = Some((*next, 0)),
+                None => return Ok(Vec::new()),
+            }
+        }
+    }
+}
+
+/// Returns the sorted names of all clusters that have streams. The result includes clusters of the home
+/// directory whose streams are missing.
 ///
 /// # Errors
 ///
 /// [`HomeError::Io`] if a directory can't be read.
 pub fn clusters(home: &Home) -> Result<Vec<String>, HomeError> {
-    let content = |dir: &Path| if dir.exists() { names(dir) } else { Ok(Vec::new()) };
-    let mut clusters = content(&home.audit())?;
-    // The logs can be on a file system of their own, with other files.
+    let mut clusters = entry_names_if_exists(&home.audit())?;
+    // The audit directory can be a separate file system, which contains other files, too.
     clusters.retain(|name| name != "lost+found" && home.audit_of(name).is_dir());
-    // A cluster has a commit marker before it serves, and an interrupted creation leaves none.
-    clusters.extend(
-        content(&home.clusters())?.iter().filter_map(|name| name.strip_suffix(".witness")).map(str::to_owned),
-    );
+
+    // Every cluster that has served has a commit marker. An interrupted creation leaves no marker.
+    let store_files = entry_names_if_exists(&home.clusters())?;
+    let with_marker = store_files.iter().filter_map(|name| name.strip_suffix(".witness"));
+    clusters.extend(with_marker.map(str::to_owned));
+
     clusters.sort();
     clusters.dedup();
     Ok(clusters)
 }
 
-/// Reads the streams of a cluster in the order of the nodes, or the stream of one node.
+/// Reads a cluster's streams in the order of their nodes, or only the stream of `node`.
 ///
 /// # Errors
 ///
-/// [`HomeError::Io`] if they can't be read or don't exist.
+/// [`HomeError::Io`] if a stream can't be read, or if there is no such stream.
 pub fn streams(home: &Home, cluster: &str, node: Option<NodeId>) -> Result<Vec<Stream>, HomeError> {
-    let nodes = nodes(home, cluster, node)?;
-    let read = |node| read(&home.audit_of_node(cluster, node), node);
-    // A file can expire between the listing and its turn.
-    nodes.into_iter().map(|node| read(node).or_else(|_| read(node))).collect()
+    let mut streams = Vec::new();
+    for node in nodes(home, cluster, node)? {
+        let dir = home.audit_of_node(cluster, node);
+        // Retry once, because a file can expire after it's listed and before it's read.
+        streams.push(read_stream(&dir, node).or_else(|_| read_stream(&dir, node))?);
+    }
+    Ok(streams)
 }
 
-/// Returns the nodes that have streams, in ascending order, or only `node`.
+/// Returns a cluster's nodes that have streams, in ascending order. If `node` is given, returns only that
+/// node.
 ///
 /// # Errors
 ///
-/// As [`streams`].
+/// [`HomeError::Io`] if the cluster's directory can't be read, or if there is no such stream.
 pub fn nodes(home: &Home, cluster: &str, node: Option<NodeId>) -> Result<Vec<NodeId>, HomeError> {
     let dir = home.audit_of(cluster);
     let mut nodes: Vec<NodeId> =
-        names(&dir)?.iter().filter_map(|name| name.parse().ok()).map(NodeId).collect();
+        entry_names(&dir)?.iter().filter_map(|name| name.parse().ok()).map(NodeId).collect();
     nodes.sort();
-    if let Some(node) = node {
-        nodes.retain(|other| *other == node);
+
+    if let Some(selected) = node {
+        nodes.retain(|node| *node == selected);
     }
     if nodes.is_empty() {
         return Err(HomeError::io("find an audit log in", &dir, io::Error::from(io::ErrorKind::NotFound)));
@@ -124,120 +188,96 @@ pub fn nodes(home: &Home, cluster: &str, node: Option<NodeId>) -> Result<Vec<Nod
     Ok(nodes)
 }
 
-/// Returns the bytes in the directories of a cluster's streams, also of removed nodes. Reads no file. Leaves
-/// out files that somebody moves away meanwhile.
+/// Returns the total size in bytes of a cluster's streams, including those of removed nodes. Reads only
+/// metadata, and skips files that disappear during the scan.
 pub fn size(home: &Home, cluster: &str) -> u64 {
-    let entries = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().flatten();
-    let files = entries(home.audit_of(cluster)).flat_map(|stream| entries(stream.path()));
-    files.filter_map(|file| file.metadata().ok()).map(|metadata| metadata.len()).sum()
+    readable_entries(home.audit_of(cluster))
+        .flat_map(|stream| readable_entries(stream.path()))
+        .filter_map(|file| file.metadata().ok())
+        .map(|metadata| metadata.len())
+        .sum()
 }
 
-/// Returns the sequence number in a head, without checking the head.
-fn end_of(head: &[u8]) -> Option<u64> {
-    let fields: serde_json::Value = serde_json::from_slice(head).ok()?;
-    u64::from_str_radix(fields["head"].as_str()?.strip_prefix("0x")?, 16).ok()
-}
-
-fn read(dir: &Path, node: NodeId) -> Result<Stream, HomeError> {
+fn read_stream(dir: &Path, node: NodeId) -> Result<Stream, HomeError> {
     let head = read_head(dir)?;
-    let files = numbers(dir)?.into_iter().map(|number| {
-        let path = path(dir, number);
-        let content = contents(&path).map_err(|error| HomeError::io("read", &path, error))?;
-        Ok(LogFile { name: name(number), content })
-    });
-    let files = files.collect::<Result<_, HomeError>>()?;
+
+    let mut files = Vec::new();
+    for number in file_numbers(dir)? {
+        let path = file_path(dir, number);
+        let content = read_file(&path).map_err(|error| HomeError::io("read", &path, error))?;
+        files.push(LogFile { name: file_name(number), content });
+    }
+
     Ok(Stream { node, files, head, later_head: read_head(dir)? })
 }
 
-/// Reads the file `head`. Returns `None` if it doesn't exist.
+/// Reads a stream's file `head`. Returns `None` if the file doesn't exist.
 pub(super) fn read_head(dir: &Path) -> Result<Option<Vec<u8>>, HomeError> {
-    let path = dir.join(HEAD);
-    match contents(&path) {
+    read_if_exists(&dir.join(HEAD_FILE))
+}
+
+fn read_if_exists(path: &Path) -> Result<Option<Vec<u8>>, HomeError> {
+    match read_file(path) {
         Ok(content) => Ok(Some(content)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(HomeError::io("read", &path, error)),
+        Err(error) => Err(HomeError::io("read", path, error)),
     }
 }
 
-/// Follows a stream, and reads new lines.
-#[derive(Debug)]
-pub struct Tail {
-    dir: PathBuf,
-    /// The file and the position in it.
-    at: Option<(u32, u64)>,
-}
-
-impl Tail {
-    /// Begins with the first record of a node's stream.
-    pub fn new(home: &Home, cluster: &str, node: NodeId) -> Self {
-        Self { dir: home.audit_of_node(cluster, node), at: None }
-    }
-
-    /// Returns the complete lines since the last call, at most those of one file. Returns none if there are
-    /// no new ones.
-    ///
-    /// # Errors
-    ///
-    /// [`HomeError::Io`].
-    pub fn next_lines(&mut self) -> Result<Vec<Vec<u8>>, HomeError> {
-        loop {
-            let numbers = numbers(&self.dir)?;
-            let Some((number, offset)) = self.at.or_else(|| numbers.first().map(|first| (*first, 0))) else {
-                return Ok(Vec::new());
-            };
-            let path = path(&self.dir, number);
-            let content = match contents(&path) {
-                // It has expired or was removed, and the stream continues in a later file.
-                Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-                content => content.map_err(|error| HomeError::io("read", &path, error))?,
-            };
-            let new = content.get(usize::try_from(offset).unwrap_or(usize::MAX)..).unwrap_or_default();
-            let whole = new.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
-            self.at = Some((number, offset + whole as u64));
-            if whole > 0 {
-                let lines = new[..whole].split_inclusive(|byte| *byte == b'\n');
-                return Ok(lines.map(|line| line.strip_suffix(b"\n").unwrap_or(line).to_vec()).collect());
-            }
-            match numbers.iter().find(|next| **next > number) {
-                Some(next) => self.at = Some((*next, 0)),
-                None => return Ok(Vec::new()),
-            }
-        }
-    }
-}
-
-/// Reads a file. Fails if it's longer than any file that a daemon wrote.
-pub(super) fn contents(path: &Path) -> io::Result<Vec<u8>> {
-    if fs::metadata(path)?.len() > MAX_READ {
+/// Reads a file of a stream. Fails if the file is larger than [`MAX_READ_SIZE`].
+pub(super) fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    if fs::metadata(path)?.len() > MAX_READ_SIZE {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "it's larger than any that a daemon writes"));
     }
     fs::read(path)
 }
 
-/// Returns the name of the file with this number.
-fn name(number: u32) -> String {
-    format!("{number:08}.log")
+/// Returns `content` up to and including its last newline.
+pub(super) fn complete_lines(content: &[u8]) -> &[u8] {
+    let len = content.iter().rposition(|byte| *byte == b'\n').map_or(0, |index| index + 1);
+    &content[..len]
 }
 
-/// Returns the path of the file with this number.
-pub(super) fn path(dir: &Path, number: u32) -> PathBuf {
-    dir.join(name(number))
+/// Returns the lines of `content` without their newlines, including an incomplete last line.
+fn split_lines(content: &[u8]) -> impl Iterator<Item = &[u8]> {
+    content.split_inclusive(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\n").unwrap_or(line))
+}
+
+/// Returns the path of the numbered file `number` in a stream's directory.
+pub(super) fn file_path(dir: &Path, number: u32) -> PathBuf {
+    dir.join(file_name(number))
 }
 
 /// Returns the numbers of a stream's files, in ascending order.
-pub(super) fn numbers(dir: &Path) -> Result<Vec<u32>, HomeError> {
-    let number = |file: &String| {
-        let number = file.strip_suffix(".log").filter(|digits| digits.len() == 8)?;
-        number.parse().ok()
-    };
-    let mut numbers: Vec<u32> = names(dir)?.iter().filter_map(number).collect();
+pub(super) fn file_numbers(dir: &Path) -> Result<Vec<u32>, HomeError> {
+    let mut numbers: Vec<u32> = entry_names(dir)?.iter().filter_map(|name| parse_file_name(name)).collect();
     numbers.sort_unstable();
     Ok(numbers)
 }
 
-fn names(dir: &Path) -> Result<Vec<String>, HomeError> {
-    let unreadable = |error| HomeError::io("read", dir, error);
-    let entries = fs::read_dir(dir).map_err(unreadable)?;
-    let name = |entry: io::Result<fs::DirEntry>| Ok(entry?.file_name().to_string_lossy().into_owned());
-    entries.map(name).collect::<io::Result<_>>().map_err(unreadable)
+fn file_name(number: u32) -> String {
+    format!("{number:08}.log")
+}
+
+fn parse_file_name(name: &str) -> Option<u32> {
+    let digits = name.strip_suffix(".log").filter(|digits| digits.len() == 8)?;
+    digits.parse().ok()
+}
+
+fn entry_names(dir: &Path) -> Result<Vec<String>, HomeError> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(dir).map_err(|error| HomeError::io("read", dir, error))? {
+        let entry = entry.map_err(|error| HomeError::io("read", dir, error))?;
+        names.push(entry.file_name().to_string_lossy().into_owned());
+    }
+    Ok(names)
+}
+
+fn entry_names_if_exists(dir: &Path) -> Result<Vec<String>, HomeError> {
+    if dir.exists() { entry_names(dir) } else { Ok(Vec::new()) }
+}
+
+/// Lists a directory, and ignores all errors.
+fn readable_entries(dir: PathBuf) -> impl Iterator<Item = fs::DirEntry> {
+    fs::read_dir(dir).into_iter().flatten().flatten()
 }

@@ -1,51 +1,55 @@
-//! Writes heads shortly after their records, so that many records share one.
+//! Schedules the writing of heads. A head is written shortly after its records, so that one write covers many
+//! records.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-/// The delay between a record and its head. If somebody kills the daemon and removes the records of this
-/// time, the files alone don't reveal that.
-pub(crate) const DELAY: Duration = Duration::from_millis(20);
+/// The delay between writing a record and updating the head. If an attacker kills the daemon during the delay
+/// and removes the newest records, the files alone don't reveal the removal.
+const SYNC_DELAY: Duration = Duration::from_millis(20);
 
-/// Wakes the thread that writes heads.
+/// The state that the sinks share with the background thread that writes their heads.
 #[derive(Debug, Default)]
-pub(crate) struct Settler {
-    is_due: AtomicBool,
-    ended: Mutex<bool>,
+pub(crate) struct HeadSyncer {
+    is_scheduled: AtomicBool,
+    is_stopped: Mutex<bool>,
     changed: Condvar,
 }
 
-impl Settler {
-    /// Requests that heads are written. Costs little if another request waits already.
-    pub(crate) fn wake(&self) {
-        if !self.is_due.swap(true, Ordering::AcqRel) {
-            let _ended = self.ended.lock();
+impl HeadSyncer {
+    /// Schedules a sync after [`SYNC_DELAY`]. If a sync is already scheduled, this takes no lock.
+    pub(crate) fn schedule(&self) {
+        if !self.is_scheduled.swap(true, Ordering::AcqRel) {
+            // The lock keeps the notification from falling between the check and the wait in `run`.
+            let _guard = self.is_stopped.lock();
             self.changed.notify_all();
         }
     }
 
-    /// Ends [`Self::run`].
-    pub(crate) fn end(&self) {
-        *self.ended.lock() = true;
+    /// Makes [`Self::run`] return.
+    pub(crate) fn stop(&self) {
+        *self.is_stopped.lock() = true;
         self.changed.notify_all();
     }
 
-    /// Calls `settle` shortly after requests, until [`Self::end`].
-    pub(crate) fn run(&self, settle: impl Fn()) {
-        let mut ended = self.ended.lock();
-        while !*ended {
-            if self.is_due.load(Ordering::Acquire) {
-                self.changed.wait_for(&mut ended, DELAY);
-                // What comes from here on wakes anew.
-                self.is_due.store(false, Ordering::Release);
-                drop(ended);
-                settle();
-                ended = self.ended.lock();
-            } else {
-                self.changed.wait(&mut ended);
+    /// Calls `sync` whenever a scheduled sync is due, until [`Self::stop`] is called.
+    pub(crate) fn run(&self, sync: impl Fn()) {
+        let mut is_stopped = self.is_stopped.lock();
+        while !*is_stopped {
+            if !self.is_scheduled.load(Ordering::Acquire) {
+                self.changed.wait(&mut is_stopped);
+                continue;
             }
+
+            self.changed.wait_for(&mut is_stopped, SYNC_DELAY);
+            // Clear the flag first, so that a record that is written during the sync schedules another sync.
+            self.is_scheduled.store(false, Ordering::Release);
+
+            drop(is_stopped);
+            sync();
+            is_stopped = self.is_stopped.lock();
         }
     }
 }

@@ -1,9 +1,12 @@
 //! Stores audit logs: one stream of records for each node, chained and authenticated.
 //!
-//! A stream is a directory, `audit/CLUSTER/NODE/` in the home directory. It has numbered files with records
-//! ([`Record`], one JSON object in each line), and the file `head` with the end of the stream. Each record
-//! has the SHA-256 of the previous line, and a MAC with a key that is derived from the root key.
-//! `docs/reference/audit-log.md` lists the changes that this detects.
+//! A stream is the directory `audit/CLUSTER/NODE/` in the home directory. It contains numbered files with one
+//! [`Record`] per line, as JSON, and the file `head`, which identifies the last record. Each record contains
+//! the SHA-256 of the previous line, and a MAC under a key that is derived from the root key.
+//! `docs/reference/audit-log.md` lists the kinds of tampering that verification detects.
+//!
+//! The daemon writes streams through [`Logs`]. Commands read them with [`streams`] or [`Tail`], and check
+//! them with [`verify()`].
 
 #![forbid(unsafe_code)]
 
@@ -29,15 +32,20 @@ pub use record::{Record, stored};
 pub use strongroom_node::audit::OwnerAction;
 pub use verify::{Anchor, Finding, Report, verify, verify_export};
 
-/// The size at which a new file begins, in bytes. The last group of records can exceed it.
-pub const MAX_FILE: u64 = 4 * 1024 * 1024;
-/// The greatest number of files of a stream, 4 TiB in all. After that, the node refuses operations that need
-/// a record.
+/// The size in bytes at which a stream continues in a new file. A file's last group of records can exceed
+/// this size.
+pub const MAX_FILE_SIZE: u64 = 4 * 1024 * 1024;
+
+/// The maximum number of files in a stream, 4 TiB in total. At this limit, the node rejects operations that
+/// need a record.
 pub const MAX_FILES: u32 = 1 << 20;
-/// The greatest number of records before the head is written again. If more records follow a head, the daemon
-/// didn't write it.
+
+/// The maximum number of records that the daemon appends before it updates the head. Verification reports a
+/// head as outdated if more records follow it.
 pub const MAX_GROUP: usize = 16;
-/// The greatest number of events in memory while the log can't be written. Further ones are only counted.
+
+/// The maximum number of events that are kept in memory while the log can't be written. Further events are
+/// only counted.
 pub const MAX_PENDING: usize = limits::MAX_CONNECTIONS;
 
 #[cfg(test)]

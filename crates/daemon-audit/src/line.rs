@@ -1,26 +1,28 @@
-//! Writes the JSON of a [`Record`](super::Record) without building one. Each new session key has two records,
-//! and their many small strings would take longer than the key.
+//! Serializes an event directly to the JSON of a [`Record`](super::Record), without building that struct.
+//!
+//! Each new session key causes two records. Allocating their many small strings would take longer than
+//! generating the key.
 
 use std::fmt::Arguments;
 use std::io::Write;
 
 use serde::Serialize;
 use strongroom_crypto::digest;
-use strongroom_model::{Hash as Function, Role, UserName};
+use strongroom_model::{Hash as HashAlgorithm, Role, UserName, hex};
 use strongroom_node::audit::{Event, user_type};
 
-use super::chain::{Hash, hex};
+use super::chain::Hash;
 
-/// CloudHSM's version of the fields.
+/// The version of the record's fields, as CloudHSM's logs state it.
 const VERSION: &str = "1.0";
-/// Enough bytes for nearly every description.
-const DESCRIPTION: usize = 384;
+/// The initial capacity of a [`Description`] in bytes, which is enough for nearly every event.
+const DESCRIPTION_CAPACITY: usize = 384;
 
-/// The members of a record that depend only on its event, each after a comma. A node writes them before it
-/// locks the stream.
+/// The JSON members of a record that depend only on its event, each preceded by a comma. A node serializes
+/// these members before it locks the stream.
 pub(super) struct Description(Vec<u8>);
 
-/// The position of a record in its stream.
+/// The members of a record that place it in its stream. [`Record`](super::Record) describes each of them.
 pub(super) struct RecordPosition<'a> {
     pub(super) hsm: &'a str,
     pub(super) time_usecs: u64,
@@ -30,24 +32,28 @@ pub(super) struct RecordPosition<'a> {
 }
 
 impl Description {
-    pub(super) fn of(event: &Event) -> Self {
+    pub(super) fn new(event: &Event) -> Self {
         let Event { opcode, session, actor, outcome, keys, user, note } = event;
-        let mut json = Vec::with_capacity(DESCRIPTION);
-        let mut members = Members(&mut json);
-        let (command, log) = (opcode.command.label(), opcode.log.label());
-        members.label("command_type", format_args!("{} ({:#x})", command.0, command.1));
-        members.label("opcode", format_args!("{} ({:#x})", opcode.name, opcode.number));
+        let mut json = Vec::with_capacity(DESCRIPTION_CAPACITY);
+        let mut members = MemberWriter(&mut json);
+
+        let (command, command_number) = opcode.command.label();
+        members.add_unescaped("command_type", format_args!("{command} ({command_number:#x})"));
+        members.add_unescaped("opcode", format_args!("{} ({:#x})", opcode.name, opcode.number));
+
         if let Some((role, name)) = actor {
             members.add("user_id", user_id(*role, name));
             members.add("session_user", format_args!("{role}:{name}"));
         }
         members.add("session_handle", session);
         members.add("response", format_args!("{}:{}", outcome.code, outcome.text));
-        members.label("log_type", format_args!("{} ({})", log.0, log.1));
+
+        let (log_type, log_type_number) = opcode.log.label();
+        members.add_unescaped("log_type", format_args!("{log_type} ({log_type_number})"));
         if let Some((role, name)) = user {
             members.add("user_name", name.as_ref().map_or("", UserName::as_str));
-            let (name, number) = user_type(*role);
-            members.label("user_type", format_args!("{name} ({number})"));
+            let (type_name, type_number) = user_type(*role);
+            members.add_unescaped("user_type", format_args!("{type_name} ({type_number})"));
         }
         if let Some((secret, public)) = keys {
             members.add("secret_key_handle", secret);
@@ -56,60 +62,64 @@ impl Description {
         if let Some(note) = note {
             members.add("note", note);
         }
+
         Self(json)
     }
 
-    /// Appends the record, without the brace that closes it.
+    /// Appends the JSON object of the whole record to `json`, without the closing brace.
     pub(super) fn write_record(&self, position: &RecordPosition<'_>, json: &mut Vec<u8>) {
         let start = json.len();
-        let mut members = Members(json);
+
+        let mut members = MemberWriter(json);
         members.add("hsm", position.hsm);
         members.add("time_usecs", position.time_usecs);
         members.add("version", VERSION);
         members.add("sequence", position.sequence);
         members.add("reboot_counter", position.reboot_counter);
         members.0.extend_from_slice(&self.0);
-        members.label("previous", format_args!("{}", hex(position.previous)));
-        // The first member has a brace before it instead of a comma.
+        members.add_unescaped("previous", format_args!("{}", hex(position.previous)));
+
+        // Replace the comma before the first member with the opening brace.
         json[start] = b'{';
     }
 }
 
-/// Appends members of a JSON object, each after a comma.
-struct Members<'a>(&'a mut Vec<u8>);
+/// Appends the members of a JSON object to a buffer, each preceded by a comma.
+struct MemberWriter<'a>(&'a mut Vec<u8>);
 
-impl Members<'_> {
+impl MemberWriter<'_> {
     fn add(&mut self, name: &str, value: impl Serialize) {
-        self.name(name);
+        self.write_name(name);
         serde_json::to_writer(&mut *self.0, &value).expect("strings and numbers can be written as JSON");
     }
 
-    /// Adds a string of this program, which needs no escaping. Text from clients must go through
-    /// [`Self::add`].
-    fn label(&mut self, name: &str, text: Arguments<'_>) {
-        self.name(name);
+    /// Adds a string member without escaping its value. Use this only for text that Strongroom itself
+    /// produces. Text from clients must go through [`Self::add`].
+    fn add_unescaped(&mut self, name: &str, text: Arguments<'_>) {
+        self.write_name(name);
         self.0.push(b'"');
         self.0.write_fmt(text).expect("a `Vec` takes all bytes");
         self.0.push(b'"');
     }
 
     #[inline]
-    fn name(&mut self, name: &str) {
+    fn write_name(&mut self, name: &str) {
         self.0.extend_from_slice(b",\"");
         self.0.extend_from_slice(name.as_bytes());
         self.0.extend_from_slice(b"\":");
     }
 }
 
-/// Derives the number of a user. CloudHSM counts users when they are created, but these nodes would have to
-/// agree on a count.
+/// Derives a user's numeric ID from the role and the name. CloudHSM numbers users in the order of their
+/// creation, but that would require Strongroom's nodes to agree on a counter.
 fn user_id(role: Role, name: &UserName) -> u32 {
     match (role, name.as_str()) {
         (Role::Admin | Role::UnactivatedAdmin, "admin") => 1,
         (Role::Appliance, _) => 2,
         (_, name) => {
-            let digest = digest::digest(Function::Sha256, &[[role.name(), "/", name].concat().as_bytes()]);
-            3 + (u32::from_be_bytes([0, digest[0], digest[1], digest[2]]))
+            let qualified_name = [role.name(), "/", name].concat();
+            let digest = digest::digest(HashAlgorithm::Sha256, &[qualified_name.as_bytes()]);
+            3 + u32::from_be_bytes([0, digest[0], digest[1], digest[2]])
         }
     }
 }
@@ -137,7 +147,7 @@ mod tests {
                 note: Some(TEXT.to_owned()),
             };
             let mut line = Vec::new();
-            Description::of(&event).write_record(&position, &mut line);
+            Description::new(&event).write_record(&position, &mut line);
             line.push(b'}');
             let record: Record = serde_json::from_slice(&line).unwrap();
             assert_eq!(serde_json::to_vec(&record).unwrap(), line);

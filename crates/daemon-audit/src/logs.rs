@@ -1,11 +1,12 @@
-//! The streams that the daemon writes.
+//! The daemon's set of open audit streams, one for each node.
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::JoinHandle;
+use std::thread::{self, JoinHandle};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
@@ -19,84 +20,143 @@ use strongroom_os::files::{PRIVATE_FOLDER, open_folder, remove_tree};
 
 use super::capped_sink::CappedSink;
 use super::chain::ChainKey;
-use super::head_syncer::Settler;
-use super::sink::{FileSink, Found};
+use super::head_syncer::HeadSyncer;
+use super::sink::{FileSink, Found, write_error};
 use super::{ended_streams, files, retention};
 
-/// The highest revision of a cluster that may have no logs yet, because the daemon was killed before it wrote
-/// any. Only the creation and two starts lead to this revision, so no log would have another event.
-const MAX_YOUNG: u64 = 3;
+/// The highest revision at which a cluster counts as new. A new cluster may have no logs, because the daemon
+/// can be killed before it writes any. The cluster's creation and two starts already reach this revision, so
+/// the missing logs can't have contained other events.
+const MAX_NEW_CLUSTER_REVISION: u64 = 3;
 
-/// The streams of all nodes. A stopped node's stream stays open until the node starts again.
+/// The open streams, by cluster name and node.
+type Sinks = BTreeMap<(String, NodeId), Arc<FileSink>>;
+
+/// The audit logs of all nodes of a daemon. A stopped node's log stays open for the node's next start.
 pub struct Logs {
     home: Home,
+    /// The home directory's path and open handle, with which sinks detect that the directory was moved.
     opened_home: Arc<(PathBuf, File)>,
     key: Mutex<ChainKey>,
-    open: Arc<Open>,
-    settler: Arc<Settler>,
-    /// Whether a fault plan makes the disk full.
+    sinks: Arc<Mutex<Sinks>>,
+    syncer: Arc<HeadSyncer>,
+    /// Whether a fault plan simulates a full disk.
     is_disk_full: Arc<AtomicBool>,
+    /// Whether nodes write through a [`CappedSink`].
     is_capped: AtomicBool,
-    thread: Option<JoinHandle<()>>,
+    sync_thread: Option<JoinHandle<()>>,
 }
 
-/// An audit log that is damaged or can't be written.
+/// An audit log that is corrupt or can't be written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogProblem {
-    /// The cluster's name.
+    /// The name of the node's cluster.
     pub cluster: String,
-    /// The node.
+    /// The node whose log has the problem.
     pub node: NodeId,
-    /// True if the node refuses operations that need a record. Otherwise only earlier records are affected.
+    /// True if the node rejects operations that need a record. False if only earlier records are affected.
     pub is_unwritable: bool,
-    /// What is wrong, with the path.
+    /// A description of the problem, including the path.
     pub what: String,
-    /// What to do.
+    /// What the operator should do about the problem.
     pub advice: String,
 }
 
-type Open = Mutex<BTreeMap<(String, NodeId), Arc<FileSink>>>;
-
 impl Logs {
-    /// Starts the thread that writes the streams' heads.
+    /// Creates an empty set of logs, and starts the thread that writes their heads.
     pub fn new(home: &Home, root: &SealingKey) -> Result<Self, HomeError> {
-        let opened = open_folder(home.path()).map_err(|error| HomeError::io("open", home.path(), error))?;
-        let opened_home = Arc::new((home.path().to_owned(), opened));
-        let open = Arc::<Open>::default();
-        let settler = Arc::<Settler>::default();
-        let run = {
-            let open = Arc::clone(&open);
-            let settler = Arc::clone(&settler);
-            move || settler.run(|| settle(&open))
-        };
-        let thread = std::thread::Builder::new().name("audit".to_owned()).spawn(run);
-        let thread = thread.map_err(|error| HomeError::io("start a thread for", &home.audit(), error))?;
-        let home = home.clone();
-        let key = Mutex::new(ChainKey::of(root));
-        let is_disk_full = Arc::default();
+        let handle = open_folder(home.path()).map_err(|error| HomeError::io("open", home.path(), error))?;
+
+        let sinks = Arc::<Mutex<Sinks>>::default();
+        let syncer = Arc::<HeadSyncer>::default();
+        let sync_thread = spawn_sync_thread(Arc::clone(&syncer), Arc::clone(&sinks))
+            .map_err(|error| HomeError::io("start a thread for", &home.audit(), error))?;
+
         Ok(Self {
-            home,
-            opened_home,
-            key,
-            open,
-            settler,
-            is_disk_full,
+            home: home.clone(),
+            opened_home: Arc::new((home.path().to_owned(), handle)),
+            key: Mutex::new(ChainKey::of(root)),
+            sinks,
+            syncer,
+            is_disk_full: Arc::default(),
             is_capped: AtomicBool::new(false),
-            thread: Some(thread),
+            sync_thread: Some(sync_thread),
         })
     }
 
-    /// Makes all writes fail as on a full disk, or ends that.
+    /// Starts or stops simulating a full disk, on which nodes reject operations that need a record.
     pub fn simulate_full_disk(&self, is_full: bool) {
         self.is_disk_full.store(is_full, Ordering::Relaxed);
     }
 
-    /// Ends the log of each node that is attached later, when it's long or can't be written.
+    /// Caps the logs of all nodes that are attached after this call. A capped log discards further events
+    /// once it's long or can't be written.
     pub fn cap(&self) {
         self.is_capped.store(true, Ordering::Relaxed);
     }
 
-    fn for_node(&self, sink: &Arc<FileSink>) -> Arc<dyn AuditSink> {
+    /// Closes all logs, and authenticates future logs with another root key. The caller must have moved the
+    /// existing files away.
+    pub fn switch_root_keys(&self, root: &SealingKey) {
+        self.sinks.lock().clear();
+        *self.key.lock() = ChainKey::of(root);
+    }
+
+    /// Writes all pending events, and brings the head of each stream up to date.
+    pub fn settle(&self) {
+        sync_all(&self.sinks);
+    }
+
+    /// Opens a node's log, and makes the node write to it. Call this before the node serves requests.
+    /// `is_added` is true if the node has just copied an existing state, from its cluster or from a backup.
+    pub fn attach(&self, cluster: &str, node: &Arc<Node>, is_added: bool) -> Result<(), HomeError> {
+        let dir = self.home.audit_of_node(cluster, node.id());
+        let stream_id = (cluster.to_owned(), node.id());
+        let mut sinks = self.sinks.lock();
+
+        // The stream of a restarted node is still open.
+        if let Some(sink) = sinks.get(&stream_id) {
+            sink.set_reboot_counter(node.boot());
+            return node.record_to(self.sink_for_node(sink), None).map_err(|error| write_error(&dir, error));
+        }
+
+        make_directory(&self.home.audit(), PRIVATE_FOLDER)?;
+        make_directory(&self.home.audit_of(cluster), PRIVATE_FOLDER)?;
+        let is_new_cluster = node.revision() <= MAX_NEW_CLUSTER_REVISION;
+        let is_new_node = is_new_cluster || is_added;
+        if is_new_node {
+            ended_streams::retire(&self.home, cluster, node.id(), &self.key.lock())?;
+        }
+
+        let (sink, found) = self.open_sink(&dir, node)?;
+        if found == Found::Nothing && !is_new_node {
+            let damage = sink.report_damage("there was no log when the node started".to_owned());
+            sink.write(&[damage]).map_err(|error| write_error(&dir, error))?;
+        }
+
+        let beginning = if found == Found::Records {
+            None
+        } else if is_new_cluster && !is_added && node.id() == NodeId(0) {
+            Some(Beginning::First)
+        } else {
+            Some(Beginning::Later)
+        };
+        node.record_to(self.sink_for_node(&sink), beginning).map_err(|error| write_error(&dir, error))?;
+
+        sinks.insert(stream_id, sink);
+        Ok(())
+    }
+
+    fn open_sink(&self, dir: &Path, node: &Node) -> Result<(Arc<FileSink>, Found), HomeError> {
+        let hsm = format!("{}-{}", strongroom_model::split_serial(node.serial()).1, node.id().0);
+        let (sink, found) = FileSink::open(dir, &hsm, &self.key.lock(), node.boot(), now_usecs)?;
+
+        let sink =
+            sink.in_home(&self.opened_home).with_syncer(&self.syncer).with_disk_flag(&self.is_disk_full);
+        Ok((Arc::new(sink), found))
+    }
+
+    fn sink_for_node(&self, sink: &Arc<FileSink>) -> Arc<dyn AuditSink> {
         if self.is_capped.load(Ordering::Relaxed) {
             Arc::new(CappedSink::new(sink.clone(), self.is_disk_full.clone()))
         } else {
@@ -104,201 +164,170 @@ impl Logs {
         }
     }
 
-    /// Begins anew under another root key, after the files were moved away.
-    pub fn switch_root_keys(&self, root: &SealingKey) {
-        self.open.lock().clear();
-        *self.key.lock() = ChainKey::of(root);
-    }
-
-    /// Writes the heads that are behind their streams.
-    pub fn settle(&self) {
-        settle(&self.open);
-    }
-
-    /// Opens the log of a node, before the node serves. `is_added` is true if the node has just copied an
-    /// existing state: that of its cluster, or of a backup.
-    pub fn attach(&self, cluster: &str, node: &Arc<Node>, is_added: bool) -> Result<(), HomeError> {
-        let dir = self.home.audit_of_node(cluster, node.id());
-        let failed = |error: strongroom_model::Error| {
-            HomeError::io("write", &dir, std::io::Error::other(error.message))
-        };
-        let mut open = self.open.lock();
-        let place = (cluster.to_owned(), node.id());
-        if let Some(sink) = open.get(&place) {
-            sink.restarted(node.boot());
-            return node.record_to(self.for_node(sink), None).map_err(failed);
-        }
-        make_directory(&self.home.audit(), PRIVATE_FOLDER)?;
-        make_directory(&self.home.audit_of(cluster), PRIVATE_FOLDER)?;
-        let is_young = node.revision() <= MAX_YOUNG;
-        if is_young || is_added {
-            ended_streams::retire(&self.home, cluster, node.id(), &self.key.lock())?;
-        }
-        let hsm = format!("{}-{}", strongroom_model::split_serial(node.serial()).1, node.id().0);
-        let (sink, found) = FileSink::open(&dir, &hsm, &self.key.lock(), node.boot(), now)?;
-        let sink = Arc::new(
-            sink.in_home(&self.opened_home).settled_by(&self.settler).with_disk_flag(&self.is_disk_full),
-        );
-        let begin = match found {
-            Found::Records => None,
-            _ if is_young && !is_added && node.id() == NodeId(0) => Some(Beginning::First),
-            _ => Some(Beginning::Later),
-        };
-        if found == Found::Nothing && !is_young && !is_added {
-            let note = "there was no log when the node started";
-            sink.write(&[sink.report_damage(note.to_owned())]).map_err(failed)?;
-        }
-        node.record_to(self.for_node(&sink), begin).map_err(failed)?;
-        open.insert(place, sink);
-        Ok(())
-    }
-
-    /// Ends the log of a node that was removed from its cluster.
+    /// Writes the end marker to the log of a node that was removed from its cluster, and closes the log.
     pub fn end(&self, cluster: &str, node: &Node) {
         if let Err(error) = node.end_record() {
             tracing::error!("the log of node {} of cluster {cluster} has no end: {error}", node.id().0);
         }
-        if let Some(sink) = self.open.lock().remove(&(cluster.to_owned(), node.id())) {
-            sink.settle();
+
+        if let Some(sink) = self.sinks.lock().remove(&(cluster.to_owned(), node.id())) {
+            sink.sync();
         }
     }
 
-    /// Closes the logs of a cluster that was removed. If they are new because it never served, deletes them,
-    /// so that a later cluster of the same name doesn't continue them.
-    pub fn forget(&self, cluster: &str, are_new: bool) {
-        self.open.lock().retain(|(of, _), _| of != cluster);
-        if !are_new {
+    /// Closes the logs of a removed cluster. Pass `delete_files` if the cluster never served and its logs are
+    /// new, so that a later cluster with the same name doesn't continue those logs.
+    pub fn forget(&self, cluster: &str, delete_files: bool) {
+        self.sinks.lock().retain(|(name, _), _| name != cluster);
+        if !delete_files {
             return;
         }
+
         let dir = self.home.audit_of(cluster);
         if let Err(error) = remove_tree(&dir)
-            && error.kind() != std::io::ErrorKind::NotFound
+            && error.kind() != io::ErrorKind::NotFound
         {
             tracing::warn!("{} can't be removed: {error}", dir.display());
         }
     }
 
-    /// Checks that the logs of a cluster can take a record, before an action that must not go unrecorded.
+    /// Checks that each log of a cluster has space for a record. Call this before an action that must not go
+    /// unrecorded.
     pub fn reserve(&self, cluster: &str) -> strongroom_model::Result<()> {
-        self.sinks_of(cluster).try_for_each(|sink| sink.reserve())
+        self.cluster_sinks(cluster).try_for_each(|sink| sink.reserve())
     }
 
-    /// Records an action of the daemon's owner on the cluster's nodes here, and in the daemon's log. After
-    /// an error, the record is written as soon as that is possible.
+    /// Records an action of the daemon's owner in the daemon's log, and in the audit log of each of the
+    /// cluster's nodes on this machine. A log that fails keeps the event, and writes it as soon as possible.
     pub fn record_owner(&self, cluster: &str, action: &OwnerAction) -> strongroom_model::Result<()> {
         match action {
             OwnerAction::ResetPassword { .. } => tracing::warn!("cluster {cluster}: {action}"),
             _ => tracing::info!("cluster {cluster}: {action}"),
         }
+
+        // Write to all logs before returning the first error, so that one failure doesn't affect other nodes.
         let events = [action.event()];
-        // One node's failure must not keep the record from the others.
-        let results: Vec<_> = self.sinks_of(cluster).map(|sink| sink.write(&events)).collect();
+        let results: Vec<_> = self.cluster_sinks(cluster).map(|sink| sink.write(&events)).collect();
         results.into_iter().collect()
     }
 
-    /// Deletes the files whose records are all older than the retention; 0 days keeps them forever. `now`
-    /// is in seconds since 1970, and must not follow a jump of the clock.
+    /// Deletes the files whose records are all older than `retention_days`; 0 keeps records forever. `now` is
+    /// in seconds since 1970, and must come from a source that ignores jumps of the system clock.
     pub fn expire(&self, retention_days: u32, now: u64) {
-        for ((cluster, node), sink) in self.sinks() {
+        for ((cluster, node), sink) in self.snapshot() {
             if let Err(error) = sink.expire(retention_days, now) {
                 let dir = self.home.audit_of_node(&cluster, node);
                 tracing::warn!("expired records in {} can't be deleted: {error}", dir.display());
             }
         }
+
         if retention_days > 0 {
-            let clusters = files::clusters(&self.home).unwrap_or_default();
-            for cluster in &clusters {
-                self.expire_ended(cluster, retention_days, now);
+            for cluster in files::clusters(&self.home).unwrap_or_default() {
+                self.expire_ended_streams(&cluster, retention_days, now);
             }
         }
     }
 
-    /// Deletes the streams of a cluster that ended before the retention.
-    fn expire_ended(&self, cluster: &str, retention_days: u32, now: u64) {
-        // The lock keeps a new node from taking the directory meanwhile.
-        let open = self.open.lock();
-        let nodes = files::nodes(&self.home, cluster, None).unwrap_or_default();
-        for node in nodes.into_iter().filter(|node| !open.contains_key(&(cluster.to_owned(), *node))) {
+    /// Deletes a cluster's streams that ended more than `retention_days` ago.
+    fn expire_ended_streams(&self, cluster: &str, retention_days: u32, now: u64) {
+        // Holding the lock keeps a new node from opening a directory that is about to be deleted.
+        let sinks = self.sinks.lock();
+
+        for node in files::nodes(&self.home, cluster, None).unwrap_or_default() {
+            if sinks.contains_key(&(cluster.to_owned(), node)) {
+                continue;
+            }
+
             let dir = self.home.audit_of_node(cluster, node);
-            let last = ended_streams::last_record(&dir, &self.key.lock());
-            if last.is_some_and(|last| retention::has_expired(&last, retention_days, now)) {
-                match ended_streams::remove(&dir) {
-                    Ok(()) => tracing::info!("deleted the expired audit log {}", dir.display()),
-                    Err(error) => {
-                        tracing::warn!("the expired log {} can't be deleted: {error}", dir.display())
-                    }
-                }
+            let final_record = ended_streams::final_record(&dir, &self.key.lock());
+            if !final_record.is_some_and(|record| retention::has_expired(&record, retention_days, now)) {
+                continue;
+            }
+
+            match ended_streams::remove(&dir) {
+                Ok(()) => tracing::info!("deleted the expired audit log {}", dir.display()),
+                Err(error) => tracing::warn!("the expired log {} can't be deleted: {error}", dir.display()),
             }
         }
-        ended_streams::tidy(&self.home.audit_of(cluster));
+
+        ended_streams::clean_up(&self.home.audit_of(cluster));
     }
 
-    /// Returns the logs that are damaged or can't be written. Reads no records.
+    /// Returns the logs that are known to be corrupt, or can't be written. This doesn't verify any records.
     pub fn problems(&self) -> Vec<LogProblem> {
-        let problems = self.sinks().into_iter().filter_map(|((cluster, node), sink)| {
-            let damage = sink.damage();
+        let sinks = self.snapshot().into_iter();
+        sinks.filter_map(|((cluster, node), sink)| self.problem(cluster, node, &sink)).collect()
+    }
+
+    fn problem(&self, cluster: String, node: NodeId, sink: &FileSink) -> Option<LogProblem> {
+        // Check for damage first, because recording newly found damage can cause a write error.
+        let damage = sink.damage();
+
+        if let Some(error) = sink.write_failure() {
             let dir = self.home.audit_of_node(&cluster, node);
-            if let Some(error) = sink.failure() {
-                let what = format!("{} can't be written: {error}", dir.display());
-                let advice = "Free some space, or give the daemon's user write access. The node then continues.";
-                return Some(LogProblem { cluster, node, is_unwritable: true, what, advice: advice.to_owned() });
-            }
-            let what = damage?;
-            let advice = format!(
-                "Keys and new records aren't affected. `strongroom audit verify --cluster {cluster}` lists the \
-                 damage. When you know its cause, delete {} to end this warning.",
-                sink.notice().display()
-            );
-            Some(LogProblem { cluster, node, is_unwritable: false, what, advice })
-        });
-        problems.collect()
+            let what = format!("{} can't be written: {error}", dir.display());
+            let advice = "Free some space, or give the daemon's user write access. The node then continues.";
+            return Some(LogProblem { cluster, node, is_unwritable: true, what, advice: advice.to_owned() });
+        }
+
+        let what = damage?;
+        let advice = format!(
+            "Keys and new records aren't affected. `strongroom audit verify --cluster {cluster}` lists the \
+             damage. When you know its cause, delete {} to end this warning.",
+            sink.notice_path().display()
+        );
+        Some(LogProblem { cluster, node, is_unwritable: false, what, advice })
     }
 
-    /// Returns the open streams, so that nobody waits for the list while the caller uses the disk.
-    fn sinks(&self) -> BTreeMap<(String, NodeId), Arc<FileSink>> {
-        self.open.lock().clone()
-    }
-
-    fn sinks_of(&self, cluster: &str) -> impl Iterator<Item = Arc<FileSink>> {
-        self.sinks().into_iter().filter(move |((of, _), _)| of == cluster).map(|(_, sink)| sink)
-    }
-
-    /// Writes all heads, and returns the end of each stream.
+    /// Brings all heads up to date, and returns the last record of each stream.
     pub fn heads(&self) -> Vec<AuditHead> {
         self.settle();
-        let open = self.open.lock();
-        let heads = open.iter().map(|((cluster, node), sink)| {
-            let last = sink.last();
-            AuditHead {
-                cluster: cluster.clone(),
-                node: *node,
-                hsm: sink.hsm().to_owned(),
-                last: last.map(|last| (last.sequence, last.hash)),
-            }
+
+        let sinks = self.sinks.lock();
+        let heads = sinks.iter().map(|((cluster, node), sink)| AuditHead {
+            cluster: cluster.clone(),
+            node: *node,
+            hsm: sink.hsm().to_owned(),
+            last: sink.last().map(|last| (last.sequence, last.hash)),
         });
         heads.collect()
+    }
+
+    /// Returns a copy of the map of sinks, so that the caller doesn't hold the map's lock during disk I/O.
+    fn snapshot(&self) -> Sinks {
+        self.sinks.lock().clone()
+    }
+
+    fn cluster_sinks(&self, cluster: &str) -> impl Iterator<Item = Arc<FileSink>> {
+        self.snapshot().into_iter().filter(move |((name, _), _)| name == cluster).map(|(_, sink)| sink)
     }
 }
 
 impl Drop for Logs {
     fn drop(&mut self) {
-        self.settler.end();
-        if let Some(thread) = self.thread.take() {
+        self.syncer.stop();
+        if let Some(thread) = self.sync_thread.take() {
             let _ = thread.join();
         }
+
         self.settle();
     }
 }
 
-fn settle(open: &Open) {
-    // Writing is left to the disk's pace; who opens a log meanwhile needn't wait for it.
-    let sinks: Vec<_> = open.lock().values().cloned().collect();
+fn spawn_sync_thread(syncer: Arc<HeadSyncer>, sinks: Arc<Mutex<Sinks>>) -> io::Result<JoinHandle<()>> {
+    thread::Builder::new().name("audit".to_owned()).spawn(move || syncer.run(|| sync_all(&sinks)))
+}
+
+fn sync_all(sinks: &Mutex<Sinks>) {
+    // Release the map's lock before writing, so that a thread that opens a log doesn't wait for the disk.
+    let sinks: Vec<_> = sinks.lock().values().cloned().collect();
     for sink in &sinks {
-        sink.settle();
+        sink.sync();
     }
 }
 
-fn now() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| u64::try_from(since.as_micros()).unwrap_or(u64::MAX))
+/// Returns the system time in microseconds since 1970.
+fn now_usecs() -> u64 {
+    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH);
+    elapsed.map_or(0, |elapsed| u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX))
 }

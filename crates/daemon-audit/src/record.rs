@@ -1,12 +1,13 @@
-//! The records of a stream.
+//! The stored form of an audit record.
 
 use serde::{Deserialize, Serialize};
 
 /// An event with the fields of AWS CloudHSM's audit logs, in their order.
 ///
-/// A new member changes the format, even as an `Option`. Because of `deny_unknown_fields`, earlier versions
-/// can't read a record that has it, and report the log as changed. `docs/reference/audit-log.md` promises that all
-/// versions read the format, so put further information into `note`. `line.rs` writes these members.
+/// Adding a member changes the stored format, even if the member is an `Option`. Because of
+/// `deny_unknown_fields`, earlier versions couldn't parse such a record, and would report the log as altered.
+/// `docs/reference/audit-log.md` promises that all versions read the format, so put further information into
+/// `note`. The daemon serializes these members in `line.rs`, not through this struct.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Record {
@@ -14,33 +15,34 @@ pub struct Record {
     pub hsm: String,
     /// The time, in microseconds since 1970.
     pub time_usecs: u64,
-    /// The version of the fields.
+    /// The version of the record's fields, which is always `1.0`.
     pub version: String,
-    /// The number of the record in its stream, from 0.
+    /// The number of the record in its stream, starting at 0.
     pub sequence: u64,
     /// The number of earlier starts of the node.
     pub reboot_counter: u64,
-    /// `CN_MGMT_CMD (0x0)`.
+    /// The command type with its number, such as `CN_MGMT_CMD (0x0)`.
     pub command_type: String,
     /// The opcode with its number, such as `CN_LOGIN (0xd)`.
     pub opcode: String,
-    /// The user who was logged in: 1 is the first officer, 2 the appliance user. For others, the number is
-    /// derived from role and name.
+    /// The ID of the logged-in user: 1 is the first officer, and 2 is the appliance user. The IDs of other
+    /// users are derived from their roles and names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user_id: Option<u32>,
-    /// The role and the name of that user, such as `crypto-user:app`. CloudHSM doesn't have this field.
+    /// The role and the name of the logged-in user, such as `crypto-user:app`. CloudHSM doesn't have this
+    /// field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session_user: Option<String>,
-    /// The number of the client since the start of the node.
+    /// The number of the client. A node numbers its clients anew after each start.
     pub session_handle: u32,
     /// The result, such as `0:HSM Return: SUCCESS`.
     pub response: String,
-    /// The type of the record, which determines the following fields.
+    /// The type of the record, which determines whether the user fields or the key fields are present.
     pub log_type: String,
     /// The user that the event is about.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user_name: Option<String>,
-    /// That user's type.
+    /// The type of the user that the event is about, such as `CN_CRYPTO_USER (1)`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user_type: Option<String>,
     /// The private or secret key that the event is about; 0 for none.
@@ -49,7 +51,7 @@ pub struct Record {
     /// The public key that the event is about; 0 for none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub public_key_handle: Option<u64>,
-    /// What the other members have no place for, such as the address of a failed login.
+    /// Details that fit no other field, such as the address from which a login failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
     /// The hexadecimal hash of the previous record.
@@ -57,7 +59,8 @@ pub struct Record {
 }
 
 impl Record {
-    /// Returns whether the daemon's owner has reset a password, which readers must not overlook.
+    /// Returns whether this record reports that the daemon's owner reset a password. Readers of the log must
+    /// not overlook such a record.
     pub fn is_password_reset(&self) -> bool {
         self.opcode_name() == strongroom_node::audit::opcode::RESET_PASSWORD.name
     }
@@ -68,7 +71,7 @@ impl Record {
     }
 }
 
-/// Reads a line without checking its MAC, to display it. Returns `None` if it isn't a record.
+/// Parses a line for display, without checking its MAC. Returns `None` if the line isn't a record.
 pub fn stored(line: &str) -> Option<Record> {
     let mut fields: serde_json::Map<String, serde_json::Value> = serde_json::from_str(line).ok()?;
     fields.remove("mac")?;

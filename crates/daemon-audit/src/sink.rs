@@ -1,4 +1,4 @@
-//! Writes a stream.
+//! Appends a node's events to the files of its audit stream.
 
 mod damage;
 mod end;
@@ -12,87 +12,89 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use strongroom_daemon_home::{HomeError, make_directory};
-use strongroom_model::{Error, Result, ReturnCode};
+use strongroom_model::{Error, Result, ReturnCode, hex};
 use strongroom_node::audit::{AuditSink, Event};
 use strongroom_os::files::{
     IfExists, PRIVATE, PRIVATE_FOLDER, create, is_full, reserve, set_mode, status_of, truncate, write_at,
 };
 
-use self::damage::set_aside;
-use self::end::End;
-use super::chain::{ChainKey, Hash, Head, hash, hex};
-use super::files::{self, HEAD};
+use self::damage::quarantine;
+use self::end::StreamEnd;
+use super::chain::{ChainKey, Hash, Head, hash};
+use super::files::{self, HEAD_FILE};
+use super::head_syncer::HeadSyncer;
 use super::line::{Description, RecordPosition};
-use super::head_syncer::Settler;
 use super::verify::Anchor;
-use super::{MAX_FILE, MAX_FILES, MAX_GROUP, MAX_PENDING};
+use super::{MAX_FILE_SIZE, MAX_FILES, MAX_GROUP, MAX_PENDING};
 
-/// The space that is reserved in the file for the records of requests that have begun, in bytes.
-const MARGIN: u64 = 256 * 1024;
+/// The minimum number of bytes that stay reserved in the open file for the records of requests in progress.
+const MIN_RESERVED: u64 = 256 * 1024;
 
-/// Writes the stream of a node. One `write` appends each record before its request is answered, so the record
-/// survives the death of the daemon. It may not survive that of the machine, because the stream isn't flushed
-/// to the disk.
+/// The writer of a node's stream.
+///
+/// Each record is appended with a single `write` before the node responds to the request, so the record
+/// survives a crash of the daemon. It may not survive a power failure, because the file isn't flushed to
+/// disk.
 pub(crate) struct FileSink {
     dir: PathBuf,
+    /// The name of the stream.
     hsm: String,
     key: ChainKey,
     reboot_counter: AtomicU64,
-    /// Returns the microseconds since 1970.
+    /// Returns the time in microseconds since 1970.
     clock: fn() -> u64,
-    /// Writes the head later. If this is `None`, each group of records writes it.
-    settler: Option<Arc<Settler>>,
-    /// Whether a fault plan makes the disk full.
+    /// Updates the head in the background. Without a syncer, the head is updated after each group of records.
+    syncer: Option<Arc<HeadSyncer>>,
+    /// Whether a fault plan simulates a full disk.
     is_disk_full: Arc<AtomicBool>,
-    /// True if all events are written and the file has reserved space, so that a request needn't lock the
-    /// state to check.
+    /// True if no events are pending and the file has enough reserved space. While this flag is set,
+    /// `reserve` succeeds without locking `state`.
     is_ready: AtomicBool,
-    /// The home directory, by its path and as it was opened.
+    /// The home directory's path and open handle, to detect that the directory was moved or deleted.
     home: Option<Arc<(PathBuf, File)>>,
     state: Mutex<State>,
 }
 
+/// The mutable part of a [`FileSink`].
 struct State {
+    /// The file to which records are appended.
     file: File,
-    /// The path and the inode of `file`, to notice that somebody has removed or replaced it.
+    /// The path and the inode of `file`, to detect that another program has removed or replaced the file.
     path: PathBuf,
     inode: u64,
-    /// Why the last attempt to write or to reserve space failed, if it did.
-    failure: Option<String>,
-    number: u32,
-    /// The end of the last complete record in the file.
+    file_number: u32,
+    /// The offset in `file` after the last complete record.
     len: u64,
-    /// The end of the reserved space in the file.
-    reserved: u64,
-    /// True if the file has something after `len`.
-    torn: bool,
-    /// The sequence number of the next record.
-    next: u64,
-    /// The hash of the last record.
-    previous: Hash,
-    head: File,
-    /// The number of records since the head.
-    behind: usize,
-    /// The events that couldn't be written yet, with their times.
+    /// The offset in `file` up to which disk space is reserved.
+    reserved_end: u64,
+    /// True if a failed write may have left a partial record after `len`.
+    is_torn: bool,
+    /// The error of the last attempt to write or to reserve space, if that attempt failed.
+    failure: Option<String>,
+    next_sequence: u64,
+    last_hash: Hash,
+    head_file: File,
+    records_since_head: usize,
+    /// The events that haven't been written yet, each with its time in microseconds.
     pending: Vec<(u64, Description)>,
-    /// The number of events that didn't fit into `pending`.
-    lost: u64,
+    /// The number of events that were dropped because `pending` was full.
+    dropped_events: u64,
 }
 
-/// The content of a stream when it was opened.
+/// What [`FileSink::open`] found on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Found {
     /// The stream didn't exist.
     Nothing,
-    /// The stream has no records.
+    /// The stream existed, but had no records.
     Empty,
-    /// The stream has records.
+    /// The stream had records.
     Records,
 }
 
 impl FileSink {
-    /// Opens or creates a stream. Leaves damaged files as they are, and continues in a new one, whose first
-    /// record reports the damage.
+    /// Opens or creates the stream in `dir`. Corrupt files are left unchanged as evidence, and the stream
+    /// continues in a new file whose first record reports the damage.
     pub(crate) fn open(
         dir: &Path,
         hsm: &str,
@@ -101,78 +103,53 @@ impl FileSink {
         clock: fn() -> u64,
     ) -> std::result::Result<(Self, Found), HomeError> {
         if dir.is_file() {
-            set_aside(dir).map_err(|error| HomeError::io("rename", dir, error))?;
+            quarantine(dir).map_err(|error| HomeError::io("rename", dir, error))?;
         }
         make_directory(dir, PRIVATE_FOLDER)?;
-        let numbers = files::numbers(dir)?;
-        // A head that can't be read counts as a damaged one.
-        let head_line = files::read_head(dir).unwrap_or(Some(Vec::new()));
-        let io = |action, path: &Path, error: io::Error| HomeError::io(action, path, error);
-        let head_path = dir.join(HEAD);
-        let open_head = || open(&head_path, false).map_err(|error| io("open", &head_path, error));
 
-        let end = End::find(dir, hsm, key, &numbers, head_line.as_deref());
-        let is_new = head_line.is_none() && !end.has_content && numbers.len() <= 1;
-        let found = match (is_new, end.next) {
-            (true, _) => Found::Nothing,
-            (false, 0) => Found::Empty,
-            _ => Found::Records,
-        };
-        let damage = end.damage.filter(|_| !is_new);
-        let last = numbers.last().copied();
-        let number = match (last, &damage) {
-            (None, _) => 0,
-            (Some(last), None) => last,
-            (Some(last), Some(_)) => last.saturating_add(1),
-        };
-        let path = files::path(dir, number);
-        let file = open(&path, true).map_err(|error| io("open", &path, error))?;
-        let len = if damage.is_some() || last.is_none() { 0 } else { end.len };
-        // What a killed daemon hadn't finished was never acknowledged.
-        truncate(&file, len).map_err(|error| io("shorten", &path, error))?;
-        if damage.is_some() && head_line.is_some() {
-            set_aside(&head_path).map_err(|error| io("rename", &head_path, error))?;
-        }
-        let state = State {
-            inode: status_of(&file).map_err(|error| io("stat", &path, error))?.identity.inode,
-            path: path.clone(),
-            failure: None,
-            file,
-            number,
-            len,
-            reserved: 0,
-            torn: false,
-            next: end.next,
-            previous: end.previous,
-            head: open_head()?,
-            behind: 0,
-            pending: Vec::new(),
-            lost: 0,
-        };
+        let end = StreamEnd::find(dir, hsm, key)?;
         let sink = Self {
             dir: dir.to_owned(),
             hsm: hsm.to_owned(),
             key: key.clone(),
             reboot_counter: AtomicU64::new(reboot_counter),
             clock,
-            settler: None,
+            syncer: None,
             home: None,
             is_disk_full: Arc::default(),
             is_ready: AtomicBool::new(false),
-            state: Mutex::new(state),
+            state: Mutex::new(State::open(dir, &end)?),
         };
-        if damage.is_none() {
-            sink.write_head(&mut sink.state.lock()).map_err(|error| io("write", &head_path, error))?;
+
+        match end.damage {
+            None => sink
+                .write_head(&mut sink.state.lock())
+                .map_err(|error| HomeError::io("write", &dir.join(HEAD_FILE), error))?,
+            Some(damage) => sink
+                .write(&[sink.report_damage(damage)])
+                .map_err(|error| write_error(&files::file_path(dir, end.file_number), error))?,
         }
-        if let Some(what) = damage {
-            let told = sink.write(&[sink.report_damage(what)]);
-            told.map_err(|error| io("write", &path, io::Error::other(error.message)))?;
-        }
-        Ok((sink, found))
+        Ok((sink, end.found))
     }
 
-    /// Records that the node has started again.
-    pub(crate) fn restarted(&self, reboot_counter: u64) {
+    /// Sets the flag with which a fault plan simulates a full disk.
+    pub(crate) fn with_disk_flag(self, is_disk_full: &Arc<AtomicBool>) -> Self {
+        Self { is_disk_full: Arc::clone(is_disk_full), ..self }
+    }
+
+    /// Sets the home directory. Once that directory is moved or deleted, the sink stops repairing and
+    /// expiring files, because the old path may belong to another daemon.
+    pub(crate) fn in_home(self, home: &Arc<(PathBuf, File)>) -> Self {
+        Self { home: Some(Arc::clone(home)), ..self }
+    }
+
+    /// Leaves most updates of the head to a background thread.
+    pub(crate) fn with_syncer(self, syncer: &Arc<HeadSyncer>) -> Self {
+        Self { syncer: Some(Arc::clone(syncer)), ..self }
+    }
+
+    /// Sets the reboot counter of future records, after the node has restarted.
+    pub(crate) fn set_reboot_counter(&self, reboot_counter: u64) {
         self.reboot_counter.store(reboot_counter, Ordering::Relaxed);
     }
 
@@ -181,129 +158,174 @@ impl FileSink {
         &self.hsm
     }
 
-    /// Returns the last record.
+    /// Returns the sequence number and the hash of the last record, or `None` if the stream is empty.
     pub(crate) fn last(&self) -> Option<Anchor> {
         let state = self.state.lock();
-        let sequence = state.next.checked_sub(1)?;
-        Some(Anchor { sequence, hash: hex(&state.previous) })
+        let sequence = state.next_sequence.checked_sub(1)?;
+        Some(Anchor { sequence, hash: hex(&state.last_hash) })
     }
 
-    /// Exchanges the file for one that can't be written, and back.
-    #[cfg(test)]
-    pub(super) fn break_for_test(&self, broken: bool) {
+    /// Writes the pending events, and brings the head up to date. Errors are only logged.
+    pub(crate) fn sync(&self) {
         let mut state = self.state.lock();
-        let path = files::path(&self.dir, state.number);
-        state.file = if broken { File::open(&path) } else { open(&path, true) }.unwrap();
-    }
-
-    /// Writes the pending events, in groups.
-    fn flush(&self, state: &mut State) -> io::Result<()> {
-        while !state.pending.is_empty() {
-            self.leave_damaged_file(state)?;
-            if state.len >= MAX_FILE {
-                self.turn(state)?;
-            }
-            let count = state.pending.len().min(MAX_GROUP);
-            // A head that is further behind isn't the daemon's.
-            if state.behind + count > MAX_GROUP {
-                self.write_head(state)?;
-            }
-            let (mut lines, mut next, mut previous) = (Vec::new(), state.next, state.previous);
-            for (time_usecs, description) in &state.pending[..count] {
-                let place = RecordPosition {
-                    hsm: &self.hsm,
-                    time_usecs: *time_usecs,
-                    sequence: next,
-                    reboot_counter: self.reboot_counter.load(Ordering::Relaxed),
-                    previous: &previous,
-                };
-                let line = self.key.seal(description, &place);
-                previous = hash(&line);
-                next += 1;
-                if lines.is_empty() {
-                    lines = line;
-                } else {
-                    lines.extend_from_slice(&line);
-                }
-                lines.push(b'\n');
-            }
-            state.append(&lines)?;
-            (state.next, state.previous) = (next, previous);
-            state.pending.drain(..count);
-            state.behind += count;
-            if self.settler.is_none() {
-                self.write_head(state)?;
-            }
-        }
-        match &self.settler {
-            Some(settler) if state.behind > 0 => settler.wake(),
-            _ => {}
-        }
-        Ok(())
-    }
-
-    /// Names the disk, which a fault plan can make full.
-    pub(crate) fn with_disk_flag(self, is_disk_full: &Arc<AtomicBool>) -> Self {
-        Self { is_disk_full: Arc::clone(is_disk_full), ..self }
-    }
-
-    /// Names the home directory. Once it's moved or deleted, its path may belong to another daemon.
-    pub(crate) fn in_home(self, home: &Arc<(PathBuf, File)>) -> Self {
-        Self { home: Some(Arc::clone(home)), ..self }
-    }
-
-    /// Lets a settler write the head.
-    pub(crate) fn settled_by(self, settler: &Arc<Settler>) -> Self {
-        Self { settler: Some(Arc::clone(settler)), ..self }
-    }
-
-    /// Writes the pending events, and the head if it's behind.
-    pub(crate) fn settle(&self) {
-        let mut state = self.state.lock();
-        let settled = self.flush(&mut state).and_then(|()| {
-            if self.reopen_head(&mut state) || state.behind > 0 {
-                self.write_head(&mut state)
-            } else {
-                Ok(())
-            }
-        });
-        if let Err(error) = settled {
+        if let Err(error) = self.try_sync(&mut state) {
             tracing::error!("the audit log {} can't be written: {error}", self.dir.display());
         }
     }
 
-    fn write_head(&self, state: &mut State) -> io::Result<()> {
-        let head = Head { hsm: self.hsm.clone(), sequence: state.next.checked_sub(1), hash: state.previous };
-        write_at(&state.head, &self.key.seal_head(&head), 0)?;
-        state.behind = 0;
+    fn try_sync(&self, state: &mut State) -> io::Result<()> {
+        self.write_pending(state)?;
+
+        let has_new_head_file = self.reopen_head(state);
+        if has_new_head_file || state.records_since_head > 0 {
+            self.write_head(state)?;
+        }
         Ok(())
     }
 
-    /// Continues in the next file.
-    fn turn(&self, state: &mut State) -> io::Result<()> {
-        let mut number = state.number + 1;
-        // Somebody may have put a file there.
-        while fs::metadata(files::path(&self.dir, number)).is_ok_and(|found| found.len() > 0) {
-            number += 1;
+    /// Reopens the current file as read-only if `broken` is true, so that writes fail, and else as writable.
+    #[cfg(test)]
+    pub(super) fn break_for_test(&self, broken: bool) {
+        let mut state = self.state.lock();
+        let path = files::file_path(&self.dir, state.file_number);
+        state.file = if broken { File::open(&path) } else { open_private(&path, IfExists::Append) }.unwrap();
+    }
+
+    /// Writes the pending events, and reserves space for further records.
+    fn make_ready(&self, state: &mut State) -> io::Result<()> {
+        self.rotate_if_damaged(state)?;
+        self.write_pending(state)?;
+        self.rotate_if_full(state)?;
+        state.reserve_space()
+    }
+
+    /// Writes the pending events, followed by a record that counts the dropped events, if there are any.
+    fn write_pending_and_report_drops(&self, state: &mut State, now: u64) -> io::Result<()> {
+        self.write_pending(state)?;
+
+        let dropped = std::mem::take(&mut state.dropped_events);
+        if dropped > 0 {
+            let note =
+                format!("{dropped} events weren't kept, since the log couldn't be written for too long");
+            state.pending.push((now, Description::new(&self.report_damage(note))));
         }
-        if number >= MAX_FILES {
-            let what =
-                format!("it has {MAX_FILES} files, which is the maximum: move the cluster to a new home");
-            return Err(io::Error::new(io::ErrorKind::StorageFull, what));
+        self.write_pending(state)
+    }
+
+    /// Writes all pending events, in groups.
+    fn write_pending(&self, state: &mut State) -> io::Result<()> {
+        while !state.pending.is_empty() {
+            self.rotate_if_damaged(state)?;
+            self.rotate_if_full(state)?;
+
+            // Verification rejects a head that is more than `MAX_GROUP` records behind.
+            let count = state.pending.len().min(MAX_GROUP);
+            if state.records_since_head + count > MAX_GROUP {
+                self.write_head(state)?;
+            }
+
+            self.write_group(state, count)?;
+            if self.syncer.is_none() {
+                self.write_head(state)?;
+            }
         }
-        let path = files::path(&self.dir, number);
-        let file = open(&path, true)?;
-        // The old one gives back what it was promised and didn't need. One that was changed is evidence.
-        if state.torn || state.file.metadata()?.len() == state.len {
+
+        if let Some(syncer) = &self.syncer
+            && state.records_since_head > 0
+        {
+            syncer.schedule();
+        }
+        Ok(())
+    }
+
+    /// Chains the first `count` pending events to the stream, and appends them with a single `write`. After
+    /// an error, the events are still pending.
+    fn write_group(&self, state: &mut State, count: usize) -> io::Result<()> {
+        let mut lines = Vec::new();
+        let mut next_sequence = state.next_sequence;
+        let mut last_hash = state.last_hash;
+
+        for (time_usecs, description) in &state.pending[..count] {
+            let position = RecordPosition {
+                hsm: &self.hsm,
+                time_usecs: *time_usecs,
+                sequence: next_sequence,
+                reboot_counter: self.reboot_counter.load(Ordering::Relaxed),
+                previous: &last_hash,
+            };
+            let line = self.key.seal(description, &position);
+            last_hash = hash(&line);
+            next_sequence += 1;
+
+            // Reusing the first line's buffer saves an allocation.
+            if lines.is_empty() {
+                lines = line;
+            } else {
+                lines.extend_from_slice(&line);
+            }
+            lines.push(b'\n');
+        }
+
+        state.append(&lines)?;
+        state.next_sequence = next_sequence;
+        state.last_hash = last_hash;
+        state.pending.drain(..count);
+        state.records_since_head += count;
+        Ok(())
+    }
+
+    fn write_head(&self, state: &mut State) -> io::Result<()> {
+        let sequence = state.next_sequence.checked_sub(1);
+        let head = Head { hsm: self.hsm.clone(), sequence, hash: state.last_hash };
+        write_at(&state.head_file, &self.key.seal_head(&head), 0)?;
+
+        state.records_since_head = 0;
+        Ok(())
+    }
+
+    fn rotate_if_full(&self, state: &mut State) -> io::Result<()> {
+        if state.len >= MAX_FILE_SIZE { self.rotate(state) } else { Ok(()) }
+    }
+
+    /// Closes the open file, and continues the stream in the next file.
+    fn rotate(&self, state: &mut State) -> io::Result<()> {
+        let number = self.next_file_number(state.file_number)?;
+        let path = files::file_path(&self.dir, number);
+        let file = open_private(&path, IfExists::Append)?;
+
+        // Truncating releases the old file's unused reserved space. If another program has changed the file's
+        // length, the file is evidence of tampering, and must stay as it is.
+        if state.is_torn || state.file.metadata()?.len() == state.len {
             truncate(&state.file, state.len)?;
         }
-        (state.inode, state.file, state.path, state.torn) =
-            (status_of(&file)?.identity.inode, file, path, false);
-        (state.number, state.len, state.reserved) = (number, 0, 0);
+
+        state.inode = status_of(&file)?.identity.inode;
+        state.file = file;
+        state.path = path;
+        state.file_number = number;
+        state.len = 0;
+        state.reserved_end = 0;
+        state.is_torn = false;
         Ok(())
     }
 
-    fn refusal(&self, error: &io::Error) -> Error {
+    fn next_file_number(&self, current: u32) -> io::Result<u32> {
+        // Skip files with content, which another program may have put into the directory.
+        let mut number = current + 1;
+        while fs::metadata(files::file_path(&self.dir, number)).is_ok_and(|metadata| metadata.len() > 0) {
+            number += 1;
+        }
+
+        if number >= MAX_FILES {
+            let message =
+                format!("it has {MAX_FILES} files, which is the maximum: move the cluster to a new home");
+            return Err(io::Error::new(io::ErrorKind::StorageFull, message));
+        }
+        Ok(number)
+    }
+
+    /// Converts an I/O error to the error with which the node rejects a request that needs a record.
+    fn rejection(&self, error: &io::Error) -> Error {
         let dir = self.dir.display();
         if is_full(error) {
             let message = format!(
@@ -312,6 +334,7 @@ impl FileSink {
             );
             return Error::new(ReturnCode::DEVICE_MEMORY, message);
         }
+
         let message = format!(
             "the audit log {dir} can't be written ({error}), so audited operations are refused: check the disk"
         );
@@ -322,90 +345,138 @@ impl FileSink {
 impl AuditSink for FileSink {
     fn reserve(&self) -> Result<()> {
         if self.is_disk_full.load(Ordering::Relaxed) {
-            return Err(self.refusal(&io::ErrorKind::StorageFull.into()));
+            return Err(self.rejection(&io::ErrorKind::StorageFull.into()));
         }
         if self.is_ready.load(Ordering::Relaxed) {
             return Ok(());
         }
+
         let mut state = self.state.lock();
-        let mut make_ready = || {
-            self.leave_damaged_file(&mut state)?;
-            self.flush(&mut state)?;
-            if state.len >= MAX_FILE {
-                self.turn(&mut state)?;
-            }
-            state.reserve()
-        };
-        let ready = make_ready();
-        state.failure = ready.as_ref().err().map(io::Error::to_string);
-        ready.map_err(|error| self.refusal(&error))?;
+        if let Err(error) = self.make_ready(&mut state) {
+            state.failure = Some(error.to_string());
+            return Err(self.rejection(&error));
+        }
+
+        state.failure = None;
         self.is_ready.store(true, Ordering::Relaxed);
         Ok(())
     }
 
     fn write(&self, events: &[Event]) -> Result<()> {
         let now = (self.clock)();
-        let descriptions: Vec<_> = events.iter().map(Description::of).collect();
+        let descriptions: Vec<_> = events.iter().map(Description::new).collect();
+
         let mut state = self.state.lock();
-        let room = MAX_PENDING.saturating_sub(state.pending.len()).min(events.len());
-        state.pending.extend(descriptions.into_iter().take(room).map(|description| (now, description)));
-        state.lost += (events.len() - room) as u64;
-        let written = self.flush(&mut state).and_then(|()| {
-            let lost = std::mem::take(&mut state.lost);
-            if lost > 0 {
-                let note =
-                    format!("{lost} events weren't kept, since the log couldn't be written for too long");
-                state.pending.push((now, Description::of(&self.report_damage(note))));
-            }
-            self.flush(&mut state)
-        });
-        if let Err(error) = &written {
+        state.enqueue(now, descriptions);
+        if let Err(error) = self.write_pending_and_report_drops(&mut state, now) {
             state.failure = Some(error.to_string());
+            self.is_ready.store(false, Ordering::Relaxed);
+
+            let Error { code, message, .. } = self.rejection(&error);
+            return Err(Error::new(
+                code,
+                format!("this was done, but isn't in the audit log yet: {message}"),
+            ));
         }
-        if written.is_err() || state.len >= MAX_FILE || !state.has_margin() {
+
+        if state.len >= MAX_FILE_SIZE || !state.has_reserved_space() {
             self.is_ready.store(false, Ordering::Relaxed);
         }
-        written.map_err(|error| {
-            let Error { code, message, .. } = self.refusal(&error);
-            Error::new(code, format!("this was done, but isn't in the audit log yet: {message}"))
-        })
-    }
-}
-
-impl State {
-    /// Appends complete lines with one `write`.
-    fn append(&mut self, lines: &[u8]) -> io::Result<()> {
-        if self.torn {
-            truncate(&self.file, self.len)?;
-            self.torn = false;
-        }
-        let written = self.file.write(lines);
-        if matches!(written, Ok(len) if len == lines.len()) {
-            self.len += lines.len() as u64;
-            return Ok(());
-        }
-        self.torn = truncate(&self.file, self.len).is_err();
-        Err(written.err().unwrap_or_else(|| io::ErrorKind::StorageFull.into()))
-    }
-
-    const fn has_margin(&self) -> bool {
-        self.len + MARGIN <= self.reserved
-    }
-
-    /// Reserves space in the file for the next records.
-    fn reserve(&mut self) -> io::Result<()> {
-        if self.has_margin() {
-            return Ok(());
-        }
-        let is_promised = reserve(&self.file, &self.path, self.len, 2 * MARGIN)?;
-        // File systems that can't promise: what's full is then found too late to refuse, but not to tell.
-        self.reserved = if is_promised { self.len + 2 * MARGIN } else { u64::MAX };
         Ok(())
     }
 }
 
-fn open(path: &Path, append: bool) -> io::Result<File> {
-    let file = create(path, PRIVATE, if append { IfExists::Append } else { IfExists::Keep })?;
+impl State {
+    /// Opens the files with which the stream in `dir` continues after `end`.
+    fn open(dir: &Path, end: &StreamEnd) -> std::result::Result<Self, HomeError> {
+        let path = files::file_path(dir, end.file_number);
+        let file =
+            open_private(&path, IfExists::Append).map_err(|error| HomeError::io("open", &path, error))?;
+        // A killed daemon can leave a partial record. Its request was never acknowledged, so it's discarded.
+        truncate(&file, end.offset).map_err(|error| HomeError::io("shorten", &path, error))?;
+
+        let head_path = dir.join(HEAD_FILE);
+        if end.damage.is_some() && end.has_head_file {
+            quarantine(&head_path).map_err(|error| HomeError::io("rename", &head_path, error))?;
+        }
+
+        let inode = status_of(&file).map_err(|error| HomeError::io("stat", &path, error))?.identity.inode;
+        let head_file = open_private(&head_path, IfExists::Keep)
+            .map_err(|error| HomeError::io("open", &head_path, error))?;
+
+        Ok(Self {
+            file,
+            path,
+            inode,
+            file_number: end.file_number,
+            len: end.offset,
+            reserved_end: 0,
+            is_torn: false,
+            failure: None,
+            next_sequence: end.next_sequence,
+            last_hash: end.last_hash,
+            head_file,
+            records_since_head: 0,
+            pending: Vec::new(),
+            dropped_events: 0,
+        })
+    }
+
+    /// Adds events to `pending`. Events beyond [`MAX_PENDING`] are dropped and counted.
+    fn enqueue(&mut self, time_usecs: u64, descriptions: Vec<Description>) {
+        let capacity = MAX_PENDING.saturating_sub(self.pending.len());
+        self.dropped_events += descriptions.len().saturating_sub(capacity) as u64;
+
+        let accepted = descriptions.into_iter().take(capacity);
+        self.pending.extend(accepted.map(|description| (time_usecs, description)));
+    }
+
+    /// Appends complete lines with a single `write`. A partial write is rolled back, and is an error.
+    fn append(&mut self, lines: &[u8]) -> io::Result<()> {
+        if self.is_torn {
+            truncate(&self.file, self.len)?;
+            self.is_torn = false;
+        }
+
+        let error = match self.file.write(lines) {
+            Ok(written) if written == lines.len() => {
+                self.len += written as u64;
+                return Ok(());
+            }
+            Ok(_) => io::ErrorKind::StorageFull.into(),
+            Err(error) => error,
+        };
+
+        self.is_torn = truncate(&self.file, self.len).is_err();
+        Err(error)
+    }
+
+    const fn has_reserved_space(&self) -> bool {
+        self.len + MIN_RESERVED <= self.reserved_end
+    }
+
+    /// Reserves disk space for the next records, unless enough space is reserved already.
+    fn reserve_space(&mut self) -> io::Result<()> {
+        if self.has_reserved_space() {
+            return Ok(());
+        }
+
+        // If the file system can't reserve space, a full disk is detected only by the write. The request has
+        // taken effect by then, so the node can only report the error.
+        let is_supported = reserve(&self.file, &self.path, self.len, 2 * MIN_RESERVED)?;
+        self.reserved_end = if is_supported { self.len + 2 * MIN_RESERVED } else { u64::MAX };
+        Ok(())
+    }
+}
+
+/// Converts a sink's failure to write records to an error that names `path`.
+pub(crate) fn write_error(path: &Path, error: Error) -> HomeError {
+    HomeError::io("write", path, io::Error::other(error.message))
+}
+
+/// Opens or creates a file for writing, and makes it accessible only to its owner.
+fn open_private(path: &Path, if_exists: IfExists) -> io::Result<File> {
+    let file = create(path, PRIVATE, if_exists)?;
     set_mode(path, PRIVATE)?;
     Ok(file)
 }

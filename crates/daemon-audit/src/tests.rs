@@ -13,7 +13,7 @@ use strongroom_model::{NodeId, Role};
 use strongroom_node::audit::{AuditSink, Event, HsmReturn, NODE_SESSION, opcode};
 use strongroom_testkit::wait_until;
 
-use super::head_syncer::Settler;
+use super::head_syncer::HeadSyncer;
 use super::sink::{FileSink, Found};
 use super::verify_error::VerifyError;
 use super::*;
@@ -366,7 +366,7 @@ fn stream_continues_across_files() {
     }
     drop(sink);
     bench.assert_clean(count);
-    assert!(fs::metadata(bench.log()).unwrap().len() < MAX_FILE + 16 * 1024);
+    assert!(fs::metadata(bench.log()).unwrap().len() < MAX_FILE_SIZE + 16 * 1024);
     bench.open(1).0.write(&[event(0)]).unwrap();
     bench.assert_clean(count + 1);
     // The daemon was killed after it had begun a file.
@@ -450,8 +450,8 @@ fn an_unwritable_log_refuses_and_loses_nothing() {
 #[test]
 fn head_lag_stays_within_verification_limit() {
     let bench = Bench::new();
-    let settler = Arc::new(Settler::default());
-    let sink = bench.open(0).0.settled_by(&settler);
+    let syncer = Arc::new(HeadSyncer::default());
+    let sink = bench.open(0).0.with_syncer(&syncer);
     let mut written = 0;
     for group in [1, 3, 16, 15, 1, 1, 40, 2, 16] {
         sink.write(&(0..group).map(event).collect::<Vec<_>>()).unwrap();
@@ -460,18 +460,18 @@ fn head_lag_stays_within_verification_limit() {
         bench.assert_clean(written);
     }
     assert!(bench.key.open_head(&fs::read(bench.head()).unwrap()).unwrap().sequence < Some(written - 1));
-    sink.settle();
+    sink.sync();
     assert_eq!(bench.key.open_head(&fs::read(bench.head()).unwrap()).unwrap().sequence, Some(written - 1));
 }
 
 #[test]
 fn a_settler_writes_heads_a_moment_later() {
     let bench = Arc::new(Bench::new());
-    let settler = Arc::new(Settler::default());
-    let sink = Arc::new(bench.open(0).0.settled_by(&settler));
+    let syncer = Arc::new(HeadSyncer::default());
+    let sink = Arc::new(bench.open(0).0.with_syncer(&syncer));
     let thread = {
-        let (sink, settler) = (Arc::clone(&sink), Arc::clone(&settler));
-        std::thread::spawn(move || settler.run(|| sink.settle()))
+        let (sink, syncer) = (Arc::clone(&sink), Arc::clone(&syncer));
+        std::thread::spawn(move || syncer.run(|| sink.sync()))
     };
     for at in 0..20 {
         sink.write(&[event(at)]).unwrap();
@@ -479,6 +479,6 @@ fn a_settler_writes_heads_a_moment_later() {
             bench.key.open_head(&fs::read(bench.head()).unwrap()).unwrap().sequence == Some(at)
         });
     }
-    settler.end();
+    syncer.stop();
     thread.join().unwrap();
 }

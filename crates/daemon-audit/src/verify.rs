@@ -1,322 +1,402 @@
-//! Checks whether a stream has changed since its node wrote it.
+//! Verifies that a stream hasn't changed since its node wrote it.
 
 use std::collections::BTreeMap;
 
+use strongroom_model::hex;
+use strongroom_node::audit::opcode;
+
 use super::MAX_GROUP;
-use super::chain::{ChainKey, Hash, Head, START, hash, hex, unhex};
-use super::files::Stream;
+use super::chain::{ChainKey, Hash, Head, INITIAL_HASH, hash, parse_hash};
+use super::files::{HEAD_FILE, Stream};
 use super::record::Record;
 use super::retention::{declared, first_required};
 use super::verify_error::VerifyError;
 
-/// The greatest number of problems in a report. Further ones are only counted.
+/// The maximum number of problems that a report lists. Further problems are only counted.
 const MAX_PROBLEMS: usize = 1000;
-/// The opcode of a record that says that the log was damaged.
-const DAMAGED: &str = "SR_LOG_DAMAGED";
-/// The name, in problems, of the file with the end of a stream.
-const HEAD: &str = "head";
+/// The file name in findings about an export.
+const EXPORT_FILE: &str = "the export";
 
-/// A problem in a stream.
+/// A problem in a stream, with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// The file; `head` if the problem concerns the end of the stream.
+    /// The name of the file; `head` if the problem concerns the end of the stream.
     pub file: String,
-    /// The number of the line, from 1; 0 for none.
+    /// The line number, starting at 1; 0 if the problem isn't in a particular line.
     pub line: usize,
-    /// What is wrong.
+    /// The kind of problem.
     pub what: VerifyError,
 }
 
-/// The result of a check.
+/// The result of verifying one stream.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     /// The name of the stream.
     pub hsm: String,
-    /// The number of intact records.
+    /// The number of authentic records.
     pub records: u64,
-    /// The sequence number of the first one.
+    /// The sequence number of the first authentic record.
     pub first: Option<u64>,
-    /// The sequence number and the hash of the last one. Store them elsewhere, and use them as an [`Anchor`]
-    /// later.
+    /// The last authentic record. If the user stores this anchor elsewhere, a later verification can detect
+    /// that the stream was rolled back.
     pub last: Option<Anchor>,
-    /// The problems.
+    /// The problems, in the order in which they were found, up to a limit.
     pub problems: Vec<Finding>,
-    /// The number of further problems.
+    /// The number of problems that didn't fit into [`Self::problems`].
     pub more: u64,
-    /// True if the stream ends with an incomplete record, which a killed daemon leaves. Its request was never
-    /// answered.
+    /// True if the stream ends with a partial record, which a killed daemon can leave behind. The node never
+    /// responded to that record's request.
     pub unfinished: bool,
 }
 
-/// A record that is known from elsewhere: from the running daemon, or from an earlier check.
+/// A record that a stream must contain, according to the running daemon or an earlier verification.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Anchor {
-    /// Its sequence number.
+    /// The record's sequence number.
     pub sequence: u64,
-    /// Its hexadecimal hash.
+    /// The record's hash, in hexadecimal.
     pub hash: String,
 }
 
-/// Checks a stream from the record `from` on; earlier and expired ones can be missing. The records must have
-/// the name `hsm`, if given, and include those in `anchors`.
+/// Verifies a stream. Records before the sequence number `from` may be missing, and so may expired records.
+/// The stream must contain all `anchors`, and must have the name `hsm` if that is given.
 pub fn verify(key: &ChainKey, stream: &Stream, hsm: Option<&str>, from: u64, anchors: &[Anchor]) -> Report {
     let name = hsm.map(str::to_owned).or_else(|| stream.hsm(key)).unwrap_or_default();
-    let from = first_required(&declared(key, stream.lines().map(|(.., line)| line)), &name, from);
-    let hsm = hsm.map_or_else(|| stream.end_of_name(), str::to_owned);
-    let head = stream.head.as_ref().map(|line| key.open_head(line));
-    let later = stream.later_head.as_ref().and_then(|line| key.open_head(line));
-    let mut checker = Checker::new(key, &hsm, from, anchors, head, later);
-    for (at, file) in stream.files.iter().enumerate() {
-        checker.file(&file.name, &file.content, at + 1 == stream.files.len());
+    let expiries = declared(key, stream.lines().map(|(.., line)| line));
+    let from = first_required(&expiries, &name, from);
+
+    let expected_name = hsm.map_or_else(|| stream.name_suffix(), str::to_owned);
+    let head = StoredHead::open(key, stream.head.as_deref());
+    let later_head = stream.later_head.as_ref().and_then(|line| key.open_head(line));
+
+    let mut checker = Checker::new(key, &expected_name, from, anchors, head, later_head);
+    for (index, file) in stream.files.iter().enumerate() {
+        let is_last = index + 1 == stream.files.len();
+        checker.check_file(&file.name, &file.content, is_last);
     }
     checker.finish()
 }
 
-/// Checks an export: each stream in it from the record `from` on, and its head. `anchors` has known records
-/// by stream.
+/// Verifies each stream in an export against its head, like [`verify()`]. `anchors` is keyed by stream name.
+///
+/// Returns a report for each stream. If some problems can't be attributed to a stream with records, they
+/// follow in a last report without a name.
 pub fn verify_export(
     key: &ChainKey,
     content: &[u8],
     from: u64,
     anchors: &BTreeMap<String, Vec<Anchor>>,
 ) -> Vec<Report> {
-    const FILE: &str = "the export";
-    let lines = || content.split_inclusive(|byte| *byte == b'\n').enumerate();
-    let heads = lines().filter_map(|(_, line)| key.open_head(line)).map(|head| (head.hsm.clone(), head));
-    let heads: BTreeMap<String, Head> = heads.collect();
+    let lines = content.split_inclusive(|byte| *byte == b'\n');
+    let heads: BTreeMap<String, Head> =
+        lines.clone().filter_map(|line| key.open_head(line)).map(|head| (head.hsm.clone(), head)).collect();
+    let expiries = declared(key, content.split(|byte| *byte == b'\n'));
+
     let mut checkers: BTreeMap<String, Checker<'_>> = BTreeMap::new();
-    let expired = declared(key, content.split(|byte| *byte == b'\n'));
-    let mut strays = Report::default();
-    for (at, line) in lines() {
+    let mut unattributed = Report::default();
+    for (line_number, line) in (1..).zip(lines) {
         let Some(line) = line.strip_suffix(b"\n") else {
-            strays.complain(FILE, at + 1, VerifyError::NoLineEnd);
+            unattributed.add_problem(EXPORT_FILE, line_number, VerifyError::NoLineEnd);
             continue;
         };
         if key.open_head(line).is_some() {
             continue;
         }
-        // Where a line belongs is believed when its MAC is right. That others are gone is found by their
-        // numbers.
+
+        // The stream name in a line is trusted only if the MAC is valid. The stream of an altered line
+        // reports a gap in its sequence numbers.
         let Some(Record { hsm, .. }) = key.open(line) else {
-            strays.complain(FILE, at + 1, VerifyError::Changed);
+            unattributed.add_problem(EXPORT_FILE, line_number, VerifyError::Changed);
             continue;
         };
-        let new = || {
-            let of_stream = anchors.get(&hsm).map(Vec::as_slice).unwrap_or_default();
-            let head = heads.get(&hsm).cloned();
-            Checker::new(
-                key,
-                &hsm,
-                first_required(&expired, &hsm, from),
-                of_stream,
-                head.clone().map(Some),
-                head,
-            )
-        };
-        checkers.entry(hsm.clone()).or_insert_with(new).line(FILE, at + 1, line);
+
+        let checker = checkers.entry(hsm).or_insert_with_key(|hsm| {
+            let anchors = anchors.get(hsm).map(Vec::as_slice).unwrap_or_default();
+            let head = heads.get(hsm).cloned();
+            let stored_head = head.clone().map_or(StoredHead::Missing, StoredHead::Authentic);
+            Checker::new(key, hsm, first_required(&expiries, hsm, from), anchors, stored_head, head)
+        });
+        checker.check_line(EXPORT_FILE, line_number, line);
     }
-    for (hsm, head) in
-        heads.iter().filter(|(hsm, head)| !checkers.contains_key(*hsm) && head.sequence.is_some())
-    {
-        let what =
-            VerifyError::OnlyHead { hsm: hsm.clone(), first: from, last: head.sequence.unwrap_or(from) };
-        strays.complain(FILE, 0, what);
+
+    // A stream whose records were all removed has no checker, so only its head reveals the removal.
+    for (hsm, head) in &heads {
+        if !checkers.contains_key(hsm)
+            && let Some(last) = head.sequence
+        {
+            let error = VerifyError::OnlyHead { hsm: hsm.clone(), first: from, last };
+            unattributed.add_problem(EXPORT_FILE, 0, error);
+        }
     }
-    let strays = (!strays.is_clean()).then_some(strays);
-    checkers.into_values().map(Checker::finish).chain(strays).collect()
+
+    let mut reports: Vec<Report> = checkers.into_values().map(Checker::finish).collect();
+    if !unattributed.is_clean() {
+        reports.push(unattributed);
+    }
+    reports
 }
 
 impl Report {
-    /// Returns whether there are no problems.
+    /// Returns whether verification found no problems.
     pub fn is_clean(&self) -> bool {
         self.problems.is_empty()
     }
 
-    fn complain(&mut self, file: &str, line: usize, what: VerifyError) {
+    fn add_problem(&mut self, file: &str, line: usize, error: VerifyError) {
         if self.problems.len() < MAX_PROBLEMS {
-            self.problems.push(Finding { file: file.to_owned(), line, what });
+            self.problems.push(Finding { file: file.to_owned(), line, what: error });
         } else {
             self.more += 1;
         }
     }
 }
 
-/// Checks a stream line by line.
+/// The condition of a stream's head.
+#[derive(Clone)]
+pub(super) enum StoredHead {
+    Missing,
+    /// The head can't be parsed, or its MAC is invalid.
+    Corrupt,
+    Authentic(Head),
+}
+
+impl StoredHead {
+    /// Authenticates the content of a head file. `line` is `None` if the file doesn't exist.
+    pub(super) fn open(key: &ChainKey, line: Option<&[u8]>) -> Self {
+        match line {
+            Some(line) => key.open_head(line).map_or(Self::Corrupt, Self::Authentic),
+            None => Self::Missing,
+        }
+    }
+
+    pub(super) fn authentic(&self) -> Option<&Head> {
+        match self {
+            Self::Authentic(head) => Some(head),
+            Self::Missing | Self::Corrupt => None,
+        }
+    }
+}
+
+/// Verifies one stream, line by line.
 pub(super) struct Checker<'a> {
     key: &'a ChainKey,
     anchors: &'a [Anchor],
-    /// The head before the records were read. The inner value is `None` if it can't be read.
-    head: Option<Option<Head>>,
-    /// The head afterwards.
-    later: Option<Head>,
-    /// The highest sequence number that the first record can have.
+    /// The head as it was before the records were read.
+    head: StoredHead,
+    /// The head as it was after the records were read, if it was authentic.
+    later_head: Option<Head>,
+    /// The highest sequence number at which the stream may start.
     from: u64,
-    /// The sequence number of the next record, if it's known.
-    expected: Option<u64>,
-    /// The number of lines before it that couldn't be read. Its sequence number can be higher by as much.
-    slack: u64,
+    /// The sequence number that the next record must have, if it's known.
+    expected_sequence: Option<u64>,
+    /// The number of lines that were skipped since the last accepted record. Each may have been a record, so
+    /// the next sequence number may exceed `expected_sequence` by this count.
+    skipped_lines: u64,
     /// The hash of the previous line, if it's known.
-    previous: Option<Hash>,
-    last: Option<(u64, Hash)>,
+    previous_hash: Option<Hash>,
+    /// The sequence number and the hash of the last accepted record.
+    last_record: Option<(u64, Hash)>,
+    /// The reboot counter of the last accepted record.
     reboot_counter: u64,
-    /// True if records about damage are problems.
-    recalls_damage: bool,
-    pub(super) report: Report,
+    /// Whether a record that reports earlier damage counts as a problem.
+    reports_earlier_damage: bool,
+    report: Report,
 }
 
 impl<'a> Checker<'a> {
-    /// Creates a checker for the stream `hsm`. This can be the end of the name; the first record then has the
-    /// rest.
+    /// Creates a checker for the stream named `hsm`. If `hsm` is only a suffix such as `-0`, the first record
+    /// with that suffix determines the full name.
     fn new(
         key: &'a ChainKey,
         hsm: &str,
         from: u64,
         anchors: &'a [Anchor],
-        head: Option<Option<Head>>,
-        later: Option<Head>,
+        head: StoredHead,
+        later_head: Option<Head>,
     ) -> Self {
+        // Only a stream that must be complete has a known first record.
+        let (expected_sequence, previous_hash) =
+            if from == 0 { (Some(0), Some(INITIAL_HASH)) } else { (None, None) };
+
         Self {
             key,
             anchors,
             head,
-            later,
+            later_head,
             from,
-            expected: (from == 0).then_some(0),
-            slack: 0,
-            previous: (from == 0).then_some(START),
-            last: None,
+            expected_sequence,
+            skipped_lines: 0,
+            previous_hash,
+            last_record: None,
             reboot_counter: 0,
-            recalls_damage: true,
+            reports_earlier_damage: true,
             report: Report { hsm: hsm.to_owned(), ..Report::default() },
         }
     }
 
-    /// Creates a checker for the end of a stream, which can begin with any record.
-    pub(super) fn of_end(key: &'a ChainKey, hsm: &str, head: Option<Option<Head>>) -> Self {
-        let later = head.clone().flatten();
-        Self { recalls_damage: false, ..Self::new(key, hsm, u64::MAX, &[], head, later) }
+    /// Creates a checker for the newest files of a stream, which may start with any record. It ignores
+    /// records about earlier damage, so that a node doesn't report the same damage at each start.
+    pub(super) fn for_newest_files(key: &'a ChainKey, hsm: &str, head: StoredHead) -> Self {
+        let later_head = head.authentic().cloned();
+        Self { reports_earlier_damage: false, ..Self::new(key, hsm, u64::MAX, &[], head, later_head) }
     }
 
-    /// Returns the sequence number and the hash of the last intact record.
-    pub(super) fn last(&self) -> Option<(u64, Hash)> {
-        self.last
+    /// Returns the sequence number and the hash of the last accepted record.
+    pub(super) fn last_record(&self) -> Option<(u64, Hash)> {
+        self.last_record
     }
 
-    /// Checks a file.
-    pub(super) fn file(&mut self, name: &str, content: &[u8], is_last: bool) {
-        for (at, line) in content.split_inclusive(|byte| *byte == b'\n').enumerate() {
+    /// Checks the next file of the stream. Only the last file may end with a partial line.
+    pub(super) fn check_file(&mut self, name: &str, content: &[u8], is_last: bool) {
+        for (line_number, line) in (1..).zip(content.split_inclusive(|byte| *byte == b'\n')) {
             match line.strip_suffix(b"\n") {
-                Some(line) => self.line(name, at + 1, line),
+                Some(line) => self.check_line(name, line_number, line),
                 None if is_last => self.report.unfinished = true,
-                None => self.lost_track(name, at + 1, VerifyError::NoLineEnd),
+                None => self.skip_line(name, line_number, VerifyError::NoLineEnd),
             }
         }
     }
 
-    fn line(&mut self, file: &str, at: usize, line: &[u8]) {
+    fn check_line(&mut self, file: &str, line_number: usize, line: &[u8]) {
         let Some(record) = self.key.open(line) else {
-            return self.lost_track(file, at, VerifyError::Changed);
+            return self.skip_line(file, line_number, VerifyError::Changed);
         };
+
         let sequence = record.sequence;
-        if !self.belongs(&record.hsm) {
-            return self.lost_track(file, at, VerifyError::OtherStream { sequence, hsm: record.hsm });
+        if !self.match_name(&record.hsm) {
+            return self.skip_line(file, line_number, VerifyError::OtherStream { sequence, hsm: record.hsm });
         }
-        let complaint = match self.expected {
-            Some(expected) if sequence < expected => {
-                return self.lost_track(file, at, VerifyError::OutOfPlace { sequence });
-            }
-            Some(expected) if sequence > expected.saturating_add(self.slack) => {
-                Some(VerifyError::Missing { first: expected, last: sequence - 1 })
-            }
-            None if sequence > self.from => {
-                Some(VerifyError::Missing { first: self.from, last: sequence - 1 })
-            }
-            _ => (self.previous.is_some_and(|previous| unhex(&record.previous) != Some(previous)))
-                .then_some(VerifyError::BrokenChain { sequence }),
-        };
-        if let Some(what) = complaint {
-            self.report.complain(file, at, what);
+        if self.expected_sequence.is_some_and(|expected| sequence < expected) {
+            return self.skip_line(file, line_number, VerifyError::OutOfPlace { sequence });
         }
-        self.look_at(file, at, &record, &hash(line));
+
+        if let Err(error) = self.check_continuity(&record) {
+            self.report.add_problem(file, line_number, error);
+        }
+
+        let hash = hash(line);
+        self.check_content(file, line_number, &record, &hash);
+        self.accept(&record, hash);
     }
 
-    /// Checks a record with a valid MAC and position.
-    fn look_at(&mut self, file: &str, at: usize, record: &Record, hash: &Hash) {
+    /// Checks that no records are missing before `record`, and that it contains the previous line's hash.
+    fn check_continuity(&self, record: &Record) -> Result<(), VerifyError> {
+        let sequence = record.sequence;
+        let (first_missing, max_sequence) = match self.expected_sequence {
+            Some(expected) => (expected, expected.saturating_add(self.skipped_lines)),
+            None => (self.from, self.from),
+        };
+        if sequence > max_sequence {
+            return Err(VerifyError::Missing { first: first_missing, last: sequence - 1 });
+        }
+
+        if let Some(previous_hash) = self.previous_hash
+            && parse_hash(&record.previous) != Some(previous_hash)
+        {
+            return Err(VerifyError::BrokenChain { sequence });
+        }
+        Ok(())
+    }
+
+    /// Checks an authentic record's reboot counter and opcode, and compares its hash with the head and the
+    /// anchors.
+    fn check_content(&mut self, file: &str, line_number: usize, record: &Record, hash: &Hash) {
         let sequence = record.sequence;
         if record.reboot_counter < self.reboot_counter {
-            self.report.complain(file, at, VerifyError::LowerRebootCounter { sequence });
+            self.report.add_problem(file, line_number, VerifyError::LowerRebootCounter { sequence });
         }
-        if self.recalls_damage && record.opcode_name() == DAMAGED {
+
+        if self.reports_earlier_damage && record.opcode_name() == opcode::LOG_DAMAGED.name {
             let note = record.note.clone().unwrap_or_default();
-            self.report.complain(file, at, VerifyError::EarlierDamage { sequence, note });
+            self.report.add_problem(file, line_number, VerifyError::EarlierDamage { sequence, note });
         }
-        let of_head =
-            self.head.iter().flatten().any(|head| head.sequence == Some(sequence) && head.hash != *hash);
-        if of_head
-            || self.anchors.iter().any(|anchor| anchor.sequence == sequence && anchor.hash != hex(hash))
-        {
-            self.report.complain(file, at, VerifyError::KnownRecordDiffers { sequence });
+
+        let contradicts_head =
+            self.head.authentic().is_some_and(|head| head.sequence == Some(sequence) && head.hash != *hash);
+        let contradicts_anchor =
+            self.anchors.iter().any(|anchor| anchor.sequence == sequence && anchor.hash != hex(hash));
+        if contradicts_head || contradicts_anchor {
+            self.report.add_problem(file, line_number, VerifyError::KnownRecordDiffers { sequence });
         }
-        self.report.records += 1;
-        self.report.first.get_or_insert(sequence);
-        self.reboot_counter = record.reboot_counter;
-        self.expected = sequence.checked_add(1);
-        self.slack = 0;
-        self.previous = Some(*hash);
-        self.last = Some((sequence, *hash));
     }
 
-    /// Compares the last record with the head and the known records, and returns the result.
+    /// Counts `record`, and makes it the predecessor of the next record.
+    fn accept(&mut self, record: &Record, hash: Hash) {
+        self.report.records += 1;
+        self.report.first.get_or_insert(record.sequence);
+
+        self.reboot_counter = record.reboot_counter;
+        self.expected_sequence = record.sequence.checked_add(1);
+        self.skipped_lines = 0;
+        self.previous_hash = Some(hash);
+        self.last_record = Some((record.sequence, hash));
+    }
+
+    /// Reports a line that isn't accepted as a record. The next record isn't required to chain to that line.
+    fn skip_line(&mut self, file: &str, line_number: usize, error: VerifyError) {
+        self.report.add_problem(file, line_number, error);
+        self.previous_hash = None;
+        self.skipped_lines += 1;
+    }
+
+    /// Compares the last record with the head and the anchors, and returns the report.
     pub(super) fn finish(mut self) -> Report {
-        let last = self.last.map(|(sequence, _)| sequence);
-        let complaint = match &self.head {
-            None => Some(VerifyError::NoHead),
-            Some(None) => Some(VerifyError::Changed),
-            Some(Some(head)) => {
-                let (hsm, end) = (head.hsm.clone(), head.sequence);
-                if !self.belongs(&hsm) {
-                    Some(VerifyError::OtherHead { hsm })
-                } else {
-                    end.filter(|end| last.is_none_or(|last| last < *end)).map(|end| VerifyError::Missing {
-                        first: last.map_or(self.from.min(end), |last| last + 1),
-                        last: end,
-                    })
-                }
-            }
-        };
-        if let Some(what) = complaint {
-            self.report.complain(HEAD, 1, what);
+        let last_sequence = self.last_record.map(|(sequence, _)| sequence);
+        if let Err(error) = self.check_head(last_sequence) {
+            self.report.add_problem(HEAD_FILE, 1, error);
         }
-        // A record is written before the head is, and so are a few more.
-        let written = self.later.as_ref().map(|head| head.sequence.map_or(0, |sequence| sequence + 1));
-        if let (Some(written), Some(last)) = (written, last)
-            && last >= written.saturating_add(MAX_GROUP as u64)
+
+        // The daemon writes records before their head, but never more than `MAX_GROUP` records.
+        if let Some(head) = &self.later_head
+            && let Some(last) = last_sequence
         {
-            self.report.complain(HEAD, 1, VerifyError::OldHead { written, found: last + 1 });
+            let written = head.sequence.map_or(0, |sequence| sequence + 1);
+            if last >= written.saturating_add(MAX_GROUP as u64) {
+                self.report.add_problem(HEAD_FILE, 1, VerifyError::OldHead { written, found: last + 1 });
+            }
         }
-        for anchor in self.anchors.iter().filter(|anchor| last.is_none_or(|last| anchor.sequence > last)) {
-            self.report.complain(HEAD, 0, VerifyError::KnownRecordMissing { sequence: anchor.sequence });
+
+        for &Anchor { sequence, .. } in self.anchors {
+            if last_sequence.is_none_or(|last| sequence > last) {
+                self.report.add_problem(HEAD_FILE, 0, VerifyError::KnownRecordMissing { sequence });
+            }
         }
-        self.report.last = self.last.map(|(sequence, hash)| Anchor { sequence, hash: hex(&hash) });
+
+        self.report.last = self.last_record.map(|(sequence, hash)| Anchor { sequence, hash: hex(&hash) });
         self.report
     }
 
-    /// Returns whether a record belongs to this stream.
-    fn belongs(&mut self, hsm: &str) -> bool {
+    /// Checks that the head is authentic, belongs to this stream, and isn't ahead of the last record.
+    fn check_head(&mut self, last_sequence: Option<u64>) -> Result<(), VerifyError> {
+        let head = match &self.head {
+            StoredHead::Missing => return Err(VerifyError::NoHead),
+            StoredHead::Corrupt => return Err(VerifyError::Changed),
+            StoredHead::Authentic(head) => head.clone(),
+        };
+        if !self.match_name(&head.hsm) {
+            return Err(VerifyError::OtherHead { hsm: head.hsm });
+        }
+
+        if let Some(head_sequence) = head.sequence
+            && last_sequence.is_none_or(|last| last < head_sequence)
+        {
+            let first = last_sequence.map_or(self.from.min(head_sequence), |last| last + 1);
+            return Err(VerifyError::Missing { first, last: head_sequence });
+        }
+        Ok(())
+    }
+
+    /// Returns whether `hsm` is this stream's name. If only the name's suffix was known so far, a matching
+    /// `hsm` becomes the full name.
+    fn match_name(&mut self, hsm: &str) -> bool {
         if hsm == self.report.hsm {
             return true;
         }
-        let is_end = self.report.hsm.starts_with('-') && hsm.ends_with(self.report.hsm.as_str());
-        if is_end {
+
+        let matches_suffix = self.report.hsm.starts_with('-') && hsm.ends_with(self.report.hsm.as_str());
+        if matches_suffix {
             hsm.clone_into(&mut self.report.hsm);
         }
-        is_end
-    }
-
-    /// Reports a problem after which the next record needn't follow the previous one.
-    fn lost_track(&mut self, file: &str, at: usize, what: VerifyError) {
-        self.report.complain(file, at, what);
-        self.previous = None;
-        self.slack += 1;
+        matches_suffix
     }
 }

@@ -1,16 +1,17 @@
-//! What the check of a stream can find.
+//! The problems that the verification of a stream can find.
 
-/// A difference between a stream and what its node wrote. Records are named by their sequence numbers.
+/// A difference between a stream and what its node wrote. Records are identified by their sequence numbers.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum VerifyError {
     #[error("the line is incomplete")]
     NoLineEnd,
-    /// The MAC of a record or of the head is wrong.
+    /// The MAC of a record or of the head is invalid.
     #[error("this has been altered")]
     Changed,
-    #[error("{}", missing(*first, *last))]
+    #[error("{}", describe_missing(*first, *last))]
     Missing { first: u64, last: u64 },
-    #[error("only the end of the stream {hsm} exists: {}", missing(*first, *last))]
+    /// An export contains the head of a stream, but none of the stream's records.
+    #[error("only the end of the stream {hsm} exists: {}", describe_missing(*first, *last))]
     OnlyHead { hsm: String, first: u64, last: u64 },
     #[error("record {sequence:#x} belongs to another stream, {hsm}")]
     OtherStream { sequence: u64, hsm: String },
@@ -20,22 +21,25 @@ pub enum VerifyError {
     BrokenChain { sequence: u64 },
     #[error("record {sequence:#x} has a lower reboot counter than the one before it")]
     LowerRebootCounter { sequence: u64 },
-    /// The node has recorded that it found its log damaged.
+    /// The node found its log corrupt at some earlier time, and wrote a record about the damage.
     #[error("record {sequence:#x} reports earlier damage: {note}")]
     EarlierDamage { sequence: u64, note: String },
+    /// The record's hash differs from the hash in the head or in an anchor.
     #[error("record {sequence:#x} differs from the one that was written")]
     KnownRecordDiffers { sequence: u64 },
+    /// An anchor identifies a record beyond the end of the stream.
     #[error("record {sequence:#x} was written, but is missing")]
     KnownRecordMissing { sequence: u64 },
     #[error("it's missing, so it isn't known where the stream ends")]
     NoHead,
     #[error("this is the end of another stream, {hsm}")]
     OtherHead { hsm: String },
+    /// More records follow the head than the daemon ever writes before it updates the head.
     #[error("it's outdated: it counts {written:#x} records, and there are {found:#x}")]
     OldHead { written: u64, found: u64 },
 }
 
-fn missing(first: u64, last: u64) -> String {
+fn describe_missing(first: u64, last: u64) -> String {
     if first == last {
         format!("record {first:#x} is missing")
     } else {

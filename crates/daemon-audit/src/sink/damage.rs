@@ -1,4 +1,4 @@
-//! Notices that somebody has changed the files of an open stream, and continues in new ones.
+//! Detects that another program has changed the files of an open stream, and continues in new files.
 
 use std::fs;
 use std::io;
@@ -7,90 +7,118 @@ use std::sync::atomic::Ordering;
 
 use strongroom_daemon_home::files::{PRIVATE, replace};
 use strongroom_node::audit::{AuditSink, Event, log_damaged};
-use strongroom_os::files::{PRIVATE_FOLDER, create_folders, is_at, rename, status};
+use strongroom_os::files::{IfExists, PRIVATE_FOLDER, create_folders, is_at, rename, status};
 
-use super::{FileSink, State, open};
-use crate::files::HEAD;
+use super::{FileSink, State, open_private};
+use crate::files::HEAD_FILE;
 use crate::line::Description;
 
 impl FileSink {
-    /// Returns the file that describes the last damage, until an operator deletes it.
-    pub(crate) fn notice(&self) -> PathBuf {
+    /// Returns the path of the file that describes the most recent damage. An operator acknowledges the
+    /// damage by deleting that file.
+    pub(crate) fn notice_path(&self) -> PathBuf {
         self.dir.join("damaged")
     }
 
-    /// Tells the operator of damage, and returns the event that records it.
-    pub(crate) fn report_damage(&self, what: String) -> Event {
+    /// Reports damage in the daemon's log and in the notice file. Returns the audit event for the damage,
+    /// which the caller must write.
+    pub(crate) fn report_damage(&self, description: String) -> Event {
         let dir = self.dir.display();
-        tracing::error!("the audit log {dir} has been altered: {what}; run `strongroom audit verify`");
-        if let Err(error) = replace(&self.notice(), what.as_bytes(), PRIVATE) {
-            tracing::warn!("{} can't be written: {error}", self.notice().display());
+        tracing::error!("the audit log {dir} has been altered: {description}; run `strongroom audit verify`");
+
+        let notice_path = self.notice_path();
+        if let Err(error) = replace(&notice_path, description.as_bytes(), PRIVATE) {
+            tracing::warn!("{} can't be written: {error}", notice_path.display());
         }
-        log_damaged(what)
+
+        log_damaged(description)
     }
 
-    /// Returns the damage that no operator has acknowledged, after checking the open file.
+    /// Checks the open file, and returns the description of any damage that no operator has acknowledged.
     pub(crate) fn damage(&self) -> Option<String> {
-        let is_changed = self.change(&self.state.lock()).is_some();
+        let is_changed = self.detect_change(&self.state.lock()).is_some();
         if is_changed {
+            // `reserve` records the damage and writes the notice. If it fails, `write_failure` has the error.
             self.is_ready.store(false, Ordering::Relaxed);
-            // `failure` reports the error.
             let _ = self.reserve();
         }
-        fs::read_to_string(self.notice()).ok()
+
+        fs::read_to_string(self.notice_path()).ok()
     }
 
-    /// Returns why records can't be written. Tries again first, since the cause may be gone.
-    pub(crate) fn failure(&self) -> Option<String> {
-        self.state.lock().failure.as_ref()?;
-        self.reserve().err()?;
+    /// Returns the error that keeps records from being written, if any. Retries first, because the cause may
+    /// be gone.
+    pub(crate) fn write_failure(&self) -> Option<String> {
+        let has_failed = self.state.lock().failure.is_some();
+        if !has_failed || self.reserve().is_ok() {
+            return None;
+        }
         self.state.lock().failure.clone()
     }
 
-    /// Continues in a new file if readers wouldn't find the next record in the open one.
-    pub(super) fn leave_damaged_file(&self, state: &mut State) -> io::Result<()> {
-        let Some(change) = self.change(state) else { return Ok(()) };
-        let what = format!("{} was {change} while the node ran", state.path.display());
+    /// Continues in a new file if another program has changed the open file, because readers wouldn't find
+    /// the next record there. The new file starts with a record that reports the change.
+    pub(super) fn rotate_if_damaged(&self, state: &mut State) -> io::Result<()> {
+        let Some(change) = self.detect_change(state) else { return Ok(()) };
+        let damage = format!("{} was {change} while the node ran", state.path.display());
+
         create_folders(&self.dir, PRIVATE_FOLDER)?;
-        self.turn(state)?;
+        self.rotate(state)?;
         self.is_ready.store(false, Ordering::Relaxed);
-        state.pending.insert(0, ((self.clock)(), Description::of(&self.report_damage(what))));
+
+        let now = (self.clock)();
+        state.pending.insert(0, (now, Description::new(&self.report_damage(damage))));
+
         self.reopen_head(state);
         self.write_head(state)
     }
 
-    /// Opens a new head if the open one was removed or replaced, and returns whether it did.
+    /// Opens a new head file if the open one was removed or replaced. Returns true if a new file was opened.
     pub(super) fn reopen_head(&self, state: &mut State) -> bool {
-        let path = self.dir.join(HEAD);
-        if is_at(&state.head, &path) || !self.has_home() {
+        let path = self.dir.join(HEAD_FILE);
+        if is_at(&state.head_file, &path) || !self.is_home_in_place() {
             return false;
         }
-        // Without its directory, the stream gets a head with its next record.
-        let _ = set_aside(&path);
-        open(&path, false).map(|head| state.head = head).is_ok()
+
+        // Both steps fail if the stream's directory is missing. The next record then recreates the directory
+        // and the head.
+        let _ = quarantine(&path);
+        let Ok(head_file) = open_private(&path, IfExists::Keep) else { return false };
+        state.head_file = head_file;
+        true
     }
 
-    /// Returns what was done to the open file. This costs one system call for each group of records.
-    fn change(&self, state: &State) -> Option<&'static str> {
+    /// Returns how another program has changed the open file, as a word for the message. This costs one
+    /// system call for each group of records.
+    fn detect_change(&self, state: &State) -> Option<&'static str> {
         let change = match status(&state.path) {
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
                 "removed"
             }
-            Ok(found) if found.identity.inode != state.inode => "replaced",
-            Ok(found) if found.len < state.len => "truncated",
-            Ok(found) if found.len > state.len && !state.torn => "extended",
+            Ok(on_disk) if on_disk.identity.inode != state.inode => "replaced",
+            Ok(on_disk) if on_disk.len < state.len => "truncated",
+            Ok(on_disk) if on_disk.len > state.len && !state.is_torn => "extended",
             _ => return None,
         };
-        self.has_home().then_some(change)
+
+        // After the whole home directory has moved, the old path may belong to another daemon.
+        if !self.is_home_in_place() {
+            return None;
+        }
+        Some(change)
     }
 
-    pub(super) fn has_home(&self) -> bool {
-        self.home.as_deref().is_none_or(|(path, home)| is_at(home, path))
+    /// Returns false if the home directory was moved or deleted after the daemon opened it.
+    pub(super) fn is_home_in_place(&self) -> bool {
+        self.home.as_deref().is_none_or(|(path, handle)| is_at(handle, path))
     }
 }
 
-/// Renames a file to `NAME.found-N`, which keeps it as evidence.
-pub(super) fn set_aside(path: &Path) -> io::Result<()> {
-    let mut places = (1..u32::MAX).map(|number| path.with_extension(format!("found-{number}")));
-    rename(path, &places.find(|place| !place.exists()).ok_or(io::ErrorKind::AlreadyExists)?)
+/// Renames a file to `NAME.found-N`, to keep it as evidence.
+pub(super) fn quarantine(path: &Path) -> io::Result<()> {
+    let target = (1..u32::MAX)
+        .map(|number| path.with_extension(format!("found-{number}")))
+        .find(|target| !target.exists())
+        .ok_or(io::ErrorKind::AlreadyExists)?;
+    rename(path, &target)
 }

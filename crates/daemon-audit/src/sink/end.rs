@@ -1,64 +1,119 @@
-//! Finds the end of an existing stream.
+//! Finds the position at which a stream continues when it's opened, and checks its newest records.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use crate::chain::{ChainKey, Hash, START};
+use strongroom_daemon_home::HomeError;
+
+use super::Found;
+use crate::chain::{ChainKey, Hash, INITIAL_HASH};
 use crate::files;
-use crate::verify::Checker;
+use crate::verify::{Checker, StoredHead};
 
-/// The end of an existing stream, and its damage.
-pub(super) struct End {
-    pub(super) next: u64,
-    pub(super) previous: Hash,
-    /// The end of the last complete record in the last file.
-    pub(super) len: u64,
-    pub(super) has_content: bool,
+/// The position of a stream's next record, and the condition of the existing files.
+pub(super) struct StreamEnd {
+    /// The file for the next record. After damage, this is a new file.
+    pub(super) file_number: u32,
+    /// The offset of the next record in its file.
+    pub(super) offset: u64,
+    pub(super) next_sequence: u64,
+    pub(super) last_hash: Hash,
+    pub(super) found: Found,
+    pub(super) has_head_file: bool,
+    /// A description of the first problem in the newest files or in the head.
     pub(super) damage: Option<String>,
 }
 
-impl End {
-    pub(super) fn find(
-        dir: &Path,
-        hsm: &str,
-        key: &ChainKey,
-        numbers: &[u32],
-        head_line: Option<&[u8]>,
-    ) -> Self {
-        let head = head_line.map(|line| key.open_head(line));
-        let mut checker = Checker::of_end(key, hsm, head.clone());
-        // The last file has no record if the daemon was killed after it had begun it. Otherwise the files
-        // before it needn't be read: problems in them have been reported.
-        let mut end = Vec::new();
-        let mut unreadable = None;
+impl StreamEnd {
+    pub(super) fn find(dir: &Path, hsm: &str, key: &ChainKey) -> Result<Self, HomeError> {
+        let numbers = files::file_numbers(dir)?;
+        // An unreadable head is treated as an empty file, and therefore as corrupt.
+        let head_line = files::read_head(dir).unwrap_or(Some(Vec::new()));
+        let head = StoredHead::open(key, head_line.as_deref());
+        let newest = NewestFiles::read(dir, &numbers);
+
+        let mut checker = Checker::for_newest_files(key, hsm, head.clone());
+        for (index, (path, content)) in newest.files.iter().enumerate().rev() {
+            checker.check_file(&path.to_string_lossy(), content, index == 0);
+        }
+
+        // If the files and the head disagree, continue after the later record, so that no sequence number is
+        // used twice.
+        let last_in_head = head.authentic().and_then(|head| Some((head.sequence?, head.hash)));
+        let (next_sequence, last_hash) = match checker.last_record().max(last_in_head) {
+            Some((sequence, hash)) => (sequence + 1, hash),
+            None => (0, INITIAL_HASH),
+        };
+
+        let has_head_file = head_line.is_some();
+        let found = if !has_head_file && newest.is_empty() && numbers.len() <= 1 {
+            Found::Nothing
+        } else if next_sequence == 0 {
+            Found::Empty
+        } else {
+            Found::Records
+        };
+
+        // A stream that doesn't exist yet has no head, which the checker would report as damage.
+        let damage = if found == Found::Nothing { None } else { newest.first_problem(checker) };
+        let (file_number, offset) = match numbers.last() {
+            None => (0, 0),
+            Some(last) if damage.is_some() => (last.saturating_add(1), 0),
+            Some(last) => (*last, newest.complete_len()),
+        };
+
+        Ok(Self { file_number, offset, next_sequence, last_hash, found, has_head_file, damage })
+    }
+}
+
+/// The last file of a stream, and the file before it if the last file has no complete record.
+struct NewestFiles {
+    /// The path and the content of each file, newest first. An unreadable file has empty content.
+    files: Vec<(PathBuf, Vec<u8>)>,
+    read_error: Option<String>,
+}
+
+impl NewestFiles {
+    fn read(dir: &Path, numbers: &[u32]) -> Self {
+        let mut newest = Self { files: Vec::new(), read_error: None };
+
+        // The last file has no record if the daemon was killed just after creating it. Older files needn't be
+        // read, because their problems have already been reported.
         for number in numbers.iter().rev().take(2) {
-            let path = files::path(dir, *number);
-            let content = files::contents(&path).unwrap_or_else(|error| {
-                unreadable = Some(format!("{} can't be read: {error}", path.display()));
-                Vec::new()
-            });
-            let whole = content.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
-            end.push((path, content, whole));
-            if whole > 0 {
+            let path = files::file_path(dir, *number);
+            let content = match files::read_file(&path) {
+                Ok(content) => content,
+                Err(error) => {
+                    newest.read_error = Some(format!("{} can't be read: {error}", path.display()));
+                    Vec::new()
+                }
+            };
+
+            let has_complete_line = content.contains(&b'\n');
+            newest.files.push((path, content));
+            if has_complete_line {
                 break;
             }
         }
-        for (at, (path, content, _)) in end.iter().enumerate().rev() {
-            checker.file(&path.to_string_lossy(), content, at == 0);
+        newest
+    }
+
+    /// Returns whether all files could be read, and are empty.
+    fn is_empty(&self) -> bool {
+        self.read_error.is_none() && self.files.iter().all(|(_, content)| content.is_empty())
+    }
+
+    /// Returns the length of the last file without a trailing partial record.
+    fn complete_len(&self) -> u64 {
+        self.files.first().map_or(0, |(_, content)| files::complete_lines(content).len() as u64)
+    }
+
+    /// Describes the read error, or else the first problem that `checker` has found in these files.
+    fn first_problem(&self, checker: Checker<'_>) -> Option<String> {
+        if let Some(error) = &self.read_error {
+            return Some(error.clone());
         }
-        let len = end.first().map_or(0, |(.., whole)| *whole as u64);
-        let has_content = unreadable.is_some() || end.iter().any(|(_, content, _)| !content.is_empty());
-        let last = checker.last();
+
         let report = checker.finish();
-        let damage = report.problems.first().map(|problem| format!("{}: {}", problem.file, problem.what));
-        let of_head = head.flatten().and_then(|head| head.sequence.map(|sequence| (sequence, head.hash)));
-        // No number comes twice, whichever of the two is right.
-        let end = last.max(of_head);
-        Self {
-            next: end.map_or(0, |(sequence, _)| sequence + 1),
-            previous: end.map_or(START, |(_, hash)| hash),
-            len,
-            has_content,
-            damage: unreadable.or(damage),
-        }
+        report.problems.first().map(|problem| format!("{}: {}", problem.file, problem.what))
     }
 }

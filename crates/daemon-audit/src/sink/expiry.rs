@@ -1,9 +1,10 @@
-//! Deletes the files of a stream at the end of their retention.
+//! Deletes the oldest files of an open stream when their retention period is over.
 
 use std::fs;
 use std::io;
 use std::sync::atomic::Ordering;
 
+use strongroom_node::audit::Event;
 use strongroom_os::files::{flush, flush_folder};
 
 use super::FileSink;
@@ -11,62 +12,97 @@ use crate::line::Description;
 use crate::{Record, files, retention};
 
 impl FileSink {
-    /// Deletes the oldest files, as far as all their records are older than the retention.
+    /// Deletes the oldest files, up to the first file with a record that is younger than `retention_days`.
+    /// `now` is in seconds since 1970.
     pub(crate) fn expire(&self, retention_days: u32, now: u64) -> io::Result<()> {
-        if retention_days == 0 || !self.has_home() {
+        if retention_days == 0 || !self.is_home_in_place() {
             return Ok(());
         }
-        let is_old = |record: &Record| retention::has_expired(record, retention_days, now);
-        let open = self.close_old_file(is_old)?;
-        let numbers = files::numbers(&self.dir).map_err(io::Error::other)?;
+
+        let is_expired = |record: &Record| retention::has_expired(record, retention_days, now);
+        let open_file = self.rotate_if_expired(is_expired)?;
+        let mut closed_files = files::file_numbers(&self.dir).map_err(io::Error::other)?;
+        closed_files.retain(|number| *number < open_file);
+
+        let Some((last_file, last_sequence)) = self.find_last_expired(&closed_files, is_expired)? else {
+            return Ok(());
+        };
+
+        // The expiry record must be durable before any file is deleted. Otherwise a crash could leave a gap
+        // that looks like tampering.
+        self.write_durably(&retention::event(last_sequence + 1, retention_days))?;
+
+        for number in closed_files.into_iter().take_while(|number| *number <= last_file) {
+            fs::remove_file(files::file_path(&self.dir, number))?;
+        }
+        Ok(())
+    }
+
+    /// Starts a new file if the first record of the open file has expired. A node with little activity would
+    /// otherwise never fill the file, so its records would never be deleted. Returns the number of the file
+    /// that is open afterward.
+    fn rotate_if_expired(&self, is_expired: impl Fn(&Record) -> bool) -> io::Result<u32> {
+        let number = self.state.lock().file_number;
+        let content = files::read_file(&files::file_path(&self.dir, number)).unwrap_or_default();
+        let first_has_expired =
+            self.authentic_records(&content).next().is_some_and(|first| is_expired(&first));
+
+        let mut state = self.state.lock();
+        self.rotate_if_damaged(&mut state)?;
+        self.write_pending(&mut state)?;
+
+        // The stream may have moved on to a new file since the first record was read.
+        if first_has_expired && state.file_number == number {
+            self.rotate(&mut state)?;
+            self.is_ready.store(false, Ordering::Relaxed);
+        }
+        Ok(state.file_number)
+    }
+
+    /// Returns the number of the last file that can be deleted, and the sequence number of its last record.
+    fn find_last_expired(
+        &self,
+        closed_files: &[u32],
+        is_expired: impl Fn(&Record) -> bool,
+    ) -> io::Result<Option<(u32, u64)>> {
         let mut last_expired = None;
-        for number in numbers.iter().take_while(|number| **number < open) {
-            let content = files::contents(&files::path(&self.dir, *number))?;
-            let mut records = self.records(&content).rev();
-            // A file without an intact record has no age, so it stays until a later one expires.
-            let Some(last) = records.next() else { continue };
-            if !is_old(&last) || !records.all(|record| is_old(&record)) {
+        for number in closed_files {
+            let content = files::read_file(&files::file_path(&self.dir, *number))?;
+            let mut newest_first = self.authentic_records(&content).rev();
+
+            // A file without an authentic record has no known age, so it stays until a later file expires.
+            let Some(last) = newest_first.next() else { continue };
+            if !is_expired(&last) || !newest_first.all(|record| is_expired(&record)) {
                 break;
             }
             last_expired = Some((*number, last.sequence));
         }
-        let Some((last_file, last_record)) = last_expired else { return Ok(()) };
-
-        // The declaration is durable first. Otherwise a crash would leave a gap that looks like tampering.
-        let declaration = Description::of(&retention::event(last_record + 1, retention_days));
-        let written = {
-            let mut state = self.state.lock();
-            self.is_ready.store(false, Ordering::Relaxed);
-            self.flush(&mut state)?;
-            state.pending.push(((self.clock)(), declaration));
-            self.flush(&mut state)?;
-            self.write_head(&mut state)?;
-            [state.file.try_clone()?, state.head.try_clone()?]
-        };
-        written.iter().try_for_each(|file| flush(file, &self.dir))?;
-        flush_folder(&self.dir)?;
-        let mut expired = numbers.iter().take_while(|number| **number <= last_file);
-        expired.try_for_each(|number| fs::remove_file(files::path(&self.dir, *number)))
+        Ok(last_expired)
     }
 
-    /// Begins a new file if the open one begins with an old record, since a quiet node would never fill it.
-    /// Returns the number of the open file.
-    fn close_old_file(&self, is_old: impl Fn(&Record) -> bool) -> io::Result<u32> {
-        let number = self.state.lock().number;
-        let content = files::contents(&files::path(&self.dir, number)).unwrap_or_default();
-        let begins_old = self.records(&content).next().is_some_and(|first| is_old(&first));
+    /// Appends an event, updates the head, and flushes both files and their directory to disk.
+    fn write_durably(&self, event: &Event) -> io::Result<()> {
+        let description = Description::new(event);
+
         let mut state = self.state.lock();
-        self.leave_damaged_file(&mut state)?;
-        self.flush(&mut state)?;
-        if begins_old && state.number == number {
-            self.turn(&mut state)?;
-            self.is_ready.store(false, Ordering::Relaxed);
+        self.is_ready.store(false, Ordering::Relaxed);
+        self.write_pending(&mut state)?;
+        state.pending.push(((self.clock)(), description));
+        self.write_pending(&mut state)?;
+        self.write_head(&mut state)?;
+
+        // Flush without the lock, so that requests don't wait for the disk.
+        let written_files = [state.file.try_clone()?, state.head_file.try_clone()?];
+        drop(state);
+        for file in &written_files {
+            flush(file, &self.dir)?;
         }
-        Ok(state.number)
+        flush_folder(&self.dir)
     }
 
-    /// Returns the authentic records of this stream in a file. No others may decide what is deleted.
-    fn records(&self, content: &[u8]) -> impl DoubleEndedIterator<Item = Record> {
+    /// Returns the records in `content` that have a valid MAC and belong to this stream. Forged or foreign
+    /// records must not influence which files are deleted.
+    fn authentic_records(&self, content: &[u8]) -> impl DoubleEndedIterator<Item = Record> {
         let records = content.split(|byte| *byte == b'\n').filter_map(|line| self.key.open(line));
         records.filter(|record| record.hsm == self.hsm)
     }

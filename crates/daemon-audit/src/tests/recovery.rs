@@ -40,7 +40,7 @@ fn records_after_damage_to_an_open_stream_are_readable() {
         drop(sink);
         let (sink, _) = bench.open(1);
         assert!(sink.damage().unwrap().contains(change));
-        fs::remove_file(sink.notice()).unwrap();
+        fs::remove_file(sink.notice_path()).unwrap();
         assert_eq!(sink.damage(), None);
     }
 }
@@ -51,7 +51,7 @@ fn removed_head_of_an_open_stream_is_written_again() {
     bench.five();
     let (sink, _) = bench.open(0);
     fs::remove_file(bench.head()).unwrap();
-    sink.settle();
+    sink.sync();
     bench.assert_clean(5);
 }
 
@@ -61,9 +61,9 @@ fn failure_is_reported_until_its_cause_is_gone() {
     let (sink, _) = bench.open(0);
     fs::remove_dir_all(&bench.dir).unwrap();
     fs::write(&bench.dir, "").unwrap();
-    assert!(sink.write(&[event(77)]).is_err() && sink.failure().is_some());
+    assert!(sink.write(&[event(77)]).is_err() && sink.write_failure().is_some());
     fs::remove_file(&bench.dir).unwrap();
-    assert_eq!(sink.failure(), None);
+    assert_eq!(sink.write_failure(), None);
     assert_eq!(records(&bench).pop().unwrap().secret_key_handle, Some(77));
 }
 
@@ -92,7 +92,7 @@ fn damaged_files_keep_their_bytes_when_a_stream_opens() {
         let found = [bench.log(), bench.head()].map(|path| fs::read(path).ok());
         let (sink, _) = bench.open(1);
         assert_eq!([bench.log(), bench.dir.join("head.found-1")].map(|path| fs::read(path).ok()), found);
-        fs::remove_file(sink.notice()).unwrap();
+        fs::remove_file(sink.notice_path()).unwrap();
         assert_eq!(bench.open(2).0.damage(), None);
     }
 }

@@ -1,4 +1,5 @@
-//! Brings a cluster up, says its daemon's process id and its home, and keeps it until standard input ends.
+//! Starts a cluster, prints its daemon's process ID and its home directory, and keeps the cluster running
+//! until standard input is closed.
 
 use std::io::{Read, Write, stdin, stdout};
 

@@ -1,4 +1,4 @@
-//! A temporary cluster for a test.
+//! [`Cluster`], and the paths, credentials and commands with which a test uses it.
 
 mod bound_module;
 mod builder;
@@ -19,8 +19,13 @@ use crate::process::{Finished, run_any};
 pub use builder::Builder;
 use guard::Guard;
 
-/// Variables that would make the daemon or a client use another home directory or user.
-pub(crate) const FOREIGN: [&str; 10] = [
+/// The name of the home directory inside a cluster's temporary directory. It's short because the path of a
+/// Unix socket is limited to 107 bytes.
+const HOME_NAME: &str = "h";
+
+/// The environment variables that are removed for a test. They could make the daemon or a client use another
+/// home directory, user or log.
+pub(crate) const CLEARED_VARIABLES: [&str; 10] = [
     "STRONGROOM_HOME",
     "STRONGROOM_CONFIG",
     "STRONGROOM_ROLE",
@@ -36,23 +41,24 @@ pub(crate) const FOREIGN: [&str; 10] = [
 /// A cluster with its own daemon and home directory. Dropping it stops the daemon and deletes the directory.
 #[derive(Debug)]
 pub struct Cluster {
-    /// Dropped before the folder.
+    /// Declared before `directory`, so that the guard is dropped first.
     _guard: Guard,
-    folder: TempDir,
+    directory: TempDir,
     pub(crate) builder: Builder,
-    pub(crate) up: Up,
+    pub(crate) up: UpOutput,
     officer_password: Option<String>,
-    /// The configuration of clients that connect over TLS.
-    far: Option<PathBuf>,
-    /// The run of an exploring test.
+    /// The path of the clients' configuration, if they connect over TLS.
+    tls_config: Option<PathBuf>,
+    /// The state of the current run, if the cluster belongs to an exploring test.
     pub(crate) trial: Mutex<Trial>,
-    /// Whether the test has loaded the present plan itself. An exploration reports its own plans.
+    /// Whether the test itself has loaded the current fault plan. Only such a plan is checked for unfired
+    /// faults, because an exploration reports on the plans that it loads.
     pub(crate) has_own_plan: AtomicBool,
 }
 
-/// The output of `strongroom up`.
+/// The JSON output of `strongroom up`.
 #[derive(Debug, Default, Deserialize)]
-pub(crate) struct Up {
+pub(crate) struct UpOutput {
     module: PathBuf,
     config: PathBuf,
     slot: u64,
@@ -76,7 +82,7 @@ pub(crate) struct Node {
 }
 
 impl Cluster {
-    /// Returns a builder for a cluster with other than the default settings.
+    /// Returns a builder for a cluster with custom settings.
     pub fn builder() -> Builder {
         Builder::default()
     }
@@ -85,17 +91,17 @@ impl Cluster {
     ///
     /// # Panics
     ///
-    /// As [`Builder::start`].
+    /// Panics if the cluster doesn't start, like [`Builder::start`].
     #[track_caller]
     pub fn start() -> Self {
         Self::builder().start()
     }
 
-    /// Starts a cluster without users, for `C_InitToken`.
+    /// Starts a cluster without users, for tests that call `C_InitToken`.
     ///
     /// # Panics
     ///
-    /// As [`Builder::start`].
+    /// Panics if the cluster doesn't start, like [`Builder::start`].
     #[track_caller]
     pub fn uninitialized() -> Self {
         Self::builder().uninitialized().start()
@@ -103,23 +109,25 @@ impl Cluster {
 
     /// Returns the daemon's home directory.
     pub fn home(&self) -> PathBuf {
-        self.folder.path().join("h")
+        self.directory.path().join(HOME_NAME)
     }
 
-    /// Returns a directory for the test's own files, which is deleted with the cluster. Other users can read files in it.
+    /// Returns a directory for the test's own files, which is deleted with the cluster. Other users can open
+    /// files in it.
     pub fn folder(&self) -> &Path {
-        self.folder.path()
+        self.directory.path()
     }
 
-    /// Returns the path of the module, `libstrongroom_pkcs11.so`. All clusters have the same one, and the
-    /// environment decides which it uses. For several clusters in a process, use [`Self::bound_module`].
+    /// Returns the path of the module, `libstrongroom_pkcs11.so`. The path is the same for all clusters, and
+    /// the environment determines which cluster the module uses. To use several clusters in one process, call
+    /// [`Self::bound_module`].
     pub fn module(&self) -> &Path {
         &self.up.module
     }
 
-    /// Returns the path of the client's configuration, `client.toml`.
+    /// Returns the path of the clients' configuration, in the format of `client.toml`.
     pub fn config(&self) -> &Path {
-        self.far.as_deref().unwrap_or(&self.up.config)
+        self.tls_config.as_deref().unwrap_or(&self.up.config)
     }
 
     /// Returns the TLS address of each node, as `IP:PORT`.
@@ -127,16 +135,17 @@ impl Cluster {
         self.up.nodes.iter().filter_map(|node| node.address.as_deref()).collect()
     }
 
-    /// Returns the certificate of the CA that signed the cluster certificate.
+    /// Returns the path of the certificate of the CA that signed the cluster's certificate.
     pub fn ca(&self) -> PathBuf {
         self.home().join("authorities/customerCA.crt")
     }
 
-    /// Runs `strongroom configure` with the first node's address and more arguments, to write the configuration `file`.
+    /// Runs `strongroom configure` to write a configuration for TLS to `file`. Passes the first node's
+    /// address, the CA's certificate, and the arguments in `more`.
     ///
     /// # Panics
     ///
-    /// When it takes too long.
+    /// Panics if the cluster has no TLS address, or if the command times out.
     #[track_caller]
     pub fn configure(&self, file: &Path, more: &[&str]) -> Finished {
         let mut command = self.command(strongroom());
@@ -163,7 +172,7 @@ impl Cluster {
     ///
     /// # Panics
     ///
-    /// When there is none.
+    /// Panics if the cluster has no crypto user.
     #[track_caller]
     pub fn pin(&self) -> &str {
         &self.up.crypto_users.first().expect("a cluster with a crypto user").pin
@@ -173,18 +182,18 @@ impl Cluster {
     ///
     /// # Panics
     ///
-    /// When there is none of this name.
+    /// Panics if the cluster wasn't started with a crypto user of this name.
     #[track_caller]
     pub fn pin_of(&self, name: &str) -> &str {
-        let found = self.up.crypto_users.iter().find(|user| user.username == name);
-        &found.unwrap_or_else(|| panic!("no crypto user {name} was made")).pin
+        let user = self.up.crypto_users.iter().find(|user| user.username == name);
+        &user.unwrap_or_else(|| panic!("no crypto user {name} was made")).pin
     }
 
-    /// Returns the officer's password.
+    /// Returns the password of the officer `admin`.
     ///
     /// # Panics
     ///
-    /// When the cluster was made without users.
+    /// Panics if the cluster was created without users.
     #[track_caller]
     pub fn officer_password(&self) -> &str {
         self.officer_password.as_deref().expect("a cluster with an officer")
@@ -194,33 +203,33 @@ impl Cluster {
     ///
     /// # Panics
     ///
-    /// When the cluster was made without users.
+    /// Panics if the cluster was created without users.
     #[track_caller]
     pub fn officer_pin(&self) -> String {
         format!("admin:{}", self.officer_password())
     }
 
-    /// Returns the daemon's process id.
+    /// Returns the daemon's process ID.
     pub fn daemon_pid(&self) -> u32 {
         self.up.pid
     }
 
-    /// Returns the endpoint of the AWS APIs, if the cluster has the option `--aws`.
+    /// Returns the endpoint of the AWS APIs, if the cluster was started with the option `--aws`.
     pub fn aws_endpoint(&self) -> Option<&str> {
         self.up.aws_endpoint.as_deref()
     }
 
-    /// Returns the environment variables that a client needs.
+    /// Returns the environment variables that make a client use this cluster.
     pub fn envs(&self) -> [(&'static str, &Path); 1] {
         [("STRONGROOM_CONFIG", self.config())]
     }
 
-    /// Returns a command for a program, with the environment variables that a client needs.
+    /// Returns a command for `program`, with an environment in which the module uses this cluster.
     pub fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
         let mut command = Command::new(program);
-        FOREIGN.iter().for_each(|name| {
+        for name in CLEARED_VARIABLES {
             command.env_remove(name);
-        });
+        }
         command.envs(self.envs());
         command
     }
@@ -232,18 +241,28 @@ impl Cluster {
         command
     }
 
-    /// Sets the environment of this process so that a module loaded into it uses the cluster.
+    /// Sets this process's environment, so that a module in this process uses the cluster.
     ///
-    /// The environment belongs to the whole process: call it before other threads run, in a test binary
-    /// of its own.
+    /// No other thread may access the environment during this call. Call it before starting other threads, in
+    /// a test binary that contains no other tests.
     pub fn configure_this_process(&self) {
-        for name in FOREIGN {
-            // SAFETY: the documentation requires that no other thread reads the environment.
+        for name in CLEARED_VARIABLES {
+            // SAFETY: the caller ensures that no other thread accesses the environment, as this method's
+            // documentation requires.
             unsafe { std::env::remove_var(name) };
         }
+
         for (name, value) in self.envs() {
-            // SAFETY: as above.
+            // SAFETY: the caller ensures that no other thread accesses the environment, as this method's
+            // documentation requires.
             unsafe { std::env::set_var(name, value) };
         }
+    }
+
+    /// Returns a `strongroom` command like [`Self::strongroom`], which also selects this cluster by name.
+    pub(crate) fn cluster_command(&self, arguments: &[&str]) -> Command {
+        let mut command = self.strongroom(arguments);
+        command.args(["--cluster", self.builder.cluster_name()]);
+        command
     }
 }

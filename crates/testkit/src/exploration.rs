@@ -16,18 +16,19 @@ use crate::cluster::{Builder, Cluster};
 use this_process::ThisProcess;
 pub(crate) use trial::Trial;
 
-/// The way in which the HSM fails in one run of an exploring test.
+/// The failure that is injected in one run of an exploring test.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[non_exhaustive]
 pub struct Failure {
-    /// The call and the kind, such as `C_Sign #2: logout`.
+    /// The call and the kind of failure, such as `C_Sign #2: logout`.
     pub name: String,
-    /// The kind, such as `logout`.
+    /// The kind of failure, such as `logout`.
     #[serde(rename = "failure")]
     pub kind: String,
     /// The function whose call fails, such as `C_Sign`.
     pub function: String,
-    /// The fault plan in TOML, as [`Cluster::load_plan`] takes it.
+    /// The fault plan that injects the failure, in TOML. Pass it to [`Cluster::load_plan`] to reproduce the
+    /// run.
     pub plan: String,
 }
 
@@ -37,7 +38,8 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Runs a test without a failure and records its calls. Then runs it once for each failure of these calls.
+/// Runs a test without faults and records its PKCS#11 calls. Then runs the test again for each way in which
+/// those calls can fail.
 ///
 /// ```no_run
 /// # fn sign(_: &std::path::Path, _: &str) -> Result<(), ()> { Ok(()) }
@@ -49,22 +51,26 @@ impl fmt::Display for Failure {
 /// });
 /// ```
 ///
-/// Each run has a new cluster, and begins with a module that isn't initialized. [`Cluster::clear_plan`] ends the recording or
-/// the fault. [`Exploration`] has options.
+/// Each run gets a new cluster, and starts with an uninitialized module. Calling [`Cluster::clear_plan`] ends
+/// the recording or the fault. [`Exploration`] has further options.
 ///
-/// It sets the environment of this process, as [`Cluster::configure_this_process`] does. So only exploring tests can share a
-/// test binary; they run one after the other. Under `strongroom explore` the test runs once, without a failure of its own.
+/// This function sets the environment of this process, like [`Cluster::configure_this_process`], so no other
+/// thread may access the environment. A test binary with exploring tests must therefore contain no other
+/// tests. Exploring tests run one after another.
+///
+/// Under `strongroom explore`, which injects its own faults, the test runs only once and receives no
+/// [`Failure`].
 ///
 /// # Panics
 ///
-/// When the first run panics or makes no call, when no fault fires, or after the last run if any has
-/// panicked. The message has the plans of these runs.
+/// Panics if the first run panics or makes no call, or if no fault fires. If any other run panics, this
+/// function panics after the last run, with the fault plans of the failed runs in its message.
 #[track_caller]
 pub fn explore(test: impl FnMut(&Cluster, Option<&Failure>)) {
     Exploration::new().run(test);
 }
 
-/// The options of [`explore`].
+/// A builder for an exploration with other options than those of [`explore`].
 #[derive(Clone, Debug, Default)]
 #[must_use = "`run` starts it"]
 pub struct Exploration {
@@ -74,137 +80,199 @@ pub struct Exploration {
 }
 
 impl Exploration {
-    /// Returns the defaults: the default cluster, the failures of `strongroom trace plans`, and one call of
-    /// each group.
+    /// Returns the default options: the default cluster, the default failures of `strongroom trace plans`,
+    /// and one call from each group of similar calls.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Sets the cluster that each run gets.
+    /// Sets the settings of the cluster that is started for each run.
     pub fn cluster(mut self, cluster: Builder) -> Self {
         self.cluster = cluster;
         self
     }
 
-    /// Tries these kinds of failures, such as `error` and `logout`. `docs/reference/explore.md` lists them.
+    /// Injects only these kinds of failures, such as `error` and `logout`. `docs/reference/explore.md` lists
+    /// the kinds.
     pub fn failures(self, kinds: &[&str]) -> Self {
-        self.list("--failures=", kinds)
+        self.set_list_option("--failures=", kinds)
     }
 
-    /// Makes only the calls of these functions fail, such as `C_Sign*`.
+    /// Injects failures only into the calls of these functions, such as `C_Sign*`.
     pub fn calls(self, functions: &[&str]) -> Self {
-        self.list("--calls=", functions)
+        self.set_list_option("--calls=", functions)
     }
 
-    /// Makes every call fail, instead of one of each group.
+    /// Injects failures into every call, instead of into one call from each group of similar calls.
     pub fn thorough(mut self) -> Self {
         self.arguments.retain(|argument| argument != "--thorough");
         self.arguments.push("--thorough".into());
         self
     }
 
-    /// Runs the test as [`explore`] does.
+    /// Runs the test like [`explore`], with these options.
     ///
     /// # Panics
     ///
-    /// As [`explore`].
+    /// Panics in the same cases as [`explore`].
     #[track_caller]
     pub fn run(self, mut test: impl FnMut(&Cluster, Option<&Failure>)) {
         self.run_with_setup(|_| (), |cluster, failure, ()| test(cluster, failure));
     }
 
-    /// Calls `setup` before each run, without faults and without recording it. The test gets its result.
+    /// Runs the test like [`Self::run`], but first calls `setup` in each run, and passes its result to the
+    /// test. The calls that `setup` makes are neither recorded nor hit by faults.
     ///
     /// # Panics
     ///
-    /// As [`explore`], and when `setup` panics.
+    /// Panics in the same cases as [`explore`], and if `setup` panics.
     #[track_caller]
     pub fn run_with_setup<T>(
         self,
         mut setup: impl FnMut(&Cluster) -> T,
         mut test: impl FnMut(&Cluster, Option<&Failure>, &mut T),
     ) {
-        let process = ThisProcess::take();
-        let mut run = |failure: Option<&Failure>| {
-            let cluster = self.cluster.clone().start();
-            let _configured = process.configure(&cluster);
-            let mut prepared = setup(&cluster);
-            if is_explored() {
-                test(&cluster, None, &mut prepared);
-                return (None, Trial::None);
-            }
-            cluster.begin_trial(failure, &self.arguments);
-            let panic = catch_unwind(AssertUnwindSafe(|| test(&cluster, failure, &mut prepared))).err();
-            (panic.map(|panic| message(&*panic)), cluster.finish_trial())
-        };
-        let failures = match run(None) {
-            (Some(panic), _) => {
-                panic!("the test fails without a failure of the HSM, so none was tried: {panic}")
-            }
-            (None, Trial::Recorded(Ok(failures))) => failures,
-            (None, Trial::Recorded(Err(why))) => panic!("no failure was tried, because {why}"),
-            // `strongroom explore` chooses the failures.
-            (None, _) => return,
-        };
-        let mut failed = Vec::new();
-        let mut any_happened = false;
-        for failure in &failures {
-            let (panic, trial) = run(Some(failure));
-            let happened = matches!(trial, Trial::Ended { happened: true });
-            any_happened |= happened;
-            match panic {
-                Some(panic) => {
-                    eprintln!("{failure} ... FAILED");
-                    let remark = if happened { "" } else { ", whose fault didn't fire" };
-                    failed.push(format!("--- {failure}{remark}\n{panic}\n\n{}\n", failure.plan.trim()));
-                }
-                None if happened => eprintln!("{failure} ... ok"),
-                None => {
-                    // Unlike `eprintln`, this also appears if the test passes.
-                    let _ = writeln!(io::stderr(), "{failure} ... not reached: its fault didn't fire");
-                }
-            }
+        let process = ThisProcess::lock();
+
+        let baseline = self.run_once(&process, None, &mut setup, &mut test);
+        if let Some(panic) = baseline.panic_message {
+            panic!("the test fails without a failure of the HSM, so none was tried: {panic}");
         }
-        let (count, all) = (failed.len(), failures.len());
-        assert!(count == 0, "the test fails with {count} of {all} failures:\n\n{}", failed.join("\n"));
-        assert!(any_happened, "none of {all} faults fired: the test must make the same calls in each run");
+        let failures = match baseline.trial {
+            Trial::Recorded(Ok(failures)) => failures,
+            Trial::Recorded(Err(error)) => panic!("no failure was tried, because {error}"),
+            // Nothing was recorded, because `strongroom explore` runs this process and chooses the failures.
+            _ => return,
+        };
+
+        let mut summary = Summary::default();
+        for failure in &failures {
+            summary.add(failure, self.run_once(&process, Some(failure), &mut setup, &mut test));
+        }
+        summary.assert_passed();
     }
 
-    fn list(mut self, option: &str, values: &[&str]) -> Self {
-        self.arguments.retain(|argument| !argument.starts_with(option));
+    /// Runs the test on a new cluster. Injects `failure`, or records the test's calls if `failure` is `None`.
+    fn run_once<T>(
+        &self,
+        process: &ThisProcess,
+        failure: Option<&Failure>,
+        setup: &mut impl FnMut(&Cluster) -> T,
+        test: &mut impl FnMut(&Cluster, Option<&Failure>, &mut T),
+    ) -> RunOutcome {
+        let cluster = self.cluster.clone().start();
+        let _configured = process.configure(&cluster);
+        let mut fixture = setup(&cluster);
+
+        if is_under_explore_command() {
+            test(&cluster, None, &mut fixture);
+            return RunOutcome { panic_message: None, trial: Trial::None };
+        }
+
+        cluster.start_trial(failure, &self.arguments);
+        let result = catch_unwind(AssertUnwindSafe(|| test(&cluster, failure, &mut fixture)));
+        RunOutcome {
+            panic_message: result.err().map(|panic| panic_message(&*panic)),
+            trial: cluster.finish_trial(),
+        }
+    }
+
+    /// Replaces the argument that starts with `prefix` by one with the comma-separated `values`. An empty
+    /// list removes the argument.
+    fn set_list_option(mut self, prefix: &str, values: &[&str]) -> Self {
+        self.arguments.retain(|argument| !argument.starts_with(prefix));
         if !values.is_empty() {
-            self.arguments.push(format!("{option}{}", values.join(",")));
+            self.arguments.push(format!("{prefix}{}", values.join(",")));
         }
         self
     }
 }
 
-/// Tells `strongroom explore`, if it runs this process, which test makes the next calls.
+/// The outcome of one run of an exploring test.
+struct RunOutcome {
+    /// The message with which the test panicked, if it did.
+    panic_message: Option<String>,
+    trial: Trial,
+}
+
+/// The outcomes of the runs with injected failures.
+#[derive(Default)]
+struct Summary {
+    runs: usize,
+    has_any_fault_fired: bool,
+    /// The panic message and the fault plan of each failed run.
+    failure_reports: Vec<String>,
+}
+
+impl Summary {
+    /// Records a run, and prints a line with its outcome.
+    fn add(&mut self, failure: &Failure, outcome: RunOutcome) {
+        let has_fired = matches!(outcome.trial, Trial::Ended { has_fired: true });
+        self.runs += 1;
+        self.has_any_fault_fired |= has_fired;
+
+        if let Some(panic) = outcome.panic_message {
+            eprintln!("{failure} ... FAILED");
+            let remark = if has_fired { "" } else { ", whose fault didn't fire" };
+            self.failure_reports.push(format!("--- {failure}{remark}\n{panic}\n\n{}\n", failure.plan.trim()));
+        } else if has_fired {
+            eprintln!("{failure} ... ok");
+        } else {
+            // The test harness captures `eprintln!` but not a direct write, so this warning appears even if
+            // the test passes.
+            let _ = writeln!(io::stderr(), "{failure} ... not reached: its fault didn't fire");
+        }
+    }
+
+    /// Panics if any run failed, or if no fault fired.
+    #[track_caller]
+    fn assert_passed(&self) {
+        let Self { runs, has_any_fault_fired, failure_reports } = self;
+        let failed = failure_reports.len();
+
+        assert!(
+            failed == 0,
+            "the test fails with {failed} of {runs} failures:\n\n{}",
+            failure_reports.join("\n")
+        );
+        assert!(
+            *has_any_fault_fired,
+            "none of {runs} faults fired: the test must make the same calls in each run"
+        );
+    }
+}
+
+/// If `strongroom explore` runs this process, appends the current test's name to the trace, so that the
+/// command can attribute the following calls to that test.
 #[track_caller]
-pub(crate) fn announce_test() {
-    let Some(file) = env::var_os("STRONGROOM_TRACE").filter(|file| is_explored() && !file.is_empty()) else {
+pub(crate) fn report_test_name() {
+    if !is_under_explore_command() {
         return;
-    };
-    // Rust's test harness names a thread after its test.
+    }
+    let Some(trace_path) = env::var_os("STRONGROOM_TRACE").filter(|path| !path.is_empty()) else { return };
+
+    // Rust's test harness names each thread after its test.
     let thread = thread::current();
     let Some(test) = thread.name().filter(|name| *name != "main") else { return };
-    // Other processes append to the file, too, so the line needs a single write.
+
+    // Other processes append to the trace, too, so the whole line must go into a single write.
     let line = format!("{}\n", serde_json::json!({ "test": test }));
-    let opened = OpenOptions::new().append(true).create(true).open(&file);
-    if let Err(error) = opened.and_then(|mut file| file.write_all(line.as_bytes())) {
+    let trace = OpenOptions::new().append(true).create(true).open(&trace_path);
+    if let Err(error) = trace.and_then(|mut trace| trace.write_all(line.as_bytes())) {
         panic!(
             "the test's name can't be written to {}, which STRONGROOM_TRACE names: {error}",
-            file.display()
+            trace_path.display()
         );
     }
 }
 
 /// Returns whether `strongroom explore` runs this process.
-fn is_explored() -> bool {
+fn is_under_explore_command() -> bool {
     env::var_os("STRONGROOM_EXPLORE").is_some_and(|value| !value.is_empty())
 }
 
-fn message(panic: &(dyn Any + Send)) -> String {
-    let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
-    text.unwrap_or("a panic without a message").to_owned()
+fn panic_message(payload: &(dyn Any + Send)) -> String {
+    let message =
+        payload.downcast_ref::<String>().map(String::as_str).or(payload.downcast_ref::<&str>().copied());
+    message.unwrap_or("a panic without a message").to_owned()
 }

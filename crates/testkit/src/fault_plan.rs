@@ -1,104 +1,111 @@
-//! Fault plans: which calls fail, when, and how.
+//! Loads and clears fault plans, which determine which calls fail, when they fail, and how.
 
 use std::sync::atomic::Ordering;
 
 use serde::Deserialize;
 
 use crate::cluster::Cluster;
-use crate::nodes::parse;
-use crate::process::{DEFAULT_TIMEOUT, Finished, run_with};
+use crate::process::{DEFAULT_TIMEOUT, Finished, run, run_with};
 
-/// The state of a fault of a plan.
+/// One fault of the current fault plan, with its counters.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct FaultStatus {
-    /// The line of the plan where it begins.
+    /// The line of the plan at which the fault starts.
     pub line: usize,
-    /// Its members, as the plan has them.
+    /// The fault's settings, as they are written in the plan.
     pub text: String,
-    /// How many calls matched its conditions.
+    /// The number of calls that matched the fault's conditions.
     pub matched: u64,
-    /// How often it fired.
+    /// The number of times that the fault fired.
     pub happened: u64,
 }
 
 impl Cluster {
-    /// Loads a fault plan, in TOML, replacing the current one. `docs/guides/faults.md` describes it.
-    /// Prints a warning for each fault that an earlier one hides.
+    /// Replaces the current fault plan with `plan`, in the TOML format that `docs/guides/faults.md`
+    /// describes. Prints a warning for each fault that can't fire because an earlier fault hides it.
     ///
     /// # Panics
     ///
-    /// When the plan is invalid, with its line and column.
+    /// Panics if the plan is invalid. The message has the line and the column of the error.
     #[track_caller]
     pub fn load_plan(&self, plan: &str) {
-        self.begin_own_plan(&self.replace_plan(plan));
+        let output = self.replace_plan(plan);
+        self.start_own_plan(&output);
     }
 
-    /// Returns the faults of the current plan, and how often each fired.
+    /// Returns the faults of the current plan, and how often each has fired.
     ///
     /// # Panics
     ///
-    /// When the command fails.
+    /// Panics if `strongroom fault list` fails.
     #[track_caller]
     pub fn plan(&self) -> Vec<FaultStatus> {
-        parse(&self.list_plan(), "faults")
+        self.list_plan().parse_member("faults")
     }
 
-    /// Removes the fault plan, and ends all that it caused. In an [exploring test](crate::explore), no later call fails.
+    /// Removes the fault plan, and ends all of its lasting effects. In an [exploring test](crate::explore),
+    /// no failure is injected into later calls.
     ///
     /// # Panics
     ///
-    /// When the command fails.
+    /// Panics if `strongroom fault clear` fails.
     #[track_caller]
     pub fn clear_plan(&self) {
         self.end_trial();
         self.end_own_plan();
-        run_with(&mut self.on_nodes(&["fault", "clear"]), b"", DEFAULT_TIMEOUT).expect_success();
+        run(&mut self.cluster_command(&["fault", "clear"]));
     }
 
-    /// Loads a plan whose faults needn't fire, and returns the output of the command.
+    /// Loads a plan without requiring that its faults fire, and returns the output of
+    /// `strongroom fault load`.
     #[track_caller]
     pub(crate) fn replace_plan(&self, plan: &str) -> Finished {
         self.end_trial();
         self.end_own_plan();
-        let mut load = self.on_nodes(&["fault", "load", "-"]);
-        run_with(&mut load, plan.as_bytes(), DEFAULT_TIMEOUT).expect_success()
+
+        let mut command = self.cluster_command(&["fault", "load", "-"]);
+        run_with(&mut command, plan.as_bytes(), DEFAULT_TIMEOUT).expect_success()
     }
 
     #[track_caller]
     pub(crate) fn list_plan(&self) -> Finished {
-        run_with(&mut self.on_nodes(&["fault", "list"]), b"", DEFAULT_TIMEOUT).expect_success()
+        run(&mut self.cluster_command(&["fault", "list"]))
     }
 
-    /// Notes that the test has loaded a plan, and prints the problems in a command's output about that plan.
+    /// Records that the test itself has loaded the current plan, and prints the warnings in `output`, which
+    /// comes from `strongroom fault load` or `strongroom fault list`.
     #[track_caller]
-    pub(crate) fn begin_own_plan(&self, output: &Finished) {
+    pub(crate) fn start_own_plan(&self, output: &Finished) {
         self.has_own_plan.store(true, Ordering::Relaxed);
-        for problem in parse::<Vec<String>>(output, "problems") {
+        for problem in output.parse_member::<Vec<String>>("problems") {
             eprintln!("Strongroom: warning: {problem}");
         }
     }
 
-    /// Checks that all faults of the test's plan have fired, if the builder has asked for that.
+    /// Records that the test's own plan is ending. With [`fail_on_unfired`](crate::Builder::fail_on_unfired),
+    /// panics if any of that plan's faults never fired.
     #[track_caller]
     pub(crate) fn end_own_plan(&self) {
-        if !self.has_own_plan.swap(false, Ordering::Relaxed) || !self.builder.fails_on_unfired {
+        let had_own_plan = self.has_own_plan.swap(false, Ordering::Relaxed);
+        if !had_own_plan || !self.builder.fails_on_unfired {
             return;
         }
 
-        let listed = self.list_plan();
-        let source: Option<String> = parse(&listed, "source");
+        // The listing has no source if the daemon no longer has a plan, and the counters are then lost.
+        let listing = self.list_plan();
+        let source: Option<String> = listing.parse_member("source");
         assert!(
             source.is_some(),
             "it's unknown whether all faults fired, because the plan ended without `clear_plan`"
         );
 
-        let mut unfired: Vec<FaultStatus> = parse(&listed, "faults");
+        let mut unfired: Vec<FaultStatus> = listing.parse_member("faults");
         unfired.retain(|fault| fault.happened == 0);
         let mut lines: Vec<_> = unfired
             .iter()
             .map(|fault| format!("the fault in line {} never fired: {}", fault.line, fault.text))
             .collect();
-        lines.extend(parse::<Vec<String>>(&listed, "problems"));
+        lines.extend(listing.parse_member::<Vec<String>>("problems"));
         assert!(unfired.is_empty(), "{}", lines.join("\n"));
     }
 }

@@ -1,4 +1,4 @@
-//! A temporary cluster for a test, in a few lines.
+//! Starts a temporary Strongroom cluster for a test, in a few lines.
 //!
 //! ```no_run
 //! use strongroom_testkit::{Cluster, run};
@@ -11,12 +11,12 @@
 //! // Dropping `cluster` stops the daemon and deletes its home directory, even after a panic.
 //! ```
 //!
-//! In Strongroom's own workspace, the tests use the binaries of the profile that they were built in. Other projects use the
-//! installed command. `STRONGROOM_BIN_DIR` names another directory.
+//! Tests in Strongroom's own workspace use the binaries of the Cargo profile that the tests were built with.
+//! Other projects use the installed `strongroom` command. `STRONGROOM_BIN_DIR` selects another directory.
 //!
-//! All functions panic with a message when they fail, and wait only for a limited time.
+//! All functions panic with a message when they fail, and every wait has a timeout.
 //!
-//! The crate needs Linux. On other systems it's empty, so that `cargo build` works there.
+//! The crate requires Linux. On other systems it's empty, so that `cargo build` still succeeds there.
 
 #![cfg(target_os = "linux")]
 

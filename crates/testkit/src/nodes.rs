@@ -1,25 +1,23 @@
-//! Adds, removes and disturbs the nodes of a cluster.
+//! Adds and removes the nodes of a cluster, and injects faults into them.
 
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::Duration;
 
 use serde::Deserialize;
-use serde_json::Value;
 
 use crate::cluster::{Cluster, Node};
-use crate::process::{Finished, run_any};
+use crate::process::{Finished, run, run_any};
 
-/// The state of a node.
+/// The state of a node, as `strongroom node list` reports it.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct NodeStatus {
     /// The node's number.
     pub node: u16,
-    /// `running`, `stopped` or `cut`.
+    /// `running`, `stopped`, or `cut` for a node that is disconnected from its cluster.
     pub state: String,
-    /// The injected faults.
+    /// The faults that are currently injected into the node.
     pub faults: Vec<String>,
-    /// The last change that the node has applied.
+    /// The revision of the last change that the node has applied.
     pub revision: u64,
     /// The number of open connections.
     pub connections: u64,
@@ -31,131 +29,114 @@ pub struct NodeStatus {
     pub address: Option<String>,
 }
 
+/// Methods for nodes. Each runs a `strongroom` command, and all except [`Self::try_remove_node`] panic if
+/// that command fails.
 impl Cluster {
-    /// Stops a node at once, as in a crash: connections break in the middle of calls, and session objects are lost.
-    ///
-    /// # Panics
-    ///
-    /// When that fails, as every method here.
+    /// Stops a node immediately, as in a crash: connections break in the middle of calls, and session objects
+    /// are lost.
     #[track_caller]
     pub fn stop_node(&self, node: u16) {
-        self.fault("stop", node, &[]);
+        self.run_fault_command("stop", node, &[]);
     }
 
-    /// Starts a stopped node.
+    /// Starts a node that [`Self::stop_node`] has stopped.
     #[track_caller]
     pub fn start_node(&self, node: u16) {
-        self.fault("start", node, &[]);
+        self.run_fault_command("start", node, &[]);
     }
 
-    /// Disconnects a node from its cluster. Clients still reach it.
+    /// Disconnects a node from its cluster. Clients can still reach the node.
     #[track_caller]
     pub fn cut(&self, node: u16) {
-        self.fault("cut", node, &[]);
+        self.run_fault_command("cut", node, &[]);
     }
 
-    /// Reconnects a node to its cluster.
+    /// Reconnects a node that [`Self::cut`] has disconnected from its cluster.
     #[track_caller]
     pub fn heal(&self, node: u16) {
-        self.fault("heal", node, &[]);
+        self.run_fault_command("heal", node, &[]);
     }
 
-    /// Delays each response of a node. Zero ends the fault.
+    /// Delays each response of a node. A delay of zero ends the fault.
     #[track_caller]
     pub fn delay(&self, node: u16, delay: Duration) {
-        self.fault("delay", node, &[&delay.as_millis().to_string()]);
+        self.run_fault_command("delay", node, &[&delay.as_millis().to_string()]);
     }
 
-    /// Breaks the connection in this percentage of a node's calls. Zero ends the fault.
+    /// Breaks the connection in `percent` percent of a node's calls. Zero ends the fault.
     #[track_caller]
     pub fn drop_calls(&self, node: u16, percent: u8) {
-        self.fault("drop", node, &[&percent.to_string()]);
+        self.run_fault_command("drop", node, &[&percent.to_string()]);
     }
 
-    /// Makes a node answer this percentage of its calls with "busy". Zero ends the fault.
+    /// Makes a node reject `percent` percent of its calls as busy. Zero ends the fault.
     #[track_caller]
     pub fn throttle(&self, node: u16, percent: u8) {
-        self.fault("throttle", node, &[&percent.to_string()]);
+        self.run_fault_command("throttle", node, &[&percent.to_string()]);
     }
 
-    /// Makes a node accept requests without answering them.
+    /// Makes a node accept requests without responding to them.
     #[track_caller]
     pub fn hang(&self, node: u16) {
-        self.fault("hang", node, &[]);
+        self.run_fault_command("hang", node, &[]);
     }
 
     /// Ends all faults of a node.
     #[track_caller]
     pub fn clear_faults(&self, node: u16) {
-        self.fault("clear", node, &[]);
+        self.run_fault_command("clear", node, &[]);
     }
 
     /// Adds a node and returns its number.
     #[track_caller]
     pub fn add_node(&mut self) -> u16 {
-        let added: NodeStatus = parse(&run_any(&mut self.on_nodes(&["node", "add"])).expect_success(), "");
-        self.note_nodes();
+        let added: NodeStatus = run(&mut self.cluster_command(&["node", "add"])).parse_data();
+        self.refresh_nodes();
         added.node
     }
 
-    /// Removes a node after its calls have ended.
+    /// Removes a node, after waiting for its current calls to finish.
     #[track_caller]
     pub fn remove_node(&mut self, node: u16) {
         self.try_remove_node(node).expect_success();
-        self.note_nodes();
+        self.refresh_nodes();
     }
 
-    /// Tries to remove a node, and returns the result of the command.
+    /// Tries to remove a node, and returns the command's result even if the command fails.
     #[track_caller]
     pub fn try_remove_node(&self, node: u16) -> Finished {
-        run_any(&mut self.on_nodes(&["node", "remove", &node.to_string()]))
+        run_any(&mut self.cluster_command(&["node", "remove", &node.to_string()]))
     }
 
     /// Returns the state of all nodes, ordered by number.
     #[track_caller]
     pub fn nodes(&self) -> Vec<NodeStatus> {
-        parse(&run_any(&mut self.on_nodes(&["node", "list"])).expect_success(), "nodes")
+        run(&mut self.cluster_command(&["node", "list"])).parse_member("nodes")
     }
 
-    /// Returns the state of a node.
+    /// Returns the state of one node. Panics if the cluster has no node with this number.
     #[track_caller]
     pub fn node(&self, node: u16) -> NodeStatus {
         let nodes = self.nodes();
-        let found = nodes.iter().find(|status| status.node == node);
-        found.cloned().unwrap_or_else(|| panic!("the cluster has no node {node}: {nodes:?}"))
+        let status = nodes.iter().find(|status| status.node == node);
+        status.cloned().unwrap_or_else(|| panic!("the cluster has no node {node}: {nodes:?}"))
     }
 
+    /// Runs `strongroom fault node ACTION NODE`, followed by `values`.
     #[track_caller]
-    fn fault(&self, what: &str, node: u16, more: &[&str]) {
+    fn run_fault_command(&self, action: &str, node: u16, values: &[&str]) {
         let node = node.to_string();
-        let arguments = [&["fault", "node", what, &node], more].concat();
-        run_any(&mut self.on_nodes(&arguments)).expect_success();
+        let arguments = [&["fault", "node", action, &node], values].concat();
+        run(&mut self.cluster_command(&arguments));
     }
 
-    pub(crate) fn on_nodes(&self, arguments: &[&str]) -> Command {
-        let mut command = self.strongroom(arguments);
-        command.args(["--cluster", self.builder.name.as_deref().unwrap_or("default")]);
-        command
-    }
-
-    /// Updates the list of nodes, which the test otherwise has from `strongroom up`.
+    /// Updates the sockets and addresses that `strongroom up` reported, after a node was added or removed.
     #[track_caller]
-    fn note_nodes(&mut self) {
-        self.up.nodes = self
-            .nodes()
-            .into_iter()
-            .map(|node| Node { socket: node.socket, address: node.address })
-            .collect();
+    fn refresh_nodes(&mut self) {
+        let nodes = self.nodes().into_iter().map(|node| Node { socket: node.socket, address: node.address });
+        self.up.nodes = nodes.collect();
+
+        // A restart must not pass the original number of nodes to `strongroom up`.
         self.builder.nodes = None;
     }
-}
-
-/// Parses the output of a command, or a member of it.
-#[track_caller]
-pub(crate) fn parse<T: serde::de::DeserializeOwned>(finished: &Finished, part: &str) -> T {
-    let printed: Result<Value, _> = serde_json::from_str(&finished.stdout());
-    let mut data = printed.map(|mut printed| printed["data"].take()).unwrap_or_default();
-    let wanted = if part.is_empty() { data } else { data[part].take() };
-    serde_json::from_value(wanted)
-        .unwrap_or_else(|error| panic!("not what was expected ({error}): {}", finished.report()))
 }

@@ -1,4 +1,4 @@
-//! Runs programs with a time limit. If one fails, the panic shows its output.
+//! Runs programs with a time limit. If a program fails, the panic message includes its output.
 
 use std::fmt::Write as _;
 use std::io::{Read, Write as _};
@@ -8,23 +8,26 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 
-use crate::wait::wait_for_end;
+use crate::wait::wait_for_exit;
 
 /// The time limit of [`run`] and [`run_any`].
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The time limit for the output after a program's end, because a child process can keep the pipe open.
-const OUTPUT_GRACE: Duration = Duration::from_secs(5);
+/// The time limit for reading a program's output after the program has exited. Its child processes can keep
+/// the pipe open indefinitely.
+const OUTPUT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time that a background program gets to end after `SIGTERM`.
-const TERM_GRACE: Duration = Duration::from_secs(5);
+/// The time within which a background program must exit after `SIGTERM`, before it's killed.
+const SIGTERM_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The maximum length of each stream in a panic, in bytes.
-const SHOWN: usize = 8 * 1024;
+/// The maximum number of bytes from the end of each output stream that a report includes.
+const MAX_REPORTED_OUTPUT: usize = 8 * 1024;
 
-/// The result of a program that has ended.
+/// The exit status and the output of a program that has exited.
 #[derive(Debug)]
 pub struct Finished {
     command: String,
@@ -34,27 +37,27 @@ pub struct Finished {
 }
 
 impl Finished {
-    /// Returns the exit status.
+    /// Returns the program's exit status.
     pub fn status(&self) -> ExitStatus {
         self.status
     }
 
-    /// Returns true for exit code 0.
+    /// Returns whether the program exited with code 0.
     pub fn success(&self) -> bool {
         self.status.success()
     }
 
-    /// Returns the standard output as text.
+    /// Returns the standard output as text, with invalid UTF-8 replaced.
     pub fn stdout(&self) -> String {
         String::from_utf8_lossy(&self.stdout).into_owned()
     }
 
-    /// Returns the standard output.
+    /// Returns the unmodified bytes of the standard output.
     pub fn stdout_bytes(&self) -> &[u8] {
         &self.stdout
     }
 
-    /// Returns the standard error as text.
+    /// Returns the standard error as text, with invalid UTF-8 replaced.
     pub fn stderr(&self) -> String {
         String::from_utf8_lossy(&self.stderr).into_owned()
     }
@@ -64,36 +67,61 @@ impl Finished {
         self.stdout() + &self.stderr()
     }
 
-    /// Describes the result for people: command, exit status and output.
+    /// Returns a description for a failure message: the command, the exit status, and the end of the output.
     pub fn report(&self) -> String {
         let mut report = format!("`{}` ended with {}", self.command, self.status);
         for (name, bytes) in [("standard output", &self.stdout), ("standard error", &self.stderr)] {
-            let text = String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(SHOWN)..]);
+            let tail = &bytes[bytes.len().saturating_sub(MAX_REPORTED_OUTPUT)..];
+            let text = String::from_utf8_lossy(tail);
             let _ = write!(report, "\n--- {name}\n{}", text.trim_end());
         }
         report
     }
 
-    /// Panics with the report unless the program succeeded.
+    /// Panics with the [report](Self::report) unless the program succeeded.
     #[track_caller]
     pub fn expect_success(self) -> Self {
         assert!(self.success(), "{}", self.report());
         self
     }
 
-    /// Panics with the report if the program succeeded.
+    /// Panics with the [report](Self::report) if the program succeeded.
     #[track_caller]
     pub fn expect_failure(self) -> Self {
         assert!(!self.success(), "this should have failed: {}", self.report());
         self
     }
+
+    /// Parses the member `data` in the JSON output of a `strongroom` command.
+    #[track_caller]
+    pub(crate) fn parse_data<T: DeserializeOwned>(&self) -> T {
+        self.deserialize(self.json_data())
+    }
+
+    /// Parses one member of `data` in the JSON output of a `strongroom` command.
+    #[track_caller]
+    pub(crate) fn parse_member<T: DeserializeOwned>(&self, name: &str) -> T {
+        self.deserialize(self.json_data()[name].take())
+    }
+
+    /// Returns the member `data` of the output, or null if the output isn't JSON.
+    fn json_data(&self) -> Value {
+        let mut output: Value = serde_json::from_str(&self.stdout()).unwrap_or_default();
+        output["data"].take()
+    }
+
+    #[track_caller]
+    fn deserialize<T: DeserializeOwned>(&self, value: Value) -> T {
+        serde_json::from_value(value)
+            .unwrap_or_else(|error| panic!("not what was expected ({error}): {}", self.report()))
+    }
 }
 
-/// Runs a program with empty standard input, and panics with its output if it fails.
+/// Runs a program with empty standard input, and requires that it succeeds.
 ///
 /// # Panics
 ///
-/// When it can't be started, doesn't end within [`DEFAULT_TIMEOUT`], or fails.
+/// Panics if the program can't be started, doesn't exit within [`DEFAULT_TIMEOUT`], or fails.
 #[track_caller]
 pub fn run(command: &mut Command) -> Finished {
     run_with(command, b"", DEFAULT_TIMEOUT).expect_success()
@@ -103,50 +131,49 @@ pub fn run(command: &mut Command) -> Finished {
 ///
 /// # Panics
 ///
-/// When it can't be started or doesn't end within [`DEFAULT_TIMEOUT`].
+/// Panics if the program can't be started, or doesn't exit within [`DEFAULT_TIMEOUT`].
 #[track_caller]
 pub fn run_any(command: &mut Command) -> Finished {
     run_with(command, b"", DEFAULT_TIMEOUT)
 }
 
-/// Runs a program with this standard input and time limit. It gets its own process group, which is killed at the limit.
+/// Runs a program with `input` as its standard input, and returns its result even if it fails. The program
+/// gets its own process group, and the whole group is killed after `limit`.
 ///
 /// # Panics
 ///
-/// When it can't be started or doesn't end within `limit`.
+/// Panics if the program can't be started, or doesn't exit within `limit`.
 #[track_caller]
 pub fn run_with(command: &mut Command, input: &[u8], limit: Duration) -> Finished {
-    let name = describe(command);
-    let mut child = command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .process_group(0)
-        .spawn()
-        .unwrap_or_else(|error| panic!("`{name}` can't be started: {error}"));
-    let stdout = collect(child.stdout.take().expect("a pipe"));
-    let stderr = collect(child.stderr.take().expect("a pipe"));
+    let name = command_line(command);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = spawn_in_own_group(command, &name);
+
+    let stdout = read_in_background(child.stdout.take().expect("a pipe"));
+    let stderr = read_in_background(child.stderr.take().expect("a pipe"));
+
+    // Write from another thread, because the write blocks if the program doesn't read its input.
     let mut stdin = child.stdin.take().expect("a pipe");
     let input = input.to_vec();
-    // A separate thread, because the program may not read its input.
     thread::spawn(move || stdin.write_all(&input));
 
-    let ended = has_ended(&child, limit);
-    if !ended {
+    let has_exited = wait_for_exit(child.id(), limit);
+    if !has_exited {
         let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
     }
-    let status = child.wait().expect("the end of a child");
+
     let finished = Finished {
         command: name,
-        status,
-        stdout: stdout.recv_timeout(OUTPUT_GRACE).unwrap_or_default(),
-        stderr: stderr.recv_timeout(OUTPUT_GRACE).unwrap_or_default(),
+        status: child.wait().expect("the end of a child"),
+        stdout: stdout.recv_timeout(OUTPUT_TIMEOUT).unwrap_or_default(),
+        stderr: stderr.recv_timeout(OUTPUT_TIMEOUT).unwrap_or_default(),
     };
-    assert!(ended, "not done within {limit:?}, so it was killed: {}", finished.report());
+    assert!(has_exited, "not done within {limit:?}, so it was killed: {}", finished.report());
     finished
 }
 
-/// A program that runs during the test, such as a server. Dropping it ends the program.
+/// A program that runs in the background during a test, such as a server. Dropping this value terminates the
+/// program.
 #[derive(Debug)]
 pub struct Background {
     name: String,
@@ -154,22 +181,20 @@ pub struct Background {
 }
 
 impl Background {
-    /// Starts a program in its own process group. To see its output, redirect it to files.
+    /// Starts a program in its own process group. Its output isn't captured, so redirect it to files to
+    /// inspect it.
     ///
     /// # Panics
     ///
-    /// When it can't be started.
+    /// Panics if the program can't be started.
     #[track_caller]
     pub fn start(command: &mut Command) -> Self {
-        let name = describe(command);
-        let child = command
-            .process_group(0)
-            .spawn()
-            .unwrap_or_else(|error| panic!("`{name}` can't be started: {error}"));
+        let name = command_line(command);
+        let child = spawn_in_own_group(command, &name);
         Self { name, child }
     }
 
-    /// Returns the id of the process and of its group.
+    /// Returns the program's process ID, which is also the ID of its process group.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
@@ -178,25 +203,25 @@ impl Background {
     ///
     /// # Panics
     ///
-    /// When it has ended.
+    /// Panics if the process no longer exists.
     #[track_caller]
     pub fn signal(&self, signal: Signal) {
-        rustix::process::kill_process(Pid::from_child(&self.child), signal)
+        kill_process(Pid::from_child(&self.child), signal)
             .unwrap_or_else(|error| panic!("`{}` can't be signaled: {error}", self.name));
     }
 
-    /// Waits until the process ends.
+    /// Waits until the process exits, and returns its exit status.
     ///
     /// # Panics
     ///
-    /// When it doesn't within `limit`.
+    /// Panics if the process doesn't exit within `limit`.
     #[track_caller]
     pub fn wait(&mut self, limit: Duration) -> ExitStatus {
-        assert!(has_ended(&self.child, limit), "`{}` hasn't ended within {limit:?}", self.name);
+        assert!(wait_for_exit(self.pid(), limit), "`{}` hasn't ended within {limit:?}", self.name);
         self.child.wait().expect("the end of a child")
     }
 
-    /// Returns true if the process is running.
+    /// Returns whether the process is still running.
     pub fn is_running(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
@@ -204,34 +229,38 @@ impl Background {
 
 impl Drop for Background {
     fn drop(&mut self) {
-        // The process first gets a chance to end its children. Then its whole group is killed.
+        // Send `SIGTERM` first, so that the process can shut down its children before the whole group is
+        // killed.
         if self.is_running() {
-            let _ = rustix::process::kill_process(Pid::from_child(&self.child), Signal::TERM);
-            has_ended(&self.child, TERM_GRACE);
+            let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
+            wait_for_exit(self.pid(), SIGTERM_TIMEOUT);
         }
+
         let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
         let _ = self.child.wait();
     }
 }
 
-fn has_ended(child: &Child, limit: Duration) -> bool {
-    wait_for_end(child.id(), limit)
+fn spawn_in_own_group(command: &mut Command, name: &str) -> Child {
+    command.process_group(0).spawn().unwrap_or_else(|error| panic!("`{name}` can't be started: {error}"))
 }
 
-fn collect(mut pipe: impl Read + Send + 'static) -> mpsc::Receiver<Vec<u8>> {
-    let (done, collected) = mpsc::channel();
+/// Reads a pipe to its end on another thread. The returned channel receives the whole content as one message.
+fn read_in_background(mut pipe: impl Read + Send + 'static) -> mpsc::Receiver<Vec<u8>> {
+    let (sender, receiver) = mpsc::channel();
     thread::spawn(move || {
+        // After a read error, the output up to that error is still useful.
         let mut bytes = Vec::new();
-        // The output before an error is still useful.
         let _ = pipe.read_to_end(&mut bytes);
-        let _ = done.send(bytes);
+        let _ = sender.send(bytes);
     });
-    collected
+    receiver
 }
 
-fn describe(command: &Command) -> String {
-    let words = std::iter::once(command.get_program()).chain(command.get_args());
-    words.map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ")
+/// Returns the program and its arguments, separated by spaces, for messages.
+fn command_line(command: &Command) -> String {
+    let parts = std::iter::once(command.get_program()).chain(command.get_args());
+    parts.map(|part| part.to_string_lossy()).collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]
@@ -264,6 +293,6 @@ mod tests {
             assert!(background.is_running());
             background.pid()
         };
-        assert!(wait_for_end(pid, Duration::from_secs(5)));
+        assert!(wait_for_exit(pid, Duration::from_secs(5)));
     }
 }

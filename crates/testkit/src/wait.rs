@@ -1,63 +1,74 @@
-//! Waits for conditions, always with a time limit.
+//! Waits for a condition or for a process to exit, always with a time limit. Also finds free TCP ports.
 
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
-use std::os::fd::BorrowedFd;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
-/// Calls `done` until it returns true: every millisecond at first, and every 100 ms after two seconds.
+/// Calls `done` until it returns true. The delay between calls grows from 1 ms to 100 ms over two seconds.
 ///
 /// # Panics
 ///
-/// When it doesn't within `limit`; the message names `what`.
+/// Panics if `done` doesn't return true within `limit`. The message ends with "waiting until" and `what`.
 #[track_caller]
 pub fn wait_until(what: &str, limit: Duration, mut done: impl FnMut() -> bool) {
-    let began = Instant::now();
+    let started = Instant::now();
     while !done() {
-        assert!(began.elapsed() < limit, "timed out after {limit:?} waiting until {what}");
-        // Many conditions start a process, which would keep a core busy during a long wait.
-        thread::sleep((began.elapsed() / 20).clamp(Duration::from_millis(1), Duration::from_millis(100)));
+        assert!(started.elapsed() < limit, "timed out after {limit:?} waiting until {what}");
+
+        // Many conditions start a process, so polling at a high rate would keep a core busy during a long
+        // wait.
+        let delay = (started.elapsed() / 20).clamp(Duration::from_millis(1), Duration::from_millis(100));
+        thread::sleep(delay);
     }
 }
 
-/// Returns a TCP port of the loopback interface that is free now.
+/// Returns a currently free TCP port on the loopback interface.
 ///
-/// The port is left in the state `TIME_WAIT`, so for a minute the system gives it to nobody else. A server that sets `SO_REUSEADDR`
-/// can listen there, as nearly all do.
+/// The port is left in the state `TIME_WAIT`, so for a minute, the system doesn't assign it to another
+/// socket. A server can still listen on the port if it sets `SO_REUSEADDR`, as nearly all servers do.
 ///
 /// # Panics
 ///
-/// When the system has none left.
+/// Panics if the system has no free port.
 #[track_caller]
 pub fn free_port() -> u16 {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port on the loopback");
     let address = listener.local_addr().expect("the port just bound");
+
+    // The side that closes a connection first enters `TIME_WAIT`, so close the listener's side before the
+    // client.
     let _client = TcpStream::connect(address).expect("a connection on the loopback");
-    // The side that closes first waits.
     drop(listener.accept().expect("the connection just made"));
     address.port()
 }
 
-/// Waits until a process has ended. Returns false after `limit`. A zombie counts as ended.
-pub(crate) fn wait_for_end(pid: u32, limit: Duration) -> bool {
+/// Waits until a process has exited, and returns false if it's still running after `limit`. A zombie counts
+/// as having exited.
+pub(crate) fn wait_for_exit(pid: u32, limit: Duration) -> bool {
     let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw) else { return true };
+
     match pidfd_open(pid, PidfdFlags::empty()) {
-        Ok(process) => is_ready(rustix::fd::AsFd::as_fd(&process), limit),
-        Err(rustix::io::Errno::SRCH) => true,
-        // Linux before 5.3 lacks the call, and some sandboxes forbid it.
-        Err(_) => poll_for_end(pid, limit),
+        // A pidfd becomes readable when its process exits.
+        Ok(pidfd) => wait_until_readable(pidfd.as_fd(), limit),
+        Err(Errno::SRCH) => true,
+        // Linux before 5.3 doesn't have `pidfd_open`, and some sandboxes forbid it.
+        Err(_) => poll_for_exit(pid, limit),
     }
 }
 
-fn poll_for_end(pid: Pid, limit: Duration) -> bool {
-    let began = Instant::now();
-    let stat = format!("/proc/{}/stat", pid.as_raw_nonzero());
+/// Polls `/proc` until a process is gone or is a zombie. Returns false if it's still running after `limit`.
+fn poll_for_exit(pid: Pid, limit: Duration) -> bool {
+    let started = Instant::now();
+    let stat_path = format!("/proc/{}/stat", pid.as_raw_nonzero());
 
-    while std::fs::read_to_string(&stat).is_ok_and(|stat| !stat.contains(") Z ")) {
-        if began.elapsed() >= limit {
+    // The process's state follows its parenthesized name, and `Z` means zombie.
+    while std::fs::read_to_string(&stat_path).is_ok_and(|stat| !stat.contains(") Z ")) {
+        if started.elapsed() >= limit {
             return false;
         }
         thread::sleep(Duration::from_millis(5));
@@ -65,16 +76,18 @@ fn poll_for_end(pid: Pid, limit: Duration) -> bool {
     true
 }
 
-/// Waits until a descriptor can be read. Returns false after `limit`.
-fn is_ready(descriptor: BorrowedFd<'_>, limit: Duration) -> bool {
+/// Waits until a file descriptor is readable. Returns false if it isn't readable after `limit`.
+fn wait_until_readable(descriptor: BorrowedFd<'_>, limit: Duration) -> bool {
     let deadline = Instant::now() + limit;
     loop {
-        let left = deadline.saturating_duration_since(Instant::now());
-        let left = Timespec { tv_sec: left.as_secs().cast_signed(), tv_nsec: left.subsec_nanos().into() };
-        match poll(&mut [PollFd::new(&descriptor, PollFlags::IN)], Some(&left)) {
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        let timeout =
+            Timespec { tv_sec: remaining.as_secs().cast_signed(), tv_nsec: remaining.subsec_nanos().into() };
+
+        match poll(&mut [PollFd::new(&descriptor, PollFlags::IN)], Some(&timeout)) {
             Ok(0) => return false,
             Ok(_) => return true,
-            Err(rustix::io::Errno::INTR) => {}
+            Err(Errno::INTR) => {}
             Err(error) => panic!("poll failed: {error}"),
         }
     }
@@ -87,10 +100,10 @@ mod tests {
     #[test]
     fn end_of_a_process_is_seen_without_pidfd() {
         let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
-        let ended_early = poll_for_end(Pid::from_child(&child), Duration::from_millis(20));
+        let ended_early = poll_for_exit(Pid::from_child(&child), Duration::from_millis(20));
 
         child.kill().unwrap();
-        assert!(!ended_early && poll_for_end(Pid::from_child(&child), Duration::from_secs(30)));
+        assert!(!ended_early && poll_for_exit(Pid::from_child(&child), Duration::from_secs(30)));
         child.wait().unwrap();
     }
 }

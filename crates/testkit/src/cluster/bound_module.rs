@@ -1,4 +1,4 @@
-//! A copy of the module for one cluster, so that a process can use several.
+//! Binds a copy of the module to one cluster, so that a process can use several clusters.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -7,27 +7,29 @@ use std::sync::{Mutex, PoisonError};
 
 use super::Cluster;
 
-/// The name with which the module reads the `client.toml` beside it (`pkcs11-shim/src/library_name.rs`).
-const FILE_NAME: &str = "strongroom-bound.so";
+/// A module with this file name reads the `client.toml` in its own directory, and ignores the environment
+/// (`pkcs11-shim/src/library_name.rs`).
+const BOUND_FILE_NAME: &str = "strongroom-bound.so";
 
-/// Keeps a thread from loading a copy that another is still writing.
-static COPYING: Mutex<()> = Mutex::new(());
+/// Keeps one thread from loading a copy while another thread is still writing it.
+static COPY_LOCK: Mutex<()> = Mutex::new(());
 
 impl Cluster {
-    /// Returns the path of a copy of the module that uses this cluster, whatever the environment says.
-    /// Unlike [`Self::module`], it works beside other clusters, and in parallel tests.
+    /// Returns the path of a copy of the module that uses this cluster, regardless of the environment. Unlike
+    /// [`Self::module`], the copy can be used alongside other clusters, and in parallel tests.
     ///
     /// # Panics
     ///
-    /// When the module can't be copied.
+    /// Panics if the module can't be copied.
     #[track_caller]
     pub fn bound_module(&self) -> PathBuf {
-        let folder = self.folder().join("bound");
-        let copy = folder.join(FILE_NAME);
-        let _copying = COPYING.lock().unwrap_or_else(PoisonError::into_inner);
+        let directory = self.folder().join("bound");
+        let copy = directory.join(BOUND_FILE_NAME);
+
+        let _guard = COPY_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
         if !copy.exists() {
-            fs::create_dir(&folder)
-                .and_then(|()| symlink(self.config(), folder.join("client.toml")))
+            fs::create_dir(&directory)
+                .and_then(|()| symlink(self.config(), directory.join("client.toml")))
                 .and_then(|()| fs::copy(self.module(), &copy))
                 .unwrap_or_else(|error| panic!("the module can't be copied to {}: {error}", copy.display()));
         }

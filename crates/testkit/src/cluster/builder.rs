@@ -1,16 +1,17 @@
-//! The settings of a new cluster.
+//! Collects the settings of a new cluster, and converts them to arguments for `strongroom up`.
 
 use std::path::{Path, PathBuf};
 
 use super::Cluster;
 
-/// The settings of a new cluster, from [`Cluster::builder`].
+/// The settings of a new cluster. [`Cluster::builder`] returns the defaults.
 #[derive(Clone, Debug, Default)]
 pub struct Builder {
-    pub(crate) name: Option<String>,
+    name: Option<String>,
     pub(crate) nodes: Option<u16>,
     profile: Option<String>,
-    more: Vec<String>,
+    /// Further arguments for `strongroom up`, which are passed unchanged.
+    extra_arguments: Vec<String>,
     pub(super) seed: Option<PathBuf>,
     officer_password: Option<String>,
     crypto_users: Vec<(String, String)>,
@@ -32,12 +33,12 @@ impl Builder {
 
     /// Sets the token's label, such as `My Token`. The default is the cluster's name.
     pub fn token_label(mut self, label: &str) -> Self {
-        self.more.push(format!("--token-label={label}"));
+        self.extra_arguments.push(format!("--token-label={label}"));
         self
     }
 
-    /// Creates the tokens, keys and certificates of a seed file. The other settings override its label and
-    /// PINs. A restart doesn't read the file again, so a deleted key stays deleted.
+    /// Creates the tokens, keys and certificates of a seed file. The builder's other settings override the
+    /// file's label and PINs. A restart doesn't read the file again, so a deleted key stays deleted.
     pub fn seed(mut self, file: impl AsRef<Path>) -> Self {
         self.seed = Some(file.as_ref().to_owned());
         self
@@ -49,59 +50,61 @@ impl Builder {
         self
     }
 
-    /// Sets the profile: `standard`, which is the default, `cloudhsm`, `strict`, or the path of a twin's file.
+    /// Sets the profile: `standard`, which is the default, `cloudhsm`, `strict`, or the path of a twin's
+    /// file.
     pub fn profile(mut self, profile: &str) -> Self {
         self.profile = Some(profile.into());
         self
     }
 
-    /// Lets a twin copy its device's weaker key protection, as `--weak-defaults` does.
+    /// Lets a twin imitate the weaker key protection of its device, like the option `--weak-defaults`.
     pub fn weak_defaults(mut self) -> Self {
-        self.more.push("--weak-defaults".into());
+        self.extra_arguments.push("--weak-defaults".into());
         self
     }
 
     /// Adds an option of `strongroom up`, such as `--mode`, with its value.
     pub fn option(mut self, name: &str, value: &str) -> Self {
-        self.more.extend([name.into(), value.into()]);
+        self.extra_arguments.extend([name.into(), value.into()]);
         self
     }
 
-    /// Sets the officer's password. The default is a random one.
+    /// Sets the password of the officer `admin`. The default is a random password.
     pub fn officer_password(mut self, password: &str) -> Self {
         self.officer_password = Some(password.into());
         self
     }
 
-    /// Adds an officer beside `admin`, as `name` or `name:password`. All officers then get approval keys.
+    /// Adds an officer in addition to `admin`, as `name` or `name:password`. All officers then get approval
+    /// keys.
     pub fn officer(self, officer: &str) -> Self {
         self.option("--officer", officer)
     }
 
-    /// Sets how many officers must approve. By default no approval is needed.
+    /// Sets how many officers must approve an operation. By default, no approval is needed.
     pub fn quorum(self, quorum: u8) -> Self {
         self.option("--quorum", &quorum.to_string())
     }
 
-    /// Adds a crypto user. Without any there is `app`, with a random password.
+    /// Adds a crypto user. If none is added, the cluster has the crypto user `app` with a random password.
     pub fn crypto_user(mut self, name: &str, password: &str) -> Self {
         self.crypto_users.push((name.into(), password.into()));
         self
     }
 
-    /// Creates no users, so that the token waits for `C_InitToken`.
+    /// Creates no users, so that the test can initialize the token with `C_InitToken`.
     pub fn uninitialized(mut self) -> Self {
         self.uninitialized = true;
         self
     }
 
-    /// Creates no users, and leaves the cluster's certificate to a CA of the test.
+    /// Creates no users, and lets the test sign the cluster's certificate with its own CA.
     pub fn own_ca(mut self) -> Self {
         self.own_ca = true;
         self
     }
 
-    /// Makes clients connect over TLS instead of sockets.
+    /// Makes clients connect over TLS instead of Unix sockets.
     pub fn by_tls(mut self) -> Self {
         self.by_tls = true;
         self
@@ -113,21 +116,22 @@ impl Builder {
         self
     }
 
-    /// Makes the daemon hash passwords at full cost, as in production. By default its hashes are fast and insecure.
+    /// Makes the daemon hash passwords at full cost, as in production. By default, it uses fast, insecure
+    /// hashes.
     pub fn secure_password_hashes(mut self) -> Self {
         self.secure_password_hashes = true;
         self
     }
 
-    /// Makes the daemon flush each change to the disk, as in production. By default a change survives the
-    /// daemon, but not a power failure.
+    /// Makes the daemon flush each change to disk, as in production. By default, a change survives a crash of
+    /// the daemon, but not a power failure.
     pub fn durable(mut self) -> Self {
         self.durable = true;
         self
     }
 
-    /// Makes the test panic if a plan ends with a fault that never fired: when the test replaces or clears
-    /// the plan, stops or kills the daemon, or drops the cluster.
+    /// Makes the test panic if a fault plan ends with a fault that never fired. A plan ends when the test
+    /// replaces or clears it, stops or kills the daemon, or drops the cluster.
     pub fn fail_on_unfired(mut self) -> Self {
         self.fails_on_unfired = true;
         self
@@ -137,41 +141,56 @@ impl Builder {
     ///
     /// # Panics
     ///
-    /// When that fails; the message has what `strongroom up` said.
+    /// Panics with the output of `strongroom up` if the cluster doesn't start.
     #[track_caller]
     pub fn start(self) -> Cluster {
-        Cluster::bring_up(self)
+        Cluster::create(self)
     }
 
-    /// Returns the daemon's `config.toml`, if it needs one. The cost of hashes is there, so that it holds however a test restarts
-    /// the daemon.
-    pub(super) fn config(&self) -> Option<String> {
+    pub(super) fn cluster_name(&self) -> &str {
+        self.name.as_deref().unwrap_or("default")
+    }
+
+    /// Returns the content of the daemon's `config.toml`, or `None` if the daemon needs no such file. Fast
+    /// password hashes are enabled in that file, so that they stay enabled however the test restarts the
+    /// daemon.
+    pub(super) fn config_file(&self) -> Option<String> {
         const FAST_HASHES: &str = "insecure_fast_password_hashes";
-        let own = self.daemon_config.as_deref().unwrap_or_default();
-        // TOML allows a key only once.
-        if self.secure_password_hashes || own.contains(FAST_HASHES) {
+        let custom = self.daemon_config.as_deref().unwrap_or_default();
+
+        // If the test's configuration has the key already, adding it again would be invalid TOML.
+        if self.secure_password_hashes || custom.contains(FAST_HASHES) {
             return self.daemon_config.clone();
         }
-        Some(format!("{FAST_HASHES} = true\n{own}"))
+        Some(format!("{FAST_HASHES} = true\n{custom}"))
     }
 
-    /// Reports whether `strongroom up` loads a plan.
+    /// Returns whether the arguments make `strongroom up` load a fault plan.
     pub(super) fn has_plan(&self) -> bool {
-        self.more.iter().any(|option| option == "--faults")
+        self.extra_arguments.iter().any(|argument| argument == "--faults")
     }
 
-    /// Returns the arguments for `strongroom up`.
+    /// Returns the arguments for `strongroom up`, except for the seed file.
     pub(super) fn arguments(&self) -> Vec<String> {
         let mut arguments = Vec::new();
-        let mut option = |name: &str, value: String| arguments.extend([name.to_string(), value]);
-        self.name.iter().for_each(|name| option("--cluster", name.clone()));
-        self.nodes.iter().for_each(|nodes| option("--nodes", nodes.to_string()));
-        self.profile.iter().for_each(|profile| option("--profile", profile.clone()));
-        self.officer_password.iter().for_each(|password| option("--officer-password", password.clone()));
-        self.crypto_users
-            .iter()
-            .for_each(|(name, password)| option("--crypto-user", format!("{name}:{password}")));
-        arguments.extend(self.more.iter().cloned());
+
+        let options = [
+            ("--cluster", self.name.clone()),
+            ("--nodes", self.nodes.map(|nodes| nodes.to_string())),
+            ("--profile", self.profile.clone()),
+            ("--officer-password", self.officer_password.clone()),
+        ];
+        for (option, value) in options {
+            if let Some(value) = value {
+                arguments.extend([option.to_owned(), value]);
+            }
+        }
+
+        for (name, password) in &self.crypto_users {
+            arguments.extend(["--crypto-user".to_owned(), format!("{name}:{password}")]);
+        }
+        arguments.extend(self.extra_arguments.iter().cloned());
+
         if self.uninitialized {
             arguments.push("--uninitialized".into());
         }

@@ -1,4 +1,4 @@
-//! Deletes a cluster if its test dies.
+//! Cleans up a cluster if its test process dies without dropping it.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -6,21 +6,23 @@ use std::process::{Child, Command, Stdio};
 
 use crate::binaries::strongroom;
 
-/// A process that stops the daemon and deletes the folder if the test dies, even by `SIGKILL`. It's a shell that reads a pipe,
-/// which ends with the test.
+/// A process that stops the daemon and deletes the cluster's directory if the test dies, even by `SIGKILL`.
+///
+/// The process is a shell that blocks reading from a pipe. The system closes that pipe when the test exits.
 #[derive(Debug)]
 pub(super) struct Guard(Child);
 
 impl Guard {
-    pub(super) fn start(folder: &Path) -> Self {
+    pub(super) fn start(directory: &Path, home: &Path) -> Self {
         let shell = Command::new("/bin/sh")
-            .args(["-c", r#"read _; "$1" down --home "$2/h"; rm -rf "$2""#, "guard"])
+            .args(["-c", r#"read _; "$1" down --home "$3"; rm -rf "$2""#, "guard"])
             .arg(strongroom())
-            .arg(folder)
+            .arg(directory)
+            .arg(home)
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
-            // Ctrl-C ends the test, but not this process.
+            // In its own process group, the shell survives a Ctrl-C that kills the test.
             .process_group(0)
             .spawn();
         Self(shell.expect("a shell"))
@@ -29,7 +31,8 @@ impl Guard {
 
 impl Drop for Guard {
     fn drop(&mut self) {
-        // The cluster was dropped, so nothing is left to delete.
+        // The cluster is being dropped normally and cleans up by itself, so the shell must not run its
+        // commands.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }

@@ -1,4 +1,4 @@
-//! Starts, stops, kills and restarts the daemon.
+//! Starts, stops, kills and restarts a cluster's daemon, and cleans up when the cluster is dropped.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -13,171 +13,187 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use super::guard::Guard;
-use super::{Builder, Cluster, Up};
-use crate::exploration::announce_test;
-use crate::nodes::parse;
-use crate::process::run_with;
-use crate::wait::wait_for_end;
+use super::{Builder, Cluster, HOME_NAME, UpOutput};
+use crate::exploration::report_test_name;
+use crate::process::{Finished, run_with};
+use crate::wait::wait_for_exit;
 
 const UP_TIMEOUT: Duration = Duration::from_secs(60);
 const DOWN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time limit for `strongroom trace errors`.
 const TRACE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The number of lines from the end of the daemon's log that are printed when a test panics.
+const MAX_LOG_LINES: usize = 30;
 
 impl Cluster {
-    /// Creates a folder, and starts a daemon with a home directory in it.
+    /// Creates a temporary directory with a home directory inside it, and starts a daemon there.
     #[track_caller]
-    pub(super) fn bring_up(builder: Builder) -> Self {
-        announce_test();
-        // The name is short because the path of a Unix socket has at most 107 bytes.
-        let folder = tempfile::Builder::new().prefix("sr").tempdir().expect("a temporary folder");
-        // Clients of other users need access to the sockets.
-        fs::set_permissions(folder.path(), Permissions::from_mode(0o711))
-            .expect("permissions of a folder of one's own");
-        create_home(&folder.path().join("h"), &builder);
-        let guard = Guard::start(folder.path());
+    pub(super) fn create(builder: Builder) -> Self {
+        report_test_name();
+
+        // The prefix is short because the path of a Unix socket is limited to 107 bytes.
+        let directory = tempfile::Builder::new().prefix("sr").tempdir().expect("a temporary folder");
+        allow_traversal(directory.path());
+        let home = directory.path().join(HOME_NAME);
+        create_home(&home, &builder);
+
         let mut cluster = Self {
-            _guard: guard,
-            folder,
+            _guard: Guard::start(directory.path(), &home),
+            directory,
             builder,
-            up: Up::default(),
+            up: UpOutput::default(),
             officer_password: None,
-            far: None,
+            tls_config: None,
             trial: Mutex::default(),
             has_own_plan: AtomicBool::new(false),
         };
         cluster.start_again();
+
         if cluster.builder.by_tls {
-            let far = cluster.folder.path().join("far.toml");
-            cluster.configure(&far, &[]).expect_success();
-            cluster.far = Some(far);
+            let tls_config = cluster.folder().join("far.toml");
+            cluster.configure(&tls_config, &[]).expect_success();
+            cluster.tls_config = Some(tls_config);
         }
         cluster
     }
 
-    /// Kills the daemon with `SIGKILL` and waits for its end.
+    /// Kills the daemon with `SIGKILL`, and waits until it has exited.
     ///
     /// # Panics
     ///
-    /// When it isn't running, or doesn't exit.
+    /// Panics if the daemon isn't running, or doesn't exit in time.
     #[track_caller]
     pub fn kill(&mut self) {
         self.end_own_plan();
+
         let pid = Pid::from_raw(self.up.pid.cast_signed()).expect("the daemon's process id");
         kill_process(pid, Signal::KILL)
             .unwrap_or_else(|error| panic!("the daemon, process {}, can't be killed: {error}", self.up.pid));
-        assert!(wait_for_end(self.up.pid, DOWN_TIMEOUT), "the killed daemon is still there");
+        assert!(wait_for_exit(self.up.pid, DOWN_TIMEOUT), "the killed daemon is still there");
     }
 
     /// Stops the daemon with `strongroom down`, and keeps the home directory.
     ///
     /// # Panics
     ///
-    /// When that fails.
+    /// Panics if the command fails, or if the daemon doesn't exit in time.
     #[track_caller]
     pub fn stop(&mut self) {
         self.end_own_plan();
-        run_with(&mut self.strongroom(&["down"]), b"", DOWN_TIMEOUT).expect_success();
+
+        self.run_down().expect_success();
         assert!(
-            wait_for_end(self.up.pid, DOWN_TIMEOUT),
+            wait_for_exit(self.up.pid, DOWN_TIMEOUT),
             "`strongroom down` returned before the daemon ended"
         );
     }
 
-    /// Starts the daemon again with the same home directory. Does nothing if it runs.
+    /// Starts the daemon again with the same home directory. A daemon that is already running keeps running.
     ///
     /// # Panics
     ///
-    /// When that fails.
+    /// Panics if `strongroom up` fails.
     #[track_caller]
     pub fn start_again(&mut self) {
         let mut command = self.strongroom(&["up"]);
         command.args(self.builder.arguments());
+        // Only the first start loads the seed file, so that a restart doesn't recreate deleted keys.
         if let Some(file) = self.builder.seed.take() {
             command.arg("--seed").arg(file);
         }
+
         let finished = run_with(&mut command, b"", UP_TIMEOUT).expect_success();
         for line in finished.stderr().lines().filter(|line| line.starts_with("warning: ")) {
             eprintln!("Strongroom: {line}");
         }
 
-        let mut printed: Value = serde_json::from_str(&finished.stdout())
+        let mut output: Value = serde_json::from_str(&finished.stdout())
             .unwrap_or_else(|error| panic!("this isn't JSON ({error}): {}", finished.report()));
-        let officer = printed["data"]["officer"].take();
-        self.up = serde_json::from_value(printed["data"].take())
+        let officer = output["data"]["officer"].take();
+        self.up = serde_json::from_value(output["data"].take())
             .unwrap_or_else(|error| panic!("not what `up` should print ({error}): {}", finished.report()));
-        self.officer_password = officer["password_file"].as_str().map(|file| {
-            let secrets = fs::read(file).unwrap_or_else(|error| panic!("{file} can't be read: {error}"));
-            let secrets: Value = serde_json::from_slice(&secrets).expect("JSON in secrets.json");
-            let cluster = self.builder.name.as_deref().unwrap_or("default");
-            secrets[cluster]["officer"]["password"].as_str().expect("the officer's password").to_string()
-        });
+        self.officer_password = officer["password_file"]
+            .as_str()
+            .map(|file| read_officer_password(file, self.builder.cluster_name()));
 
         if self.builder.has_plan() {
-            self.begin_own_plan(&self.list_plan());
+            self.start_own_plan(&self.list_plan());
         }
     }
 
-    /// Calls [`Self::stop`] and [`Self::start_again`].
+    /// Restarts the daemon with [`Self::stop`] and [`Self::start_again`].
     ///
     /// # Panics
     ///
-    /// When either fails.
+    /// Panics if either step fails.
     #[track_caller]
     pub fn restart(&mut self) {
         self.stop();
         self.start_again();
     }
 
-    /// Returns the last ten calls that nodes refused, each with the reason. The oldest comes first. A daemon that doesn't run has
-    /// none.
+    /// Returns the last ten calls that nodes rejected, oldest first, each with the reason. The result is
+    /// empty if the daemon isn't running.
     ///
     /// # Panics
     ///
-    /// When the daemon doesn't answer in time.
+    /// Panics if the daemon doesn't respond in time.
     pub fn failed_calls(&self) -> Vec<String> {
-        let finished = run_with(&mut self.on_nodes(&["trace", "errors"]), b"", TRACE_TIMEOUT);
-        if finished.success() { parse(&finished, "lines") } else { Vec::new() }
+        let finished = run_with(&mut self.cluster_command(&["trace", "errors"]), b"", TRACE_TIMEOUT);
+        if finished.success() { finished.parse_member("lines") } else { Vec::new() }
     }
 
-    /// Returns the daemon's log, which is empty if there is none.
+    /// Returns the content of the daemon's log, or an empty string if the log doesn't exist.
     pub fn log(&self) -> String {
-        fs::read(self.home().join("daemon.log"))
-            .map(|log| String::from_utf8_lossy(&log).into_owned())
-            .unwrap_or_default()
+        let log = fs::read(self.home().join("daemon.log")).unwrap_or_default();
+        String::from_utf8_lossy(&log).into_owned()
+    }
+
+    #[track_caller]
+    fn run_down(&self) -> Finished {
+        run_with(&mut self.strongroom(&["down"]), b"", DOWN_TIMEOUT)
+    }
+
+    /// Prints the last failed calls and the end of the daemon's log, to help diagnose a failed test. Catches
+    /// panics, because a second panic during unwinding would abort the process.
+    fn print_diagnostics(&self) {
+        let calls = catch_unwind(AssertUnwindSafe(|| self.failed_calls())).unwrap_or_default();
+        if !calls.is_empty() {
+            eprintln!("--- last failed calls\n{}", calls.join("\n"));
+        }
+
+        let log = self.log();
+        let lines: Vec<_> = log.lines().collect();
+        let tail = &lines[lines.len().saturating_sub(MAX_LOG_LINES)..];
+        eprintln!("--- last lines of the daemon's log\n{}", tail.join("\n"));
+    }
+
+    /// Stops the daemon, by force if necessary. Catches panics, because a second panic during unwinding would
+    /// abort the process.
+    fn shut_down(&self) {
+        // Prefer `strongroom down` to the known process ID, because the test may have started another daemon
+        // for this home directory.
+        let is_stopped = catch_unwind(AssertUnwindSafe(|| self.run_down().success())).unwrap_or(false);
+        if !is_stopped && let Some(pid) = Pid::from_raw(self.up.pid.cast_signed()) {
+            let _ = kill_process(pid, Signal::KILL);
+            wait_for_exit(self.up.pid, DOWN_TIMEOUT);
+        }
     }
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // The daemon must end even if a fault never fired, so that panic waits.
-        let mut verdict = Ok(());
-        if !thread::panicking() {
-            verdict = catch_unwind(AssertUnwindSafe(|| self.end_own_plan()));
-        }
-
+        // The daemon must be stopped even if a fault never fired, so the panic of that check is deferred.
+        let mut plan_check = Ok(());
         if thread::panicking() {
-            let calls = catch_unwind(AssertUnwindSafe(|| self.failed_calls())).unwrap_or_default();
-            if !calls.is_empty() {
-                eprintln!("--- last failed calls\n{}", calls.join("\n"));
-            }
-            let log = self.log();
-            let lines: Vec<_> = log.lines().collect();
-            let tail = &lines[lines.len().saturating_sub(30)..];
-            eprintln!("--- last lines of the daemon's log\n{}", tail.join("\n"));
-        }
-        // The test may have started another daemon for this home directory, so `strongroom down` comes first. A second panic
-        // would abort the process.
-        let asked = catch_unwind(AssertUnwindSafe(|| {
-            run_with(&mut self.strongroom(&["down"]), b"", DOWN_TIMEOUT).success()
-        }));
-        let gone = matches!(asked, Ok(true));
-        if let Some(pid) = (!gone).then_some(self.up.pid.cast_signed()).and_then(Pid::from_raw) {
-            let _ = kill_process(pid, Signal::KILL);
-            wait_for_end(self.up.pid, DOWN_TIMEOUT);
+            self.print_diagnostics();
+        } else {
+            plan_check = catch_unwind(AssertUnwindSafe(|| self.end_own_plan()));
         }
 
-        if let Err(panic) = verdict {
+        self.shut_down();
+
+        if let Err(panic) = plan_check {
             resume_unwind(panic);
         }
     }
@@ -186,20 +202,35 @@ impl Drop for Cluster {
 /// Creates a home directory with the files that the daemon reads at each start.
 fn create_home(home: &Path, builder: &Builder) {
     fs::create_dir(home).expect("a new folder");
-    fs::set_permissions(home, Permissions::from_mode(0o711)).expect("permissions of a folder of one's own");
+    allow_traversal(home);
 
-    let write = |name, content: &[u8]| {
-        let file = home.join(name);
-        fs::write(&file, content).expect("a new file");
-        // The daemon refuses a configuration with secrets that others can read.
-        fs::set_permissions(file, Permissions::from_mode(0o600)).expect("permissions of a new file");
-    };
-    if let Some(config) = builder.config() {
-        write("config.toml", config.as_bytes());
+    if let Some(config) = builder.config_file() {
+        write_private(&home.join("config.toml"), config.as_bytes());
     }
+
+    // This marker disables flushes (`crates/daemon-home/src/temporary.rs`). Older daemons ignore it.
     if !builder.durable {
-        // `crates/daemon-home/src/temporary.rs` reads this mark. Older daemons ignore it.
-        let real = fs::canonicalize(home).expect("the path of a new folder");
-        write("temporary", real.as_os_str().as_encoded_bytes());
+        let canonical = fs::canonicalize(home).expect("the path of a new folder");
+        write_private(&home.join("temporary"), canonical.as_os_str().as_encoded_bytes());
     }
+}
+
+/// Lets other users traverse a directory, so that clients that run as those users can reach the sockets.
+fn allow_traversal(directory: &Path) {
+    fs::set_permissions(directory, Permissions::from_mode(0o711))
+        .expect("permissions of a folder of one's own");
+}
+
+/// Writes a file that only its owner can read. The daemon rejects a configuration with secrets if other users
+/// can read it.
+fn write_private(path: &Path, content: &[u8]) {
+    fs::write(path, content).expect("a new file");
+    fs::set_permissions(path, Permissions::from_mode(0o600)).expect("permissions of a new file");
+}
+
+/// Reads the password of a cluster's officer `admin` from `secrets.json`.
+fn read_officer_password(file: &str, cluster: &str) -> String {
+    let content = fs::read(file).unwrap_or_else(|error| panic!("{file} can't be read: {error}"));
+    let secrets: Value = serde_json::from_slice(&content).expect("JSON in secrets.json");
+    secrets[cluster]["officer"]["password"].as_str().expect("the officer's password").to_string()
 }

@@ -1,71 +1,127 @@
-//! The process `strongroom trace plans`, which records calls and makes plans for them.
+//! Runs `strongroom trace plans`, which records a test's calls and generates fault plans for them.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
-use std::thread;
+use std::{fmt, thread};
 
 use serde_json::Value;
 
 use super::Failure;
 use crate::process::DEFAULT_TIMEOUT;
 
-const SHOWN: &str = "`strongroom trace plans`";
+/// The command's name in messages.
+const COMMAND: &str = "`strongroom trace plans`";
 
-/// A running recording. It ends with its standard input, and thus with this process.
+/// A running `strongroom trace plans`. The command records until its standard input is closed, so it never
+/// outlives this process.
 #[derive(Debug)]
 pub(crate) struct Recording {
     child: Child,
+    /// The lines of the command's standard output, which a thread forwards so that reading can time out.
     lines: Receiver<String>,
 }
 
+/// The reasons why a recording yields no failures to inject. Each message is printed after "because".
+#[derive(Debug)]
+pub(crate) enum RecordingError {
+    Response(ResponseError),
+    InvalidPlans(serde_json::Error),
+    /// No selected failure applies to any recorded call. `calls` is the command's count of those calls.
+    NoPlans {
+        calls: Value,
+    },
+}
+
+/// The reasons why the command's next line isn't a successful response.
+#[derive(Debug)]
+pub(crate) enum ResponseError {
+    /// The command has exited without a response, or has timed out.
+    Missing,
+    NotJson {
+        line: String,
+    },
+    Failed {
+        message: String,
+    },
+}
+
 impl Recording {
-    /// Starts the command, and waits until it records.
+    /// Starts the command, and waits until it reports that it's recording.
     pub(super) fn start(command: &mut Command) -> Self {
-        let started = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut child = started.unwrap_or_else(|error| panic!("{SHOWN} can't be started: {error}"));
-        let output = BufReader::new(child.stdout.take().expect("a pipe"));
-        let (send, lines) = mpsc::channel();
-        thread::spawn(move || output.lines().map_while(Result::ok).try_for_each(|line| send.send(line)));
+        let spawned = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+        let mut child = spawned.unwrap_or_else(|error| panic!("{COMMAND} can't be started: {error}"));
+
+        let stdout = BufReader::new(child.stdout.take().expect("a pipe"));
+        let (sender, lines) = mpsc::channel();
+        thread::spawn(move || stdout.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
+
         let recording = Self { child, lines };
-        recording.answer().unwrap_or_else(|why| panic!("the test can't be recorded, because {why}"));
+        if let Err(error) = recording.next_response() {
+            panic!("the test can't be recorded, because {error}");
+        }
         recording
     }
 
-    /// Ends the recording. Returns the failures of its calls, or why there are none.
-    pub(super) fn finish(mut self) -> Result<Vec<Failure>, String> {
+    /// Stops the recording, and returns the failures that can be injected into the recorded calls.
+    pub(super) fn finish(mut self) -> Result<Vec<Failure>, RecordingError> {
         drop(self.child.stdin.take());
-        let mut recorded = self.answer().map_err(|why| {
-            format!("{why}. It only records the calls that the test makes on its cluster before `clear_plan`")
-        })?;
-        let failures: Vec<Failure> = serde_json::from_value(recorded["plans"].take())
-            .map_err(|error| format!("{SHOWN} printed no plans: {error}"))?;
+        let mut response = self.next_response().map_err(RecordingError::Response)?;
+
+        let failures: Vec<Failure> =
+            serde_json::from_value(response["plans"].take()).map_err(RecordingError::InvalidPlans)?;
         if failures.is_empty() {
-            return Err(format!(
-                "none fits the test's {} calls: change `failures` or `calls`",
-                recorded["calls"]
-            ));
+            return Err(RecordingError::NoPlans { calls: response["calls"].take() });
         }
         Ok(failures)
     }
 
-    /// Returns the member `data` of the next line.
-    fn answer(&self) -> Result<Value, String> {
-        let line = self.lines.recv_timeout(DEFAULT_TIMEOUT);
-        let line = line.map_err(|_| format!("{SHOWN} gave no answer; its standard error may say why"))?;
-        let mut printed: Value =
-            serde_json::from_str(&line).map_err(|_| format!("{SHOWN} printed no JSON: {line}"))?;
-        if printed["error_code"] != 0 {
-            return Err(format!("{SHOWN} failed: {}", printed["data"].as_str().unwrap_or(&line)));
+    /// Waits for the command's next line of JSON, and returns its member `data`.
+    fn next_response(&self) -> Result<Value, ResponseError> {
+        let line = self.lines.recv_timeout(DEFAULT_TIMEOUT).map_err(|_| ResponseError::Missing)?;
+        let Ok(mut response) = serde_json::from_str::<Value>(&line) else {
+            return Err(ResponseError::NotJson { line });
+        };
+
+        if response["error_code"] != 0 {
+            let message = response["data"].as_str().unwrap_or(&line).to_owned();
+            return Err(ResponseError::Failed { message });
         }
-        Ok(printed["data"].take())
+        Ok(response["data"].take())
     }
 }
 
 impl Drop for Recording {
     fn drop(&mut self) {
-        // It has answered, or nobody needs its answer.
+        // Killing the command loses nothing: either it has responded, or its response is no longer needed.
         let _ = self.child.kill();
         let _ = self.child.wait();
+    }
+}
+
+impl fmt::Display for RecordingError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Response(error) => {
+                write!(
+                    f,
+                    "{error}. It only records the calls that the test makes on its cluster before `clear_plan`"
+                )
+            }
+            Self::InvalidPlans(error) => write!(f, "{COMMAND} printed no plans: {error}"),
+            Self::NoPlans { calls } => {
+                write!(f, "none fits the test's {calls} calls: change `failures` or `calls`")
+            }
+        }
+    }
+}
+
+impl fmt::Display for ResponseError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Missing => write!(f, "{COMMAND} gave no answer; its standard error may say why"),
+            Self::NotJson { line } => write!(f, "{COMMAND} printed no JSON: {line}"),
+            Self::Failed { message } => write!(f, "{COMMAND} failed: {message}"),
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! What the runs of exploring tests share: the environment and the loaded module.
+//! Resets the process-wide state between the runs of exploring tests: the environment, and the loaded module.
 
 use std::ffi::OsString;
 use std::os::raw::c_int;
@@ -9,62 +9,74 @@ use std::{env, ptr};
 use cryptoki_sys::CK_C_Finalize;
 use libloading::os::unix::{Library, RTLD_NOW};
 
-use crate::cluster::{Cluster, FOREIGN};
+use crate::cluster::{CLEARED_VARIABLES, Cluster};
 
-/// Linux's flag with which `dlopen` only finds a library that is loaded.
+/// The Linux flag with which `dlopen` returns a library only if that library is already loaded.
 const RTLD_NOLOAD: c_int = 4;
 
-static IN_USE: Mutex<()> = Mutex::new(());
+static PROCESS_LOCK: Mutex<()> = Mutex::new(());
 
-/// The right to change the environment and to finalise the module. One exploration has it at a time.
+/// The exclusive right to change the environment and to finalize the module. Only one exploration holds it at
+/// a time.
 pub(super) struct ThisProcess {
-    _in_use: MutexGuard<'static, ()>,
+    _guard: MutexGuard<'static, ()>,
 }
 
-/// The process while it uses a cluster. Dropping it finalises the module, and restores the environment.
+/// A guard that exists while the process is configured for a cluster. Dropping it finalizes the module, and
+/// restores the environment.
 pub(super) struct Configured<'a> {
     module: &'a Path,
-    variables: Vec<(&'static str, Option<OsString>)>,
+    /// The name and the original value of each changed variable.
+    saved_variables: Vec<(&'static str, Option<OsString>)>,
 }
 
 impl ThisProcess {
-    /// Waits until other explorations have ended.
-    pub(super) fn take() -> Self {
-        // An exploration that panics has restored everything, too.
-        Self { _in_use: IN_USE.lock().unwrap_or_else(PoisonError::into_inner) }
+    /// Waits until no other exploration is running.
+    pub(super) fn lock() -> Self {
+        // Poisoning is harmless, because an exploration that panics still restores the process's state.
+        Self { _guard: PROCESS_LOCK.lock().unwrap_or_else(PoisonError::into_inner) }
     }
 
-    /// Makes the next `C_Initialize` find the cluster.
+    /// Finalizes the module and sets the environment, so that the next `C_Initialize` connects to `cluster`.
     pub(super) fn configure<'a>(&'a self, cluster: &'a Cluster) -> Configured<'a> {
         finalize(cluster.module());
-        let variables = FOREIGN.iter().map(|name| (*name, env::var_os(name))).collect();
+
+        let saved_variables = CLEARED_VARIABLES.iter().map(|name| (*name, env::var_os(name))).collect();
         cluster.configure_this_process();
-        Configured { module: cluster.module(), variables }
+        Configured { module: cluster.module(), saved_variables }
     }
 }
 
 impl Drop for Configured<'_> {
     fn drop(&mut self) {
         finalize(self.module);
-        for (name, value) in &self.variables {
+
+        for (name, value) in &self.saved_variables {
             match value {
-                // SAFETY: the documentation of `explore` requires that no other thread reads the environment.
+                // SAFETY: `PROCESS_LOCK` excludes other explorations, and the caller of `explore` ensures
+                // that no other thread accesses the environment, as that function's documentation requires.
                 Some(value) => unsafe { env::set_var(name, value) },
-                // SAFETY: as above.
+                // SAFETY: `PROCESS_LOCK` excludes other explorations, and the caller of `explore` ensures
+                // that no other thread accesses the environment, as that function's documentation requires.
                 None => unsafe { env::remove_var(name) },
             }
         }
     }
 }
 
-/// Ends the module's sessions and logins, and makes it forget its configuration. Does nothing if it isn't loaded.
+/// Calls `C_Finalize`, which closes the module's sessions and logins, and discards its configuration. Does
+/// nothing if the module isn't loaded.
 fn finalize(module: &Path) {
-    // SAFETY: with this flag, no library is loaded, so no initialiser runs.
+    // SAFETY: `RTLD_NOLOAD` keeps `dlopen` from loading a library, so no initializer runs.
     let Ok(library) = (unsafe { Library::open(Some(module), RTLD_NOLOAD | RTLD_NOW) }) else { return };
-    // SAFETY: the standard gives the symbol this type.
-    let function = unsafe { library.get::<CK_C_Finalize>(b"C_Finalize\0") };
-    if let Some(function) = function.ok().and_then(|function| *function) {
-        // SAFETY: the argument must be null. A module that isn't initialised returns an error, which doesn't matter.
-        unsafe { function(ptr::null_mut()) };
+
+    // SAFETY: the library is Strongroom's module, and PKCS#11 defines `CK_C_Finalize` as this symbol's type.
+    let symbol = unsafe { library.get::<CK_C_Finalize>(b"C_Finalize\0") };
+    if let Ok(symbol) = symbol
+        && let Some(c_finalize) = *symbol
+    {
+        // The result is ignored, because an error only means that the module wasn't initialized.
+        // SAFETY: PKCS#11 requires a null argument, and `library` keeps the function loaded during the call.
+        unsafe { c_finalize(ptr::null_mut()) };
     }
 }

@@ -1,52 +1,57 @@
-//! One run of an exploring test: its recording, or its fault.
+//! Tracks one run of an exploring test, which either records calls or injects a fault.
 
 use std::mem;
 use std::sync::{MutexGuard, PoisonError};
 
 use super::Failure;
-use super::recording::Recording;
+use super::recording::{Recording, RecordingError};
 use crate::cluster::Cluster;
 
-/// The state of a run. The cluster holds it, because the test ends the run's fault by clearing the plan.
+/// The state of a run. It's stored in the [`Cluster`], because the test can end the recording or the fault
+/// early, by calling [`Cluster::clear_plan`].
 #[derive(Debug, Default)]
 pub(crate) enum Trial {
-    /// The cluster isn't explored.
+    /// No run is in progress on this cluster.
     #[default]
     None,
+    /// The test's calls are being recorded.
     Recording(Recording),
-    /// The failures of the recorded calls, or why there are none.
-    Recorded(Result<Vec<Failure>, String>),
-    /// A failure's plan is loaded.
+    /// The recording has ended, and has yielded the failures to inject.
+    Recorded(Result<Vec<Failure>, RecordingError>),
+    /// The fault plan of a failure is loaded.
     Loaded,
-    Ended {
-        happened: bool,
-    },
+    /// The fault plan is no longer in effect.
+    Ended { has_fired: bool },
 }
 
 impl Cluster {
-    /// Loads a failure's plan. Without a failure, it begins to record, with arguments for `strongroom trace plans`.
-    pub(super) fn begin_trial(&self, failure: Option<&Failure>, arguments: &[String]) {
+    /// Loads the fault plan of `failure`. If `failure` is `None`, starts a recording instead, and passes
+    /// `arguments` to `strongroom trace plans`.
+    pub(super) fn start_trial(&self, failure: Option<&Failure>, arguments: &[String]) {
         let trial = match failure {
             Some(failure) => {
                 self.replace_plan(&failure.plan);
                 Trial::Loaded
             }
-            None => Trial::Recording(Recording::start(self.on_nodes(&["trace", "plans"]).args(arguments))),
+            None => {
+                Trial::Recording(Recording::start(self.cluster_command(&["trace", "plans"]).args(arguments)))
+            }
         };
         *self.trial() = trial;
     }
 
-    /// Ends the recording, or notes whether the fault has happened. Does nothing the second time.
+    /// Stops the recording, or records whether the loaded fault has fired. Further calls have no effect.
     pub(crate) fn end_trial(&self) {
         let mut trial = self.trial();
         *trial = match mem::take(&mut *trial) {
             Trial::Recording(recording) => Trial::Recorded(recording.finish()),
-            Trial::Loaded => Trial::Ended { happened: self.plan().iter().any(|fault| fault.happened > 0) },
-            other => other,
+            Trial::Loaded => Trial::Ended { has_fired: self.plan().iter().any(|fault| fault.happened > 0) },
+            unchanged => unchanged,
         };
     }
 
-    /// Ends the run and its fault, unless the test has done that. Returns the run's last state.
+    /// Ends the run and clears its fault plan, unless the test has already done so. Returns the run's final
+    /// state.
     pub(super) fn finish_trial(&self) -> Trial {
         if matches!(*self.trial(), Trial::Loaded) {
             self.clear_plan();

@@ -1,5 +1,5 @@
-//! Edits `client.toml`. Users write most of that file, so an edit keeps their comments, layout, encoding and
-//! line endings.
+//! Edits `client.toml`. Users write most of that file, so an edit preserves their comments, layout, encoding
+//! and line endings.
 
 use std::path::{Path, PathBuf};
 
@@ -9,13 +9,13 @@ use strongroom_client::{Config, ConfigError};
 use strongroom_text::{Encoding, NotText, ParseError};
 use toml_edit::{ArrayOfTables, DocumentMut, InlineTable, Item, RawString, Table};
 
-/// The value of a setting.
+/// The TOML value of a setting in `client.toml`.
 pub type Setting = toml_edit::Value;
 
-const CLUSTER: &str = "cluster";
+const CLUSTER_KEY: &str = "cluster";
 
-/// The content of a `client.toml`. Each `[[cluster]]` table is a slot, and methods that take a slot panic if
-/// the file has no such table.
+/// An editable `client.toml`. Each `[[cluster]]` table is a slot, numbered from 0. Methods that take a slot
+/// panic if the file has no such table.
 #[derive(Clone, Debug)]
 pub struct ClientFile {
     document: DocumentMut,
@@ -26,76 +26,81 @@ pub struct ClientFile {
     original: String,
 }
 
-/// Why content isn't a `client.toml`.
+/// The reasons why a `client.toml` can't be parsed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientFileError {
-    /// It isn't text.
+    /// The content isn't text in a supported encoding.
     #[error("it {0}")]
     Encoding(#[from] NotText),
-    /// It isn't TOML.
+    /// The text isn't valid TOML.
     #[error(transparent)]
     Syntax(#[from] ParseError),
-    /// It's TOML, but has another structure.
+    /// The text is valid TOML, but the key `cluster` has the wrong type.
     #[error("`cluster` isn't a list of tables")]
     Structure,
 }
 
 impl ClientFile {
-    /// How the name of a table starts that only fills a slot. No cluster's name has a period.
+    /// The name prefix of a placeholder table, which only occupies a slot. It can't collide with a cluster's
+    /// name, because those names contain no periods.
     pub const UNUSED: &str = "unused.";
 
-    /// Parses a file. The settings aren't checked, because an edit may complete them.
+    /// Parses a file without validating its settings, because a later edit may complete them.
     ///
     /// # Errors
     ///
-    /// [`ClientFileError`].
+    /// [`ClientFileError`] if the content isn't TOML with a list of `cluster` tables.
     pub fn parse(content: &[u8]) -> Result<Self, ClientFileError> {
         let text = strongroom_text::decode(content)?;
-        // The editor's own errors quote the input.
+        // Check the syntax with `from_toml` first, because its errors don't quote the file's content.
         strongroom_text::from_toml::<IgnoredAny>(&text)?;
         let mut document: DocumentMut = text.parse().map_err(|_| ClientFileError::Structure)?;
 
-        let tables = match document.remove(CLUSTER) {
+        // Normalize `cluster` to an array of tables, on which all other methods rely.
+        let tables = match document.remove(CLUSTER_KEY) {
             None => ArrayOfTables::new(),
             Some(item) if item.as_array().is_some_and(|array| array.is_empty()) => ArrayOfTables::new(),
             Some(item) => item.into_array_of_tables().map_err(|_| ClientFileError::Structure)?,
         };
-        document.insert(CLUSTER, tables.into());
+        document.insert(CLUSTER_KEY, tables.into());
 
-        let (encoding, mark_len) = Encoding::of(content);
+        let (encoding, byte_order_mark_len) = Encoding::of(content);
         Ok(Self {
             original: document.to_string(),
             document,
             encoding,
-            has_byte_order_mark: mark_len > 0,
+            has_byte_order_mark: byte_order_mark_len > 0,
             has_crlf: text.contains("\r\n"),
         })
     }
 
-    /// Checks the settings as the module does, except for the certificates that they name. `path` is the
-    /// place of the file.
+    /// Validates the settings as the module does, but doesn't read the certificates that they name. `path` is
+    /// the file's location.
     ///
     /// # Errors
     ///
-    /// [`ConfigError::Invalid`].
+    /// [`ConfigError::Invalid`] if a setting is invalid.
     pub fn check(&self, path: &Path) -> Result<(), ConfigError> {
-        // The lines in an error must be those of the file that the user can open.
-        Config::check_settings(path, &self.text()).map_err(|error| {
-            Config::check_settings(path, &self.original).err().filter(has_line).unwrap_or(error)
-        })
+        let Err(error) = Config::check_settings(path, &self.text()) else { return Ok(()) };
+
+        // Prefer an error in the unedited text, whose line number matches the file that the user can open.
+        match Config::check_settings(path, &self.original) {
+            Err(original_error) if original_error.line().is_some() => Err(original_error),
+            _ => Err(error),
+        }
     }
 
-    /// Reports whether an edit has changed anything.
+    /// Returns whether edits have changed the text since it was parsed.
     pub fn is_changed(&self) -> bool {
         self.text() != self.original
     }
 
-    /// Returns the text.
+    /// Returns the TOML text, including all edits.
     pub fn text(&self) -> String {
         self.document.to_string()
     }
 
-    /// Returns the content, in the form in which the file was saved.
+    /// Returns the edited file, with the encoding, byte order mark and line endings of the original.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut text = self.text();
         if self.has_crlf {
@@ -114,86 +119,89 @@ impl ClientFile {
 
     /// Returns the name of the cluster in each slot.
     pub fn slots(&self) -> Vec<String> {
-        self.tables().iter().map(|table| name_of(table).to_owned()).collect()
+        self.tables().iter().map(|table| cluster_name(table).to_owned()).collect()
     }
 
-    /// Returns the slot of a cluster.
+    /// Returns the slot of the cluster with this name.
     pub fn slot_of(&self, name: &str) -> Option<usize> {
-        self.tables().iter().position(|table| name_of(table) == name)
+        self.tables().iter().position(|table| cluster_name(table) == name)
     }
 
-    /// Returns the settings in a slot without their layout, including unknown ones.
+    /// Returns all settings of a slot as JSON values, including settings that this version doesn't know.
     pub fn settings(&self, slot: usize) -> Map<String, Json> {
-        self.table(slot).iter().map(|(key, item)| (key.to_owned(), plain(item))).collect()
+        self.table(slot).iter().map(|(key, item)| (key.to_owned(), item_to_json(item))).collect()
     }
 
-    /// Reports whether two files have the same clusters and settings, in any layout.
+    /// Returns whether two files have the same clusters and settings, ignoring their formatting.
     pub fn has_same_settings(&self, other: &Self) -> bool {
-        plain(&self.document[CLUSTER]) == plain(&other.document[CLUSTER])
+        item_to_json(&self.document[CLUSTER_KEY]) == item_to_json(&other.document[CLUSTER_KEY])
     }
 
-    /// Sets a value. An equal value stays as the user has written it.
+    /// Adds or replaces a setting. If the value doesn't change, the user's formatting of it is preserved.
     pub fn set(&mut self, slot: usize, key: &str, value: impl Into<Setting>) {
         let mut value = value.into();
         let table = self.table_mut(slot);
+
         match table.get_mut(key) {
-            Some(old) if plain(old) == plain(&Item::Value(value.clone())) => {}
+            Some(old) if item_to_json(old) == value_to_json(&value) => {}
             Some(Item::Value(old)) => {
                 *value.decor_mut() = old.decor().clone();
                 *old = value;
             }
             _ => {
-                // The key of a table with a header has other spacing.
+                // If the old value was a table with a header, its key has the spacing of a header. Removing
+                // the key discards that spacing.
                 table.remove(key);
                 table.insert(key, value.into());
             }
         }
     }
 
-    /// Sets the sockets of a cluster. Relative paths start at `folder`, and entries that already lead to one
-    /// of the sockets keep their spelling.
-    pub fn set_nodes(&mut self, slot: usize, folder: &Path, sockets: &[&Path]) {
+    /// Sets `nodes` to a cluster's sockets. An existing entry keeps its spelling if it refers to one of the
+    /// sockets. Relative paths in existing entries are resolved against `base_dir`.
+    pub fn set_nodes(&mut self, slot: usize, base_dir: &Path, sockets: &[&Path]) {
         let settings = self.settings(slot);
-        let present: Vec<_> = entries(&settings).collect();
+        let existing: Vec<_> = socket_paths(&settings).collect();
 
-        let entry = |socket: &&Path| {
-            let path = present.iter().find(|path| folder.join(path) == *socket).unwrap_or(socket);
+        let nodes = sockets.iter().map(|socket| {
+            let path = existing.iter().find(|path| base_dir.join(path) == *socket).unwrap_or(socket);
             format!("unix:{}", path.display())
-        };
-        self.set(slot, "nodes", Setting::from_iter(sockets.iter().map(entry)));
+        });
+        self.set(slot, "nodes", Setting::from_iter(nodes));
     }
 
-    /// Returns the directories of a cluster's sockets, as the file has them.
+    /// Returns the directory of each of a cluster's sockets, without resolving relative paths.
     pub fn socket_folders(&self, slot: usize) -> Vec<PathBuf> {
-        entries(&self.settings(slot)).filter_map(Path::parent).map(Path::to_owned).collect()
+        socket_paths(&self.settings(slot)).filter_map(Path::parent).map(Path::to_owned).collect()
     }
 
     /// Sets the hosts and ports at which clients reach a cluster over TLS.
     pub fn set_servers(&mut self, slot: usize, servers: &[(String, u16)]) {
-        let server = |(host, port): &(String, u16)| {
+        let tables = servers.iter().map(|(host, port)| {
             InlineTable::from_iter([("host", Setting::from(host)), ("port", i64::from(*port).into())])
-        };
-        self.set(slot, "servers", Setting::from_iter(servers.iter().map(server)));
+        });
+        self.set(slot, "servers", Setting::from_iter(tables));
     }
 
-    /// Reports whether a cluster's `ca_file` is one that commands maintain in the home directory.
+    /// Returns whether a cluster's `ca_file` names a certificate that Strongroom's commands maintain in the
+    /// home directory.
     pub fn has_own_anchor(&self, slot: usize) -> bool {
-        let file =
-            self.table(slot).get("ca_file").and_then(Item::as_str).unwrap_or_default().replace('\\', "/");
-        file == "authorities/customerCA.crt" || file.starts_with("authorities/cluster-")
+        let ca_file = self.table(slot).get("ca_file").and_then(Item::as_str).unwrap_or_default();
+        let ca_file = ca_file.replace('\\', "/");
+        ca_file == "authorities/customerCA.crt" || ca_file.starts_with("authorities/cluster-")
     }
 
-    /// Removes a setting.
+    /// Removes a setting from a slot, if the slot has that setting.
     pub fn unset(&mut self, slot: usize, key: &str) {
         self.table_mut(slot).remove(key);
     }
 
-    /// Removes everything outside the clusters' tables, and returns its keys.
+    /// Removes all top-level keys except `cluster`, and returns the removed keys.
     pub fn remove_other_keys(&mut self) -> Vec<String> {
-        let others =
-            self.document.iter().map(|(key, _)| key.to_owned()).filter(|key| key != CLUSTER).collect();
-        self.document.retain(|key, _| key == CLUSTER);
-        others
+        let removed =
+            self.document.iter().map(|(key, _)| key.to_owned()).filter(|key| key != CLUSTER_KEY).collect();
+        self.document.retain(|key, _| key == CLUSTER_KEY);
+        removed
     }
 
     /// Appends a table for a cluster, and returns its slot.
@@ -201,8 +209,8 @@ impl ClientFile {
         let slot = self.tables().len();
         let mut table = Table::from_iter([("name", name)]);
 
-        // Comments at the end of the file belong to the table before them, and must stay there.
-        let comments = text_of(Some(self.document.trailing()));
+        // Comments at the end of the file belong to the previous table, so they must precede the new table.
+        let comments = decor_text(Some(self.document.trailing()));
         if !comments.trim().is_empty() {
             table.decor_mut().set_prefix(format!("{}\n\n", comments.trim_end()));
             self.document.set_trailing("");
@@ -212,14 +220,14 @@ impl ClientFile {
         slot
     }
 
-    /// Gives a slot all settings that another file has in one of its slots.
+    /// Copies all settings from `other_slot` of another file to `slot`.
     pub fn copy_settings(&mut self, slot: usize, other: &Self, other_slot: usize) {
         for (key, _) in other.table(other_slot) {
             self.copy_setting(slot, key, other, other_slot);
         }
     }
 
-    /// Gives a slot one setting that another file has in one of its slots.
+    /// Copies one setting from `other_slot` of another file to `slot`, without the setting's comments.
     pub fn copy_setting(&mut self, slot: usize, key: &str, other: &Self, other_slot: usize) {
         if let Some(Ok(mut value)) = other.table(other_slot).get(key).cloned().map(Item::into_value) {
             value.decor_mut().clear();
@@ -227,29 +235,30 @@ impl ClientFile {
         }
     }
 
-    /// Removes a table, so that all later clusters move up. The comments before the table stay.
+    /// Removes a slot's table, so that all later clusters move down by one slot. The comments before the
+    /// table are kept.
     pub fn remove(&mut self, slot: usize) {
-        let comments = text_of(self.table(slot).decor().prefix());
+        let comments = decor_text(self.table(slot).decor().prefix());
         self.tables_mut().remove(slot);
         if comments.trim().is_empty() {
             return;
         }
 
         if let Some(next) = self.tables_mut().get_mut(slot) {
-            let prefix = comments + &text_of(next.decor().prefix());
+            let prefix = comments + &decor_text(next.decor().prefix());
             next.decor_mut().set_prefix(prefix);
         } else {
-            let trailing = comments + &text_of(Some(self.document.trailing()));
+            let trailing = comments + &decor_text(Some(self.document.trailing()));
             self.document.set_trailing(trailing);
         }
     }
 
     fn tables(&self) -> &ArrayOfTables {
-        self.document[CLUSTER].as_array_of_tables().expect("`parse` has put the tables there")
+        self.document[CLUSTER_KEY].as_array_of_tables().expect("`parse` has put the tables there")
     }
 
     fn tables_mut(&mut self) -> &mut ArrayOfTables {
-        self.document[CLUSTER].as_array_of_tables_mut().expect("`parse` has put the tables there")
+        self.document[CLUSTER_KEY].as_array_of_tables_mut().expect("`parse` has put the tables there")
     }
 
     fn table(&self, slot: usize) -> &Table {
@@ -267,37 +276,36 @@ impl Default for ClientFile {
     }
 }
 
-fn has_line(error: &ConfigError) -> bool {
-    error.line().is_some()
-}
-
-fn name_of(table: &Table) -> &str {
+fn cluster_name(table: &Table) -> &str {
     table.get("name").and_then(Item::as_str).unwrap_or_default()
 }
 
-/// Returns the paths in the setting `nodes`.
-fn entries(settings: &Map<String, Json>) -> impl Iterator<Item = &Path> {
+/// Returns the paths of the Unix sockets in the setting `nodes`.
+fn socket_paths(settings: &Map<String, Json>) -> impl Iterator<Item = &Path> {
     let nodes = settings.get("nodes").and_then(Json::as_array).into_iter().flatten();
     nodes.filter_map(|node| node.as_str()?.strip_prefix("unix:")).map(Path::new)
 }
 
-fn text_of(raw: Option<&RawString>) -> String {
+/// Returns the comments and whitespace in `raw`, or an empty string if there are none.
+fn decor_text(raw: Option<&RawString>) -> String {
     raw.and_then(RawString::as_str).unwrap_or_default().to_owned()
 }
 
-/// Returns a value without its layout. No setting has a float or a date, so those become null.
-fn plain(item: &Item) -> Json {
-    fn of_value(value: &Setting) -> Json {
-        match value {
-            Setting::String(text) => json!(text.value()),
-            Setting::Integer(number) => json!(number.value()),
-            Setting::Boolean(flag) => json!(flag.value()),
-            Setting::Array(values) => values.iter().map(of_value).collect(),
-            Setting::InlineTable(table) => table.iter().map(|(key, value)| (key, of_value(value))).collect(),
-            Setting::Float(_) | Setting::Datetime(_) => Json::Null,
-        }
+fn item_to_json(item: &Item) -> Json {
+    item.clone().into_value().as_ref().map_or(Json::Null, value_to_json)
+}
+
+/// Converts a value to JSON, which discards its formatting. No setting is a float or a date, so those values
+/// become null.
+fn value_to_json(value: &Setting) -> Json {
+    match value {
+        Setting::String(text) => json!(text.value()),
+        Setting::Integer(number) => json!(number.value()),
+        Setting::Boolean(flag) => json!(flag.value()),
+        Setting::Array(values) => values.iter().map(value_to_json).collect(),
+        Setting::InlineTable(table) => table.iter().map(|(key, value)| (key, value_to_json(value))).collect(),
+        Setting::Float(_) | Setting::Datetime(_) => Json::Null,
     }
-    item.clone().into_value().as_ref().map_or(Json::Null, of_value)
 }
 
 #[cfg(test)]

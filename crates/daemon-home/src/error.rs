@@ -1,4 +1,4 @@
-//! The errors of a home directory.
+//! The error type for operations on a home directory.
 
 use std::error::Error;
 use std::io;
@@ -11,97 +11,98 @@ use strongroom_text::CommandTarget;
 use super::key_source::KeyCommandError;
 use super::root_keys::KeyFileError;
 
-/// Why a home directory, or a file or socket in it, can't be used. Each message says what failed, why, and
-/// what to do.
+/// The reasons why a home directory, or a file or socket in it, can't be used. Each message states what
+/// failed, why it failed, and what the user should do.
 #[derive(Debug, thiserror::Error)]
 pub enum HomeError {
-    /// A file with settings that the daemon has written is damaged.
+    /// A settings file that the daemon wrote is corrupt.
     #[error("the configuration {}: {problem}", file.display())]
     DamagedSettings {
-        /// The file.
+        /// The path of the corrupt file.
         file: PathBuf,
-        /// The error, and what to do.
+        /// The parse error, including advice. It's boxed because other crates define most of these files.
         problem: Box<dyn Error + Send + Sync>,
     },
     /// Other users can read or write a private file.
     #[error("other users can read or write {}, which protects keys ({}): run `{}`",
         path.display(), describe_mode(*mode), command_to_restrict(&[path], *wanted))]
     Exposed {
-        /// The file or directory.
+        /// The path of the file or directory.
         path: PathBuf,
-        /// The mode it has.
+        /// The actual permission bits.
         mode: u32,
-        /// The mode it should have.
+        /// The permission bits that the message recommends.
         wanted: u32,
     },
-    /// Other users can read or write a file of root that has secrets.
+    /// Other users can read or write a file with secrets. The file belongs to root, so only root can fix
+    /// that.
     #[error("other users can read or write {}, which protects keys ({}): run `{}` as root. For a Kubernetes Secret, \
         set `defaultMode: 0440` in its volume, and `fsGroup` in the pod",
         path.display(), describe_mode(*mode), command_to_take(&[path]))]
     ExposedByRoot {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// The mode it has.
+        /// The actual permission bits.
         mode: u32,
     },
-    /// The home directory is used for something else.
+    /// Other users can access the path, and it seems to be used for something other than Strongroom.
     #[error("{} isn't a home directory of strongroom, and other users can read it: choose a new directory with --home", path.display())]
     NoHome {
-        /// The file or directory.
+        /// The path that was given as the home directory.
         path: PathBuf,
     },
-    /// The home directory belongs to another user.
+    /// The home directory, or a directory in it, belongs to another user.
     #[error("{} belongs to {owner}: run strongroom as that user, or choose another directory with --home", path.display())]
     NotOurs {
-        /// The file or directory.
+        /// The path of the file or directory.
         path: PathBuf,
-        /// Its owner.
+        /// The user who owns the path.
         owner: User,
     },
-    /// The directory is another user's, but this one can create a folder in it.
+    /// The directory belongs to another user, but the current user could create a home directory inside it.
     #[error("{0} belongs to {owner}, and other users can read or write it: use a directory inside it, with `--home {1}`", path.display(), quoted_path(path.join("strongroom")))]
     SharedVolume {
-        /// The directory.
+        /// The path that was given as the home directory.
         path: PathBuf,
-        /// Its owner.
+        /// The user who owns the directory.
         owner: User,
     },
     /// Another daemon serves this home directory.
     #[error("another daemon serves {} ({}): stop it with `{}`, or choose another directory with --home",
         home.display(), pid.map_or_else(|| "process id unknown".to_owned(), |pid| format!("process {pid}")), CommandTarget::of_home(home).command("down"))]
     Busy {
-        /// The home directory.
+        /// The path of the home directory.
         home: PathBuf,
-        /// The process id of that daemon, if known.
+        /// The process ID of the other daemon, if it's known.
         pid: Option<u32>,
     },
     /// The path of a socket is too long.
     #[error("the path {} has {len} bytes, and a socket's path can have {max}: choose a shorter directory with --home", path.display())]
     PathTooLong {
-        /// The path.
+        /// The path of the socket.
         path: PathBuf,
-        /// Its length in bytes.
+        /// The path's length in bytes.
         len: usize,
-        /// The greatest length.
+        /// The maximum length on this system, in bytes.
         max: usize,
     },
-    /// A later version wrote the home directory, in a format that this one doesn't know.
+    /// A later version of Strongroom wrote the home directory, in a format that this version can't read.
     #[error("{} has format {format}, which Strongroom {} can't read: use Strongroom {readable_since} or later. Nothing was changed",
         home.display(), env!("CARGO_PKG_VERSION"))]
     LaterFormat {
-        /// The home directory.
+        /// The path of the home directory.
         home: PathBuf,
-        /// Its format.
+        /// The number of the home directory's format.
         format: u32,
-        /// The oldest version that can read it.
+        /// The oldest version of Strongroom that can read the format.
         readable_since: String,
     },
     /// A key file in the home directory can't be used.
     #[error("{}: {problem}", path.display())]
     RootKey {
-        /// The key's file.
+        /// The path of the key file.
         path: PathBuf,
-        /// The error, and what to do.
+        /// The cause, including advice.
         problem: KeyFileError,
     },
     /// The command that prints the root keys has failed.
@@ -109,17 +110,17 @@ pub enum HomeError {
         "the command for the root keys, {program}, {problem}: check `root_keys.command` in the configuration. Nothing was changed"
     )]
     KeyCommand {
-        /// The program. Its arguments aren't shown, because they can be secret.
+        /// The name of the program. Its arguments are omitted, because they can contain secrets.
         program: String,
-        /// The cause.
+        /// How the command failed.
         problem: KeyCommandError,
     },
     /// The operating system returned an error.
-    #[error("cannot {action} {}: {error}{}", path.display(), remedy(error))]
+    #[error("cannot {action} {}: {error}{}", path.display(), hint(error))]
     Io {
         /// The failed action, as a verb.
         action: &'static str,
-        /// The file, directory or address.
+        /// The file, directory or address on which the action failed.
         path: PathBuf,
         /// The system's error.
         #[source]
@@ -133,14 +134,15 @@ impl HomeError {
         Self::Io { action, path: path.to_owned(), error: error.into() }
     }
 
-    /// Returns the error for a damaged file of settings. The message of `problem` follows the file's name.
+    /// Returns the error for a corrupt settings file. The message of `problem` is printed after the file's
+    /// name.
     pub fn damaged(file: &Path, problem: impl Error + Send + Sync + 'static) -> Self {
         Self::DamagedSettings { file: file.to_owned(), problem: Box::new(problem) }
     }
 }
 
-/// Returns what to do about an error that concerns the whole home directory.
-fn remedy(error: &io::Error) -> &'static str {
+/// Returns advice to append to an I/O error that probably affects the whole home directory.
+fn hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::PermissionDenied => {
             "; choose a home directory that you can write to, with --home"

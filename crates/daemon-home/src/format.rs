@@ -1,4 +1,4 @@
-//! The format of a home directory as a whole, which `format.json` in it says.
+//! Reads and upgrades `format.json`, which records the storage format of the whole home directory.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -10,10 +10,10 @@ use strongroom_formats::{HOME, READABLE_SINCE};
 use crate::key_ring_file::KeyRingFile;
 use crate::{Home, HomeError, files};
 
-/// The content of `format.json`. Later versions may add members, but keep these.
+/// The content of `format.json`. Later versions may add members, but must keep the existing ones.
 #[derive(Serialize, Deserialize)]
 struct FormatFile {
-    /// A number that grows with every change of a stored struct.
+    /// The format's number, which increases with every change to a stored struct.
     format: u32,
     /// The oldest version of Strongroom that can read this format.
     readable_since: String,
@@ -23,71 +23,78 @@ struct FormatFile {
 #[error(
     "it doesn't say which format the home directory has ({0}): delete the file, unless a later version of Strongroom has used the directory"
 )]
-struct DamagedFormat(serde_json::Error);
+struct CorruptFormatError(serde_json::Error);
 
 impl Home {
     fn format_file(&self) -> PathBuf {
         self.path().join("format.json")
     }
 
-    /// Checks that this version can read the home directory, and writes nothing.
+    /// Checks that this version can read the home directory, without writing anything.
     ///
     /// # Errors
     ///
-    /// [`HomeError::LaterFormat`]; [`HomeError::DamagedSettings`] if the file is damaged; [`HomeError::Io`].
+    /// The same as [`Self::raise_format`].
     pub(crate) fn check_format(&self) -> Result<(), HomeError> {
         self.format().map(drop)
     }
 
-    /// Returns whether a daemon's start would upgrade clusters, so that earlier versions can't read them.
+    /// Returns whether starting a daemon would upgrade clusters, after which earlier versions can't read
+    /// them.
     ///
     /// # Errors
     ///
-    /// As [`Self::raise_format`].
+    /// The same as [`Self::raise_format`].
     pub fn needs_upgrade(&self) -> Result<bool, HomeError> {
         Ok((self.has_clusters() || self.store_settings().exists()) && self.format()? < HOME)
     }
 
     pub(crate) fn has_clusters(&self) -> bool {
-        fs::read_dir(self.clusters()).is_ok_and(|mut files| files.next().is_some())
+        files::has_entries(&self.clusters())
     }
 
-    /// Notes that the home directory has the newest format. Call it before anything is written in that
+    /// Records that the home directory has the newest format. Call this before writing anything in that
     /// format.
     ///
     /// # Errors
     ///
-    /// [`HomeError::LaterFormat`]; [`HomeError::DamagedSettings`] if the file is damaged; [`HomeError::Io`].
+    /// - [`HomeError::LaterFormat`] if a later version wrote the home directory.
+    /// - [`HomeError::DamagedSettings`] if `format.json` is corrupt.
+    /// - [`HomeError::Io`] if `format.json` can't be accessed.
     pub fn raise_format(&self) -> Result<(), HomeError> {
         if self.format()? == HOME {
             return Ok(());
         }
+
         let path = self.format_file();
         let newest = FormatFile { format: HOME, readable_since: READABLE_SINCE.to_owned() };
-        let text =
+        let json =
             serde_json::to_vec_pretty(&newest).map_err(|error| HomeError::io("encode", &path, error))?;
-        files::replace(&path, &text, files::PRIVATE).map_err(|error| HomeError::io("write", &path, error))
+        files::replace(&path, &json, files::PRIVATE).map_err(|error| HomeError::io("write", &path, error))
     }
 
-    /// The format that it has. Strongroom 0.1, which wrote format 1, had no such file.
+    /// Returns the home directory's format, or an error if this version can't read that format.
     pub(crate) fn format(&self) -> Result<u32, HomeError> {
         let path = self.format_file();
-        let text = match fs::read(&path) {
-            Ok(text) => text,
+        let json = match fs::read(&path) {
+            Ok(json) => json,
+            // Strongroom 0.1, which used format 1, didn't write this file.
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(1),
             Err(error) => return Err(HomeError::io("read", &path, error)),
         };
-        let found: FormatFile = match serde_json::from_slice(&text) {
-            Ok(found) => found,
-            // The key ring names the format, too. The next start writes this file again.
+
+        let FormatFile { format, readable_since } = match serde_json::from_slice(&json) {
+            Ok(file) => file,
+            // The key ring also records the format. If that format is readable, return the oldest format, so
+            // that the next start rewrites the corrupt file.
             Err(_) if KeyRingFile::read(self).is_some_and(|ring| ring.format <= HOME) => return Ok(1),
-            Err(error) => return Err(HomeError::damaged(&path, DamagedFormat(error))),
+            Err(error) => return Err(HomeError::damaged(&path, CorruptFormatError(error))),
         };
-        if found.format > HOME {
-            let FormatFile { format, readable_since } = found;
+
+        if format > HOME {
             return Err(HomeError::LaterFormat { home: self.path().to_owned(), format, readable_since });
         }
-        Ok(found.format)
+        Ok(format)
     }
 }
 
@@ -117,7 +124,7 @@ mod tests {
         fs::write(home.format_file(), "{").unwrap();
         assert!(matches!(
             home.check_format(),
-            Err(HomeError::DamagedSettings { file, problem }) if problem.is::<DamagedFormat>() && file.ends_with("format.json")
+            Err(HomeError::DamagedSettings { file, problem }) if problem.is::<CorruptFormatError>() && file.ends_with("format.json")
         ));
     }
 }

@@ -1,5 +1,5 @@
-//! The inventory: what an installation must have. The disk only shows what is left, so without this list a
-//! lost part would pass for one that never existed.
+//! The inventory, which lists the parts that an installation must have. The disk shows only the parts that
+//! still exist, so without this list, a lost part would look like a part that never existed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -11,15 +11,19 @@ use strongroom_model::{Hash, hex};
 
 use crate::{AwsApi, Home, SavedPasswords};
 
-/// The most clusters that a file can list. The checksum needs about 2 KB of memory for each.
+/// The maximum number of clusters in an inventory. Computing the checksum takes about 2 KB of memory per
+/// cluster.
 const MAX_CLUSTERS: usize = 4096;
-/// The most bytes that the names of all slots can have.
+/// The maximum size of [`Inventory::slots`] as JSON, in bytes.
 const MAX_SLOTS_LEN: usize = 160 * 1024;
-/// The size of the largest `clusters.json`, in bytes. Parsing it needs up to 100 times as much memory.
+/// The maximum size of the legacy file `clusters.json`, in bytes. Parsing takes up to 100 times the file's
+/// size in memory.
 const MAX_LEGACY_LEN: usize = 256 * 1024;
 
-/// Everything that was created and not deleted. The names of its members are part of the stored format. A new
-/// member must be left out while it has its default, or the checksums of older files become wrong.
+/// All parts of an installation that were created and not deleted.
+///
+/// The field names are part of the stored format. A new field must be skipped during serialization while it
+/// has its default value. Otherwise the checksums of older files would no longer match.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Inventory {
@@ -27,52 +31,59 @@ pub struct Inventory {
     pub clusters: BTreeMap<String, ListedCluster>,
     /// The APIs whose records are in the home directory.
     pub apis: BTreeSet<AwsApi>,
-    /// The CAs, and the files that clients need.
+    /// The files of the CAs, and the files that clients need.
     pub files: BTreeSet<ListedFile>,
-    /// Whether it has replaced a lost inventory, and no backup or restore has confirmed it since.
+    /// Whether this inventory was rebuilt after the original was lost, and no backup or restore has confirmed
+    /// it since.
     pub is_rebuilt: bool,
-    /// A revision that the store of each API has acknowledged. An older store was rolled back.
+    /// For each API, a revision that its store has acknowledged. A store with a lower revision was rolled
+    /// back.
     #[serde(skip_serializing_if = "is_default")]
     pub api_revisions: BTreeMap<AwsApi, u64>,
-    /// The ID of the newest backup, or an empty text before the first. The inventory of version 0.5 has none.
+    /// The ID of the newest backup, or an empty string if there is no backup yet. `None` in inventories that
+    /// version 0.5 wrote.
     #[serde(skip_serializing_if = "is_default")]
     pub newest_backup: Option<String>,
-    /// Whether the newest backup has disappeared, and nobody has requested one since.
+    /// Whether the newest backup has disappeared, and no user has requested a backup since.
     #[serde(skip_serializing_if = "is_default")]
     pub has_lost_backups: bool,
-    /// The lost files that commands have written again. They lack what only the lost ones had.
+    /// The files that were lost, and that commands have recreated. A recreated file may be missing content of
+    /// the original.
     #[serde(skip_serializing_if = "is_default")]
     pub recreated: BTreeSet<ListedFile>,
-    /// The name in each slot of `client.toml`, also those of deleted clusters and of other installations.
+    /// The cluster name in each slot of `client.toml`, including deleted clusters and clusters of other
+    /// installations.
     #[serde(skip_serializing_if = "is_default")]
     pub slots: Vec<String>,
 }
 
 /// The content of `inventory.json`.
 #[derive(Deserialize)]
-struct File {
+struct StoredInventory {
     checksum: String,
     inventory: Inventory,
 }
 
-/// A cluster as it was last served. A damaged store can't tell this any more.
+/// The properties of a cluster when it was last served. They remain known even if its store becomes corrupt.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ListedCluster {
-    /// The token's serial number, which tells its backups from those of a deleted cluster with its name.
+    /// The token's serial number. It distinguishes the cluster's backups from those of a deleted cluster with
+    /// the same name.
     pub serial: Option<String>,
-    /// The numbers of its nodes on this machine.
+    /// The numbers of the cluster's nodes on this machine.
     pub nodes: Vec<u16>,
-    /// Whether it's in etcd, where another machine can delete it.
+    /// Whether the cluster is stored in etcd, where another machine can delete it.
     pub is_shared: bool,
-    /// A revision that its store in the home directory has acknowledged. An older store was rolled back.
+    /// A revision that the cluster's store in the home directory has acknowledged. A store with a lower
+    /// revision was rolled back.
     #[serde(skip_serializing_if = "is_default")]
     pub revision: u64,
-    /// Whether `secrets.json` must have an entry for it.
+    /// Whether `secrets.json` must have an entry for the cluster.
     #[serde(skip_serializing_if = "is_default")]
     pub has_saved_passwords: bool,
-    /// Whether etcd has lost changes of it, and the daemon hasn't served it since. Then etcd's record of a
-    /// deletion, or its cluster with this name, may be of another cluster.
+    /// Whether etcd has lost changes of the cluster, and the daemon hasn't served the cluster since. In that
+    /// case, a deletion record or a cluster with this name in etcd may belong to a different cluster.
     #[serde(skip_serializing_if = "is_default")]
     pub is_lost: bool,
 }
@@ -82,47 +93,53 @@ pub struct ListedCluster {
 pub enum ListedFile {
     /// The key of the CA that certifies clusters.
     CustomerCa,
-    /// The key of the root that stands for AWS's.
+    /// The key of the root CA that emulates AWS's root CA.
     AwsRoot,
-    /// The key of the root that stands for the manufacturer's.
+    /// The key of the root CA that emulates the HSM manufacturer's root CA.
     ManufacturerRoot,
-    /// The root for HTTPS, and its certificate for the customer's CA.
+    /// The root certificate for the AWS APIs' HTTPS, and the certificate that links it to the customer's CA.
     ApiChain,
-    /// The slots and the settings of clients.
+    /// `client.toml`, with the slots and the settings of clients.
     ClientConfig,
-    /// The saved passwords.
+    /// `secrets.json`, with the saved passwords.
     SavedPasswords,
-    /// The daemon's configuration.
+    /// `config.toml`, the daemon's configuration.
     DaemonConfig,
 }
 
 impl Inventory {
-    /// The name of the file, also in images.
+    /// The name of the file, in a home directory and in backup archives.
     pub const FILE: &str = "inventory.json";
-    /// The size of the largest file.
+    /// The maximum size of the file, in MiB.
     pub(crate) const MAX_FILE_MIB: u64 = 1;
 
-    /// Parses a file. Returns `None` if it's damaged.
+    /// Parses the content of `inventory.json`. Returns `None` if the content is corrupt or too large.
     pub fn parse(content: &[u8]) -> Option<Self> {
         if content.len() as u64 > Self::MAX_FILE_MIB << 20 {
             return None;
         }
-        let file: File = serde_json::from_str(&strongroom_text::decode(content).ok()?).ok()?;
 
-        // Without the checksum, a damaged name would pass for a lost cluster.
-        if file.inventory.clusters.len() > MAX_CLUSTERS || file.checksum != checksum(&json!(file.inventory)) {
+        let text = strongroom_text::decode(content).ok()?;
+        let stored: StoredInventory = serde_json::from_str(&text).ok()?;
+        if stored.inventory.clusters.len() > MAX_CLUSTERS {
             return None;
         }
-        Some(file.inventory)
+
+        // Without the checksum, a corrupt cluster name would be reported as a lost cluster.
+        if stored.checksum != checksum(&json!(stored.inventory)) {
+            return None;
+        }
+        Some(stored.inventory)
     }
 
-    /// Returns the content of the file.
+    /// Returns the content of `inventory.json`, including the checksum.
     pub fn to_file(&self) -> Vec<u8> {
         let inventory = json!(self);
         format!("{:#}\n", json!({ "checksum": checksum(&inventory), "inventory": inventory })).into_bytes()
     }
 
-    /// Parses the intact entries of `clusters.json`, which earlier builds of 0.5 wrote.
+    /// Parses `clusters.json`, which early builds of version 0.5 wrote instead of an inventory. Skips corrupt
+    /// entries.
     pub(crate) fn parse_legacy(content: &[u8], is_shared: bool) -> Self {
         if content.len() > MAX_LEGACY_LEN {
             return Self::default();
@@ -133,7 +150,7 @@ impl Inventory {
         for (name, entry) in entries {
             let predecessor = entry.get("predecessor").map(|lost| [&lost["backup"], &lost["nodes"]]);
             let expected = checksum(&json!([name, entry["serial"], entry["nodes"], predecessor]));
-            if entry.get("checksum").is_none_or(|found| *found == expected)
+            if entry.get("checksum").is_none_or(|stored| *stored == expected)
                 && let Ok(cluster) = ListedCluster::deserialize(entry)
             {
                 inventory.clusters.insert(name, ListedCluster { is_shared, ..cluster });
@@ -142,21 +159,22 @@ impl Inventory {
         inventory
     }
 
-    /// Adds the parts of another inventory that this one doesn't list.
+    /// Adds the parts of `other` that this inventory doesn't list. Existing entries take precedence.
     pub fn extend(&mut self, other: Self) {
         for (name, cluster) in other.clusters {
             self.clusters.entry(name).or_insert(cluster);
         }
         self.apis.extend(other.apis);
         self.files.extend(other.files);
+
         self.newest_backup = self.newest_backup.take().or(other.newest_backup);
         if self.slots.is_empty() {
             self.slots = other.slots;
         }
     }
 
-    /// Records the slots of `client.toml`. Names that would make the inventory too large to be read are
-    /// recorded as unknown.
+    /// Records the cluster names in the slots of `client.toml`. If the names would make the inventory too
+    /// large to be read, records no slots at all.
     pub fn set_slots(&mut self, names: Vec<String>) {
         let fits = names.len() <= MAX_CLUSTERS && json!(names).to_string().len() <= MAX_SLOTS_LEN;
         self.slots = if fits { names } else { Vec::new() };
@@ -175,7 +193,7 @@ impl ListedFile {
     /// The files that commands and users write.
     pub const OF_USERS: [Self; 3] = [Self::DaemonConfig, Self::ClientConfig, Self::SavedPasswords];
 
-    /// Returns the path from the home directory, with slashes.
+    /// Returns the path relative to the home directory, with `/` as the separator.
     pub const fn name(self) -> &'static str {
         match self {
             Self::CustomerCa => "authorities/customerCA.key",
@@ -188,7 +206,7 @@ impl ListedFile {
         }
     }
 
-    /// Returns the name that a CA has in images, or `None` for other files.
+    /// Returns the name of this file's CA in backup archives, or `None` if the file isn't the key of a CA.
     pub fn authority(self) -> Option<&'static str> {
         self.name().strip_prefix("authorities/")?.strip_suffix(".key")
     }
@@ -205,17 +223,19 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
+/// Returns a checksum that detects accidental corruption. It doesn't depend on the order of JSON members.
 fn checksum(value: &Value) -> String {
     let mut sorted = value.clone();
     sorted.sort_all_objects();
-    hex(&mac::hmac(Hash::Sha256, b"strongroom cluster identity", &[sorted.to_string().as_bytes()])[..8])
+    let mac = mac::hmac(Hash::Sha256, b"strongroom cluster identity", &[sorted.to_string().as_bytes()]);
+    hex(&mac[..8])
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The first format. Every later version must read it.
+    /// A file in the first released format, which every later version must be able to read.
     const RELEASED: &str = r#"{"checksum": "9d00f935fd402ec0", "inventory": {
         "clusters": {"pay": {"serial": "0a1b", "nodes": [0, 2], "is_shared": true}},
         "apis": ["CloudHsm", "Kms", "PrivateCa"], "is_rebuilt": true,

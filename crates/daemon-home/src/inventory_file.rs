@@ -1,4 +1,4 @@
-//! Keeps the inventory of a home directory on the disk.
+//! Loads and saves `inventory.json`, and rebuilds the file if it's lost.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,12 +8,13 @@ use strongroom_os::files::read_regular;
 
 use crate::{Home, Inventory, ListedFile, files};
 
-/// What earlier builds of 0.5 had in the inventory's place.
+/// The file that early builds of version 0.5 wrote instead of `inventory.json`.
 const LEGACY_FILE: &str = "clusters.json";
-/// The first format of home directories that always have one of the two files.
-const FIRST_FORMAT: u32 = 5;
+/// The first format in which a home directory always has `inventory.json` or [`LEGACY_FILE`].
+const FIRST_FORMAT_WITH_INVENTORY: u32 = 5;
 
-/// The inventory of a home directory. Only an explicit deletion may shorten it.
+/// The inventory of a home directory, kept in memory and saved after each change. Callers may remove an entry
+/// only for an explicit deletion.
 pub struct InventoryFile {
     home: Home,
     state: Mutex<State>,
@@ -21,11 +22,12 @@ pub struct InventoryFile {
 
 struct State {
     inventory: Inventory,
+    /// False while the file on disk needs to be rewritten.
     is_saved: bool,
 }
 
 impl InventoryFile {
-    /// Returns an empty inventory, without reading the file.
+    /// Creates an empty inventory. [`Self::load`] reads the file.
     pub fn new(home: &Home) -> Self {
         Self {
             home: home.clone(),
@@ -33,49 +35,56 @@ impl InventoryFile {
         }
     }
 
-    /// Reads the file, before the home directory's format is raised. If it's missing or damaged, this goes on
-    /// from what `backed_up` returns.
+    /// Reads the file. If it's missing or corrupt, rebuilds the inventory from the legacy file and from the
+    /// result of `backed_up`. Call this before [`Home::raise_format`], because the old format distinguishes
+    /// an upgrade from a loss.
     pub fn load(&self, backed_up: impl FnOnce() -> Inventory) {
-        let legacy = self.home.path().join(LEGACY_FILE);
-        if let Some(inventory) = self.read() {
-            self.state.lock().inventory = inventory;
-        } else {
-            let content = read_regular(&legacy, Inventory::MAX_FILE_MIB).unwrap_or_default();
-            let mut rebuilt = Inventory::parse_legacy(&content, self.home.store_settings().exists());
-            rebuilt.extend(backed_up());
-
-            let is_upgrade = legacy.exists() || self.home.format().is_ok_and(|format| format < FIRST_FORMAT);
-            let is_used = rebuilt != Inventory::default() || self.home.has_clusters();
-            rebuilt.is_rebuilt = self.path().exists() || (is_used && !is_upgrade);
-
-            // After a crash, the next start must not take the upgraded directory's inventory for lost.
-            self.state.lock().is_saved = !is_used;
-            self.change(|inventory| *inventory = rebuilt);
+        match self.read() {
+            Some(inventory) => self.state.lock().inventory = inventory,
+            None => self.rebuild(backed_up),
         }
 
         if self.state.lock().is_saved {
-            let _ = fs::remove_file(legacy);
+            let _ = fs::remove_file(self.legacy_path());
         }
     }
 
-    /// Reports whether the inventory on the disk lists a file, or is too damaged to tell.
-    pub fn may_list(&self, file: ListedFile) -> bool {
-        let content = read_regular(&self.path(), Inventory::MAX_FILE_MIB);
-        content
-            .is_ok_and(|content| Inventory::parse(&content).is_none_or(|listed| listed.files.contains(&file)))
+    fn rebuild(&self, backed_up: impl FnOnce() -> Inventory) {
+        let legacy_path = self.legacy_path();
+        let legacy_content = read_regular(&legacy_path, Inventory::MAX_FILE_MIB).unwrap_or_default();
+        let mut rebuilt = Inventory::parse_legacy(&legacy_content, self.home.store_settings().exists());
+        rebuilt.extend(backed_up());
+
+        // A corrupt file is always a loss. A missing file is normal in an unused or an older home directory.
+        let is_upgrade = legacy_path.exists()
+            || self.home.format().is_ok_and(|format| format < FIRST_FORMAT_WITH_INVENTORY);
+        let is_used = rebuilt != Inventory::default() || self.home.has_clusters();
+        rebuilt.is_rebuilt = self.path().exists() || (is_used && !is_upgrade);
+
+        // A used home directory gets a file even if the inventory is empty. Otherwise, after a crash, the
+        // next start would find the new format without an inventory, and would report a loss.
+        self.state.lock().is_saved = !is_used;
+        self.change(|inventory| *inventory = rebuilt);
     }
 
-    /// Returns the file's path.
+    /// Returns whether the inventory on disk lists `file`. Also returns true if that inventory is corrupt.
+    pub fn may_list(&self, file: ListedFile) -> bool {
+        let Ok(content) = read_regular(&self.path(), Inventory::MAX_FILE_MIB) else { return false };
+        Inventory::parse(&content).is_none_or(|inventory| inventory.files.contains(&file))
+    }
+
+    /// Returns the path of `inventory.json`.
     pub fn path(&self) -> PathBuf {
         self.home.path().join(Inventory::FILE)
     }
 
-    /// Returns the present content.
+    /// Returns a copy of the current inventory.
     pub fn get(&self) -> Inventory {
         self.state.lock().inventory.clone()
     }
 
-    /// Makes a change. A full disk must not stop the clusters, so the file may only follow at the next call.
+    /// Applies `change`, and saves the inventory if it differs from the file. A full disk must not stop the
+    /// clusters, so a write error is only logged, and the next call retries the write.
     pub fn change<T>(&self, change: impl FnOnce(&mut Inventory) -> T) -> T {
         let mut state = self.state.lock();
         let before = state.inventory.clone();
@@ -85,6 +94,7 @@ impl InventoryFile {
         }
 
         let saved = files::replace(&self.path(), &state.inventory.to_file(), files::PRIVATE);
+        // Log only the first of several consecutive failures.
         if state.is_saved
             && let Err(error) = &saved
         {
@@ -94,24 +104,29 @@ impl InventoryFile {
         result
     }
 
-    /// Declares the content complete.
+    /// Declares a rebuilt inventory complete, which ends the warning about its loss.
     pub fn confirm(&self) {
         self.change(|inventory| inventory.is_rebuilt = false);
         self.repair();
     }
 
-    /// Writes the file again if it was damaged or replaced while the daemon ran.
+    /// Rewrites the file if it was corrupted, removed or replaced while the daemon ran.
     pub fn repair(&self) {
-        {
-            let mut state = self.state.lock();
-            // A home directory that has nothing needs no file.
-            state.is_saved &= self.read().unwrap_or_default() == state.inventory;
-        }
+        let mut state = self.state.lock();
+        // A missing file counts as an empty inventory, because an unused home directory needs no file.
+        state.is_saved &= self.read().unwrap_or_default() == state.inventory;
+        drop(state);
+
+        // An empty change writes the file if `is_saved` is false.
         self.change(|_| ());
     }
 
     fn read(&self) -> Option<Inventory> {
         Inventory::parse(&read_regular(&self.path(), Inventory::MAX_FILE_MIB).ok()?)
+    }
+
+    fn legacy_path(&self) -> PathBuf {
+        self.home.path().join(LEGACY_FILE)
     }
 }
 

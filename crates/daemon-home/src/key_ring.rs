@@ -1,10 +1,10 @@
-//! The present root keys of an installation, and all former ones.
+//! The key ring: an installation's current root keys, and all previous ones.
 //!
-//! The present keys seal clusters, CAs and new backups. Former keys open old backups. The first root key also
-//! stays the source of secrets that must never change, such as the key of the audit logs.
+//! The current keys seal clusters, CAs and new backups. Previous keys open old backups. The first root key
+//! also remains the source of secrets that must never change, such as the key of the audit logs.
 
 use std::ops::Deref;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::{fs, io};
 
@@ -13,247 +13,305 @@ use strongroom_formats::HOME;
 use strongroom_model::{Blob, hex, parse_hex};
 
 use crate::key_ring_file::{KeyRingFile, key_id};
-use crate::root_keys::{load, problem};
+use crate::root_keys::{key_file_error, load_key};
 use crate::{Home, HomeError, KeyFile, KeyFileError, KeySource, RootKeys, files};
 
-/// All root keys of an installation. It dereferences to the present ones.
+/// All root keys of an installation. A key ring dereferences to its current keys.
 #[derive(Clone)]
 pub struct KeyRing {
-    present: Arc<RootKeys>,
-    /// All pairs, the oldest first. It includes the present one.
+    current: Arc<RootKeys>,
+    /// All key pairs, including the current pair, oldest first.
     all: Vec<Arc<RootKeys>>,
     source: KeySource,
+    /// The current key whose ID doesn't match `keyring.json`, if any.
     changed: Option<KeyFile>,
 }
 
-/// How a machine's present keys compare with those that another machine has published.
+/// How this machine's current keys compare with the keys that another machine has published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
-    /// They are the same.
+pub enum KeyComparison {
+    /// Both machines have the same current root key.
     Current,
-    /// The published ones are among its former keys, or can't be read.
+    /// The published root key is one of this machine's previous keys, or the published ring can't be parsed.
     Newer,
-    /// It doesn't know the published ones.
+    /// This machine doesn't know the published root key.
     Outdated,
 }
 
 impl KeyRing {
-    /// Creates a ring from its present keys and a result of [`Self::to_bytes`], which may be empty.
-    pub fn new(present: Arc<RootKeys>, history: &[u8]) -> Self {
-        let pair = |bytes: &[u8]| {
-            if bytes.iter().all(|byte| *byte == 0) {
-                return Some(Arc::clone(&present));
+    /// Creates a ring from its current keys and its history. `history` is a result of [`Self::to_bytes`], or
+    /// is empty if there are no previous keys.
+    pub fn new(current: Arc<RootKeys>, history: &[u8]) -> Self {
+        let mut all = Vec::new();
+        for bytes in history.chunks(RootKeys::LEN) {
+            let is_placeholder = bytes.iter().all(|byte| *byte == 0);
+            if is_placeholder {
+                all.push(Arc::clone(&current));
+            } else if let Some(pair) = RootKeys::from_bytes(bytes) {
+                all.push(Arc::new(pair));
             }
-            RootKeys::from_bytes(bytes).map(Arc::new)
-        };
-        let mut all: Vec<_> = history.chunks(RootKeys::LEN).filter_map(pair).collect();
-        if all.is_empty() {
-            all.push(Arc::clone(&present));
         }
-        Self { present, all, source: KeySource::Files, changed: None }
+
+        if all.is_empty() {
+            all.push(Arc::clone(&current));
+        }
+        Self { current, all, source: KeySource::Files, changed: None }
     }
 
-    /// Reads the keys for a daemon, which has locked the home directory. Creates key files that protect
-    /// nothing yet, and finishes an interrupted rotation. A changed key is no error: see [`Self::changed`].
+    /// Loads the keys for a daemon, which must have locked the home directory. Finishes an interrupted
+    /// rotation, and creates missing key files if no data depends on them yet.
+    ///
+    /// A key that doesn't match `keyring.json` isn't an error. [`Self::changed`] reports such a key.
     pub fn open(home: &Home, source: &KeySource) -> Result<Self, HomeError> {
         let stored = KeyRingFile::read(home);
-        let keys = match &stored {
-            _ if source.is_external() => source.read(home)?,
-            Some(stored) => load_files(home, stored)?,
-            None => RootKeys::load_or_make(home)?,
+        let keys = if source.is_external() {
+            source.read(home)?
+        } else if let Some(stored) = &stored {
+            load_key_files(home, stored)?
+        } else {
+            RootKeys::load_or_create(home)?
         };
-        let mut ring =
-            Self::checked(Arc::new(keys), stored.as_ref(), source).or_from_copy(home, stored.as_ref());
-        // Somebody prepares a restore by copying keys into an unused home directory.
-        ring.changed = ring.changed.filter(|_| is_in_use(home));
+
+        let mut ring = Self::from_stored_or_copy(home, Arc::new(keys), stored.as_ref(), source);
+
+        // A user prepares a restore by copying keys into an unused home directory, so those keys are
+        // accepted.
+        if ring.changed.is_some() && !is_in_use(home) {
+            ring.changed = None;
+        }
         Ok(ring)
     }
 
-    /// Reads the keys without changing anything, also while a daemon runs.
+    /// Reads the keys without changing any file. This is safe while a daemon runs.
     pub fn read(home: &Home, source: &KeySource) -> Result<Self, HomeError> {
         let stored = KeyRingFile::read(home);
-        if let Some(stored) = stored.as_ref().filter(|_| !source.is_external()) {
-            check_has_files(home, stored)?;
-        }
-        Ok(Self::checked(Arc::new(source.read(home)?), stored.as_ref(), source)
-            .or_from_copy(home, stored.as_ref()))
-    }
-
-    /// Returns the ring of `keyring.copy` if `keyring.json`, which has given `stored`, is from before a
-    /// rotation.
-    fn or_from_copy(self, home: &Home, stored: Option<&KeyRingFile>) -> Self {
-        if self.changed.is_some()
-            && let Some(stored) = stored
-            && let [_, copy] = home.key_ring()
-            && let Ok(copy) = fs::read(copy)
-            && let Some(ring) = Self::published(&self.present, &copy, &self.source)
-            && ring.follows(stored)
+        if !source.is_external()
+            && let Some(stored) = &stored
         {
-            return ring;
+            check_keys_are_local(home, stored)?;
         }
-        self
+
+        let keys = Arc::new(source.read(home)?);
+        Ok(Self::from_stored_or_copy(home, keys, stored.as_ref(), source))
     }
 
-    /// Returns whether a stored ring names the present root key or a former one.
-    fn follows(&self, stored: &KeyRingFile) -> bool {
-        self.all.iter().any(|pair| stored.names(KeyFile::Root, &pair.root))
+    /// Builds the ring from `stored`, the content of `keyring.json`. Uses `keyring.copy` instead if
+    /// `keyring.json` dates from before a rotation, and the copy matches `keys`.
+    fn from_stored_or_copy(
+        home: &Home,
+        keys: Arc<RootKeys>,
+        stored: Option<&KeyRingFile>,
+        source: &KeySource,
+    ) -> Self {
+        let ring = Self::from_stored(keys, stored, source);
+        let [_, copy_path] = home.key_ring();
+
+        if ring.changed.is_some()
+            && let Some(stored) = stored
+            && let Ok(copy) = fs::read(copy_path)
+            && let Some(ring_from_copy) = Self::published(&ring.current, &copy, source)
+            && ring_from_copy.descends_from(stored)
+        {
+            return ring_from_copy;
+        }
+        ring
     }
 
-    fn checked(keys: Arc<RootKeys>, stored: Option<&KeyRingFile>, source: &KeySource) -> Self {
-        let changed = [(KeyFile::Root, &keys.root), (KeyFile::Maker, &keys.maker)]
-            .into_iter()
-            .find_map(|(file, key)| (!stored?.names(file, key)).then_some(file));
-        let history = stored.and_then(|stored| sealer(&keys).open(&[], &parse_hex(&stored.sealed)?).ok());
+    /// Builds the ring from the current keys and a stored ring, and records which key doesn't match, if any.
+    fn from_stored(keys: Arc<RootKeys>, stored: Option<&KeyRingFile>, source: &KeySource) -> Self {
+        let changed = stored.and_then(|stored| stored.first_mismatch(&keys));
+        let history = stored.and_then(|stored| {
+            let sealed = parse_hex(&stored.sealed)?;
+            history_key(&keys).open(&[], &sealed).ok()
+        });
+
         Self { source: source.clone(), changed, ..Self::new(keys, &history.unwrap_or_default()) }
     }
 
-    /// Returns whether a home directory knows the ids of its keys. Formats 1 and 2 don't.
+    /// Returns whether the root key of `stored` is this ring's current root key or a previous one.
+    fn descends_from(&self, stored: &KeyRingFile) -> bool {
+        self.all.iter().any(|pair| stored.matches(KeyFile::Root, &pair.root))
+    }
+
+    /// Returns whether a home directory has an intact `keyring.json` or copy. Formats 1 and 2 have neither.
     pub fn is_saved(home: &Home) -> bool {
         KeyRingFile::read(home).is_some()
     }
 
-    /// Returns the key that isn't the one that the home directory was used with. Nothing may be sealed under
-    /// it.
+    /// Returns the key that differs from the key with which the home directory was used, if any. Callers must
+    /// not seal anything under a changed key.
     pub const fn changed(&self) -> Option<KeyFile> {
         self.changed
     }
 
-    /// Returns a ring that trusts a changed root key, for a caller who has seen that it opens the data. That
-    /// happens when a home directory of an earlier format is copied over a new one. Returns `None` if the
-    /// stored ring has former keys, which must not be lost.
+    /// Returns a ring that accepts a changed root key. The caller must have verified that the key decrypts
+    /// the data, which happens when a home directory of an earlier format is copied over a new one.
+    ///
+    /// Returns `None` if the root key hasn't changed, if a key file can't be loaded, or if the stored ring
+    /// has previous keys, which must not be lost.
     pub fn trusting(&self, home: &Home) -> Option<Self> {
-        let is_stale = self.changed == Some(KeyFile::Root) && KeyRingFile::read(home)?.sealed.is_empty();
-        let has_both = self.source.is_external() || RootKeys::load(home).is_ok();
-        (is_stale && has_both).then(|| Self { changed: None, ..self.clone() })
+        let is_stored_ring_replaceable =
+            self.changed == Some(KeyFile::Root) && KeyRingFile::read(home)?.sealed.is_empty();
+        let has_both_keys = self.source.is_external() || RootKeys::load(home).is_ok();
+        if !is_stored_ring_replaceable || !has_both_keys {
+            return None;
+        }
+
+        Some(Self { changed: None, ..self.clone() })
     }
 
-    /// Returns where the present keys come from.
+    /// Returns the source of the current keys.
     pub const fn source(&self) -> &KeySource {
         &self.source
     }
 
-    /// Returns the installation's first root key.
+    /// Returns the installation's first root key, which stays the same across rotations.
     pub fn first_root(&self) -> &SealingKey {
         &self.all[0].root
     }
 
-    /// Returns the present pair, and then the others.
+    /// Returns the current key pair, followed by the previous pairs, newest first.
     pub fn pairs(&self) -> impl Iterator<Item = &Arc<RootKeys>> {
-        std::iter::once(&self.present).chain(self.all.iter().rev().filter(|pair| !pair.is_same(self)))
+        let previous = self.all.iter().rev().filter(|pair| !pair.is_same(&self.current));
+        std::iter::once(&self.current).chain(previous)
     }
 
-    /// Returns the root key of each pair, the present one first.
+    /// Returns the root key of each pair, in the order of [`Self::pairs`].
     pub fn roots(&self) -> Vec<&SealingKey> {
         self.pairs().map(|pair| &pair.root).collect()
     }
 
-    /// Returns whether two rings have a root key in common, and so belong to one installation.
+    /// Returns whether `keys` is the current pair or a previous pair.
+    pub fn has(&self, keys: &RootKeys) -> bool {
+        self.all.iter().any(|pair| pair.is_same(keys))
+    }
+
+    /// Returns whether two rings have a root key in common, and therefore belong to the same installation.
     pub fn is_related(&self, other: &Self) -> bool {
         self.all.iter().any(|own| other.all.iter().any(|pair| pair.root.to_bytes() == own.root.to_bytes()))
     }
 
-    /// Returns this ring with the further keys of a related one.
+    /// Returns this ring, extended by the pairs that only a related ring has. The current keys don't change.
     #[must_use]
     pub fn merged(&self, other: &Self) -> Self {
+        // The ring whose history reaches further back comes first, so that it determines the first root key.
         let (older, newer) = if other.has(&self.all[0]) { (other, self) } else { (self, other) };
-        let all = older.all.iter().chain(newer.all.iter().filter(|pair| !older.has(pair))).cloned().collect();
+
+        let only_in_newer = newer.all.iter().filter(|pair| !older.has(pair));
+        let all = older.all.iter().chain(only_in_newer).cloned().collect();
         Self { all, ..self.clone() }
     }
 
-    /// Compares the present keys with the result of another machine's [`Self::to_file`].
-    pub fn standing(&self, published: &[u8]) -> Standing {
-        let Some(published) = KeyRingFile::decode(published) else { return Standing::Newer };
-        match self.pairs().position(|pair| published.names(KeyFile::Root, &pair.root)) {
-            Some(0) => Standing::Current,
-            Some(_) => Standing::Newer,
-            None => Standing::Outdated,
+    /// Compares the current keys with `published`, the result of another machine's [`Self::to_file`].
+    pub fn compare_with_published(&self, published: &[u8]) -> KeyComparison {
+        let Some(published) = KeyRingFile::decode(published) else { return KeyComparison::Newer };
+
+        match self.pairs().position(|pair| published.matches(KeyFile::Root, &pair.root)) {
+            Some(0) => KeyComparison::Current,
+            Some(_) => KeyComparison::Newer,
+            None => KeyComparison::Outdated,
         }
     }
 
-    /// Returns the ring that another machine has published, if these are its present keys.
+    /// Opens a ring that another machine has published. Returns `None` unless `keys` are that ring's current
+    /// keys.
     pub fn published(keys: &Arc<RootKeys>, published: &[u8], source: &KeySource) -> Option<Self> {
-        let ring = Self::checked(Arc::clone(keys), Some(&KeyRingFile::decode(published)?), source);
-        ring.changed.is_none().then_some(ring)
+        let stored = KeyRingFile::decode(published)?;
+        if stored.first_mismatch(keys).is_some() {
+            return None;
+        }
+        Some(Self::from_stored(Arc::clone(keys), Some(&stored), source))
     }
 
-    /// Returns the published ring if the changed keys are its present ones, and the home directory was used
-    /// with former ones. Then somebody has copied the keys here after a rotation on another machine.
+    /// Detects that a user has copied new keys to this machine after a rotation on another machine. Returns
+    /// the published ring if its current keys are this ring's current keys, and it contains the root key with
+    /// which the home directory was used.
     pub fn rotated_elsewhere(&self, home: &Home, published: &[u8]) -> Option<Self> {
         let stored = KeyRingFile::read(home)?;
-        let ring = Self::published(&self.present, published, &self.source)?;
-        if ring.follows(&stored) { Some(ring) } else { None }
+        Self::published(&self.current, published, &self.source).filter(|ring| ring.descends_from(&stored))
     }
 
-    /// Returns this ring for a daemon with another source of the same keys.
+    /// Returns this ring for a daemon that gets the same keys from another source.
     #[must_use]
     pub fn with_source(self, source: &KeySource) -> Self {
         Self { source: source.clone(), ..self }
     }
 
-    /// Returns all pairs in their order. Zeros stand for the present pair, which is never stored under
-    /// itself.
+    /// Returns the ring's history: all pairs, oldest first. The current pair is replaced by zeros, so that
+    /// it's never encrypted under itself.
     pub fn to_bytes(&self) -> Blob {
-        let mut bytes = Blob::new();
+        let mut history = Blob::new();
         for pair in &self.all {
-            bytes.extend(&if pair.is_same(self) { Blob::zeroed(RootKeys::LEN) } else { pair.to_bytes() });
+            let bytes =
+                if pair.is_same(&self.current) { Blob::zeroed(RootKeys::LEN) } else { pair.to_bytes() };
+            history.extend(&bytes);
         }
-        bytes
+        history
     }
 
     /// Returns the content of `keyring.json`.
     pub fn to_file(&self) -> Vec<u8> {
-        self.stored().encode()
+        self.to_stored().encode()
     }
 
     /// Writes `keyring.json` and its copy, unless they are up to date.
     pub fn save(&self, home: &Home) -> io::Result<()> {
-        self.stored().write(home)
+        self.to_stored().write(home)
     }
 
-    /// Makes a folder a home directory with these keys. Keys from another source than files aren't written.
+    /// Writes the key files and the ring, so that the directory can be used as a home directory. Keys from an
+    /// external source aren't written.
     pub fn install(&self, home: &Home) -> io::Result<()> {
         if !self.source.is_external() {
-            self.present.write(home.path())?;
+            self.current.write(home.path())?;
         }
         self.save(home)
     }
 
-    /// Makes other keys the present ones. The change takes effect when `keyring.json` is replaced: after a
-    /// crash, the next start finishes or discards it.
+    /// Makes `keys` the current keys, and returns the new ring.
+    ///
+    /// The rotation takes effect when `keyring.json` is replaced. After a crash, the next start finishes or
+    /// discards the rotation, depending on that file.
     pub fn rotate(&self, home: &Home, keys: impl Into<Arc<RootKeys>>) -> io::Result<Self> {
-        let present = keys.into();
-        let all = self.all.iter().filter(|pair| !pair.is_same(&present)).chain([&present]).cloned().collect();
-        let rotated = Self { present, all, source: self.source.clone(), changed: None };
+        let current = keys.into();
+        let all = self.all.iter().filter(|pair| !pair.is_same(&current)).chain([&current]).cloned().collect();
+        let rotated = Self { current, all, source: self.source.clone(), changed: None };
+
         if self.source.is_external() {
-            return rotated.save(home).map(|()| rotated);
+            rotated.save(home)?;
+            return Ok(rotated);
         }
-        let stage =
-            |file, key: &SealingKey| files::replace(&staged(home, file).0, &key.to_bytes(), files::PRIVATE);
-        let saved = stage(KeyFile::Root, &rotated.root)
-            .and_then(|()| stage(KeyFile::Maker, &rotated.maker))
-            .and_then(|()| rotated.save(home));
-        // The disk decides, because an error can come after the file was replaced.
-        let stored = KeyRingFile::read(home).unwrap_or_else(|| self.stored());
+
+        let saved = stage_keys(home, &rotated.current).and_then(|()| rotated.save(home));
+
+        // Saving can fail after `keyring.json` was replaced, so the file on disk decides about the outcome.
+        let stored = KeyRingFile::read(home).unwrap_or_else(|| self.to_stored());
         if let Err(error) = finish_rotation(home, &stored) {
             tracing::warn!("the key files can't be updated, and the next start retries: {error}");
         }
-        if stored.names(KeyFile::Root, &rotated.root) { Ok(rotated) } else { saved.map(|()| rotated) }
+
+        let has_taken_effect = stored.matches(KeyFile::Root, &rotated.root);
+        if !has_taken_effect {
+            saved?;
+        }
+        Ok(rotated)
     }
 
-    /// Returns whether a pair is the present one or a former one.
-    pub fn has(&self, keys: &RootKeys) -> bool {
-        self.all.iter().any(|pair| pair.is_same(keys))
-    }
+    fn to_stored(&self) -> KeyRingFile {
+        // `seal_name` is deterministic, so an unchanged ring yields the same file, and a start needn't write
+        // it.
+        let sealed = if self.all.len() > 1 {
+            hex(&history_key(&self.current).seal_name(&self.to_bytes()))
+        } else {
+            String::new()
+        };
 
-    fn stored(&self) -> KeyRingFile {
-        // The same ring always gives the same bytes, so a start needn't write anything.
-        let sealed = (self.all.len() > 1).then(|| hex(&sealer(self).seal_name(&self.to_bytes())));
         KeyRingFile {
             format: HOME,
             root_id: key_id(&self.root),
             maker_id: key_id(&self.maker),
             is_external: self.source.is_external(),
-            sealed: sealed.unwrap_or_default(),
+            sealed,
         }
     }
 }
@@ -262,38 +320,44 @@ impl Deref for KeyRing {
     type Target = RootKeys;
 
     fn deref(&self) -> &RootKeys {
-        &self.present
+        &self.current
     }
 }
 
-fn sealer(keys: &RootKeys) -> SealingKey {
-    keys.root.derive("key ring")
+/// Derives the key that seals the previous keys in `keyring.json`.
+fn history_key(current: &RootKeys) -> SealingKey {
+    current.root.derive("key ring")
 }
 
-/// Returns whether anything in a home directory needs its keys.
+/// Returns whether a home directory has any data that depends on its root keys.
 fn is_in_use(home: &Home) -> bool {
-    let has_files = |folder: &Path| fs::read_dir(folder).is_ok_and(|mut files| files.next().is_some());
-    has_files(&home.clusters()) || has_files(&home.backups()) || home.store_settings().exists()
+    home.has_clusters() || files::has_entries(&home.backups()) || home.store_settings().exists()
 }
 
-fn check_has_files(home: &Home, stored: &KeyRingFile) -> Result<(), HomeError> {
+/// Fails if the home directory was used with keys from an external source, and has no `root.key`.
+fn check_keys_are_local(home: &Home, stored: &KeyRingFile) -> Result<(), HomeError> {
     if stored.is_external && !home.root_key().exists() {
-        return Err(problem(&home.root_key(), KeyFileError::Elsewhere));
+        return Err(key_file_error(&home.root_key(), KeyFileError::Elsewhere));
     }
     Ok(())
 }
 
-fn load_files(home: &Home, stored: &KeyRingFile) -> Result<RootKeys, HomeError> {
-    check_has_files(home, stored)?;
+/// Finishes an interrupted rotation, and loads `root.key` and `maker.key`.
+fn load_key_files(home: &Home, stored: &KeyRingFile) -> Result<RootKeys, HomeError> {
+    check_keys_are_local(home, stored)?;
     finish_rotation(home, stored).map_err(|error| HomeError::io("update the keys in", home.path(), error))?;
     if !is_in_use(home) {
-        return RootKeys::load_or_make(home);
+        return RootKeys::load_or_create(home);
     }
-    let missing = || problem(&home.root_key(), KeyFileError::Missing { protected: home.clusters() });
-    let root = load(home, &home.root_key())?.ok_or_else(missing)?;
-    let maker = match load(home, &home.maker_key()) {
+
+    let Some(root) = load_key(home, &home.root_key())? else {
+        return Err(key_file_error(&home.root_key(), KeyFileError::Missing { protected: home.clusters() }));
+    };
+
+    let maker = match load_key(home, &home.maker_key()) {
         Ok(Some(maker)) => maker,
-        // Only backups need this key, so the clusters are served. A random one counts as changed.
+        // Only backups need `maker.key`, so the daemon can serve its clusters without that file. The random
+        // substitute doesn't match `keyring.json`, so it's reported as a changed key.
         Ok(None) | Err(HomeError::RootKey { problem: KeyFileError::Damaged(_), .. }) => {
             SealingKey::generate()
         }
@@ -302,23 +366,46 @@ fn load_files(home: &Home, stored: &KeyRingFile) -> Result<RootKeys, HomeError> 
     Ok(RootKeys { root, maker })
 }
 
-/// Returns the file of a new key, and the file that it replaces. A symbolic link keeps pointing at the key.
-fn staged(home: &Home, file: KeyFile) -> (PathBuf, PathBuf) {
-    let path = fs::canonicalize(file.path(home)).unwrap_or_else(|_| file.path(home));
-    let mut next = path.clone().into_os_string();
-    next.push(".next");
-    (next.into(), path)
+/// The paths of a key during a rotation.
+struct RotationPaths {
+    /// The file with the new key.
+    staged: PathBuf,
+    /// The file that the new key replaces.
+    target: PathBuf,
 }
 
-/// Puts the staged keys in place if the key ring names them, and deletes them otherwise.
+impl RotationPaths {
+    fn new(home: &Home, file: KeyFile) -> Self {
+        // If the key file is a symbolic link, replace the link's target, so that the link stays valid.
+        let target = fs::canonicalize(file.path(home)).unwrap_or_else(|_| file.path(home));
+
+        let mut staged = target.clone().into_os_string();
+        staged.push(".next");
+        Self { staged: staged.into(), target }
+    }
+}
+
+/// Writes new keys next to the key files that they will replace.
+fn stage_keys(home: &Home, keys: &RootKeys) -> io::Result<()> {
+    for (file, key) in [(KeyFile::Root, &keys.root), (KeyFile::Maker, &keys.maker)] {
+        files::replace(&RotationPaths::new(home, file).staged, &key.to_bytes(), files::PRIVATE)?;
+    }
+    Ok(())
+}
+
+/// Moves each staged key into place if it matches the stored ring, and deletes it otherwise.
 fn finish_rotation(home: &Home, stored: &KeyRingFile) -> io::Result<()> {
     for file in [KeyFile::Root, KeyFile::Maker] {
-        let (next, path) = staged(home, file);
-        match fs::read(&next).map(|bytes| SealingKey::from_bytes(bytes.into())) {
-            Ok(Ok(key)) if stored.names(file, &key) => files::rename(&next, &path)?,
-            Ok(_) => files::remove(&next)?,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        let RotationPaths { staged, target } = RotationPaths::new(home, file);
+        let bytes = match fs::read(&staged) {
+            Ok(bytes) => Blob::from(bytes),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             Err(error) => return Err(error),
+        };
+
+        match SealingKey::from_bytes(bytes) {
+            Ok(key) if stored.matches(file, &key) => files::rename(&staged, &target)?,
+            _ => files::remove(&staged)?,
         }
     }
     Ok(())
@@ -355,7 +442,7 @@ mod tests {
         assert_eq!(found.first_root().to_bytes(), first.root.to_bytes());
         assert_eq!(fs::read(elsewhere).unwrap(), *third.root.to_bytes());
 
-        let forgetful = KeyRing::new(Arc::clone(&third.present), &[]);
+        let forgetful = KeyRing::new(Arc::clone(&third.current), &[]);
         for merged in [first.merged(&third), third.merged(&first), forgetful.merged(&third)] {
             assert_eq!((merged.first_root().to_bytes(), merged.pairs().count()), (first.root.to_bytes(), 3));
         }
@@ -367,8 +454,9 @@ mod tests {
         let (_other_dir, other, stranger) = used_home();
         let second = first.rotate(&other, RootKeys::generate()).unwrap();
         let third = second.rotate(&other, RootKeys::generate()).unwrap();
-        let standings = [&first, &second, &third].map(|ring| ring.standing(&second.to_file()));
-        assert_eq!(standings, [Standing::Outdated, Standing::Current, Standing::Newer]);
+        let comparisons =
+            [&first, &second, &third].map(|ring| ring.compare_with_published(&second.to_file()));
+        assert_eq!(comparisons, [KeyComparison::Outdated, KeyComparison::Current, KeyComparison::Newer]);
 
         third.write(home.path()).unwrap();
         let copied = open(&home);

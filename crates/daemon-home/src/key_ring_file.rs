@@ -1,5 +1,6 @@
-//! `keyring.json` and its copy.
+//! The stored form of the key ring: `keyring.json`, and its redundant copy `keyring.copy`.
 
+use std::path::Path;
 use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
@@ -7,63 +8,77 @@ use strongroom_crypto::mac;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Hash, hex};
 
-use crate::{Home, KeyFile, files};
+use crate::{Home, KeyFile, RootKeys, files};
 
-/// What a home directory knows of its root keys.
+/// The IDs of a home directory's current root keys, and its encrypted previous keys.
 #[derive(PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KeyRingFile {
-    /// The format of the home directory.
+    /// The storage format of the home directory.
     pub(crate) format: u32,
     pub(crate) root_id: String,
     pub(crate) maker_id: String,
-    /// Whether the keys are kept outside the home directory.
+    /// Whether the current keys are kept outside the home directory.
     pub(crate) is_external: bool,
-    /// The former keys, sealed under the present ones, in hexadecimal. Empty until the first rotation.
+    /// The previous keys, sealed under the current root key, in hexadecimal. Empty until the first rotation.
     pub(crate) sealed: String,
 }
 
-/// The checksum tells a damaged file from a changed key.
+/// The file's content with a checksum. Without the checksum, a corrupt key ID would look like a changed key.
 #[derive(Serialize, Deserialize)]
-struct Checked<T> {
+struct WithChecksum<T> {
     #[serde(flatten)]
     content: T,
     checksum: String,
 }
 
 impl KeyRingFile {
-    /// Reads the first of the two files that is intact.
+    /// Reads `keyring.json`, or its copy if `keyring.json` is missing or corrupt.
     pub(crate) fn read(home: &Home) -> Option<Self> {
         home.key_ring().iter().find_map(|path| Self::decode(&fs::read(path).ok()?))
     }
 
-    pub(crate) fn decode(text: &[u8]) -> Option<Self> {
-        let Checked::<Self> { content, checksum } = serde_json::from_slice(text).ok()?;
+    /// Parses a file. Returns `None` if the JSON or the checksum is invalid.
+    pub(crate) fn decode(json: &[u8]) -> Option<Self> {
+        let WithChecksum::<Self> { content, checksum } = serde_json::from_slice(json).ok()?;
         (content.checksum() == checksum).then_some(content)
     }
 
-    /// Writes the files that differ. The first one decides, so an error of the copy is only logged.
+    /// Updates `keyring.json` and its copy. `keyring.json` takes precedence, so a failure to write the copy
+    /// is only logged.
     pub(crate) fn write(&self, home: &Home) -> io::Result<()> {
-        let text = self.encode();
-        let write = |path| match fs::read(path) {
-            Ok(found) if found == text => Ok(()),
-            _ => files::replace(path, &text, files::PRIVATE),
-        };
-        let [first, copy] = &home.key_ring();
-        write(first)?;
-        if let Err(error) = write(copy) {
+        let json = self.encode();
+        let [primary, copy] = home.key_ring();
+
+        write_if_changed(&primary, &json)?;
+        if let Err(error) = write_if_changed(&copy, &json) {
             tracing::warn!("{} can't be written, and the next start retries: {error}", copy.display());
         }
         Ok(())
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        serde_json::to_vec_pretty(&Checked { content: self, checksum: self.checksum() })
+        serde_json::to_vec_pretty(&WithChecksum { content: self, checksum: self.checksum() })
             .expect("it has only texts and numbers")
     }
 
-    /// Returns whether a key is the one that the file names.
-    pub(crate) fn names(&self, file: KeyFile, key: &SealingKey) -> bool {
-        key_id(key) == *if file == KeyFile::Root { &self.root_id } else { &self.maker_id }
+    /// Returns whether `key` has the ID that is stored for `file`.
+    pub(crate) fn matches(&self, file: KeyFile, key: &SealingKey) -> bool {
+        let stored_id = match file {
+            KeyFile::Root => &self.root_id,
+            KeyFile::Maker => &self.maker_id,
+        };
+        key_id(key) == *stored_id
+    }
+
+    /// Returns the first key of the pair that doesn't have its stored ID, if any.
+    pub(crate) fn first_mismatch(&self, keys: &RootKeys) -> Option<KeyFile> {
+        if !self.matches(KeyFile::Root, &keys.root) {
+            Some(KeyFile::Root)
+        } else if !self.matches(KeyFile::Maker, &keys.maker) {
+            Some(KeyFile::Maker)
+        } else {
+            None
+        }
     }
 
     fn checksum(&self) -> String {
@@ -73,7 +88,14 @@ impl KeyRingFile {
     }
 }
 
-/// Returns an id that distinguishes keys without revealing them.
+/// Derives an ID that identifies a key without revealing it.
 pub(crate) fn key_id(key: &SealingKey) -> String {
     hex(&key.derive("key ring id").to_bytes()[..16])
+}
+
+fn write_if_changed(path: &Path, content: &[u8]) -> io::Result<()> {
+    if fs::read(path).is_ok_and(|existing| existing == content) {
+        return Ok(());
+    }
+    files::replace(path, content, files::PRIVATE)
 }

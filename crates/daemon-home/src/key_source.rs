@@ -1,4 +1,4 @@
-//! Where the root keys come from: files of the home directory, systemd's credentials, or a command.
+//! Reads the root keys from their source: files in the home directory, systemd's credentials, or a command.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -12,11 +12,12 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_model::Blob;
 use strongroom_os::process::{Group, read_without_waiting};
 
-use crate::root_keys::problem;
+use crate::root_keys::key_file_error;
 use crate::{Home, HomeError, KeyFileError, RootKeys};
 
-/// The most bytes that are read from a command or a credential.
-const MAX_OUTPUT: usize = 1024;
+/// The maximum number of bytes that are read from a command or a key file.
+const MAX_SECRET_LEN: usize = 1024;
+/// The delay between checks whether the key command has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The source of the root keys. The daemon writes keys only to [`Self::Files`].
@@ -25,13 +26,14 @@ pub enum KeySource {
     /// `root.key` and `maker.key` in the home directory.
     #[default]
     Files,
-    /// The same files in a folder whose access systemd controls (<https://systemd.io/CREDENTIALS/>).
+    /// `root.key` and `maker.key` in a directory to which systemd controls access
+    /// (<https://systemd.io/CREDENTIALS/>).
     Credentials(PathBuf),
-    /// The output of a command.
+    /// The standard output of a command.
     Command(KeyCommand),
 }
 
-/// `[root_keys]` in the daemon's configuration.
+/// A command that prints the root keys: the section `[root_keys]` of the daemon's configuration.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KeyCommand {
@@ -41,34 +43,41 @@ pub struct KeyCommand {
     timeout_seconds: u32,
 }
 
-/// Why a command yields no keys. The message follows the program's name, and never shows its output.
+/// The ways in which a [`KeyCommand`] can fail. Each message is printed after the program's name, and never
+/// contains the program's output.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyCommandError {
-    /// It can't be started, or its output can't be read.
+    /// The command can't be started, or its output can't be read.
     #[error("can't be run ({0})")]
     Io(#[from] io::Error),
-    /// It has failed.
+    /// The command exited with a failure status.
     #[error("has failed ({0}), and the daemon's log has its messages")]
     Failed(ExitStatus),
-    /// It didn't end in time.
+    /// The command didn't exit within this number of seconds.
     #[error("was killed after its timeout of {0} s (`root_keys.timeout_seconds`)")]
     Timeout(u32),
-    /// Its output isn't two keys.
+    /// The command's output doesn't consist of two keys.
     #[error("must print root.key and then maker.key, as 64 bytes or as 128 hexadecimal digits")]
     Output,
 }
 
 impl KeySource {
-    /// Returns the configured command, else the credentials of this process if they have a key, else the
-    /// files.
+    /// Chooses the first available source: the configured command, then this process's systemd credentials if
+    /// they contain a key, then the files in the home directory.
     pub fn choose(command: Option<KeyCommand>) -> Self {
-        let credentials = env::var_os("CREDENTIALS_DIRECTORY").filter(|folder| !folder.is_empty());
-        let has_key = |folder: &Home| folder.root_key().exists() || folder.maker_key().exists();
-        match (command, credentials.map(Home::new).filter(has_key)) {
-            (Some(command), _) => Self::Command(command),
-            (None, Some(folder)) => Self::Credentials(folder.path().to_owned()),
-            (None, None) => Self::Files,
+        if let Some(command) = command {
+            return Self::Command(command);
         }
+
+        if let Some(path) = env::var_os("CREDENTIALS_DIRECTORY").filter(|path| !path.is_empty()) {
+            // The key files have the same names there as in a home directory.
+            let credentials = Home::new(path);
+            if credentials.root_key().exists() || credentials.maker_key().exists() {
+                return Self::Credentials(credentials.path().to_owned());
+            }
+        }
+
+        Self::Files
     }
 
     /// Returns whether the keys are kept outside the home directory.
@@ -76,15 +85,16 @@ impl KeySource {
         *self != Self::Files
     }
 
-    /// Reads the keys, which must exist.
+    /// Reads the keys. Never creates a missing key.
     pub(crate) fn read(&self, home: &Home) -> Result<RootKeys, HomeError> {
         match self {
-            // Audit logs can be checked without the second key. A random one opens no backup.
+            // Verifying audit logs needs only `root.key`, so a missing `maker.key` is replaced by a random
+            // key, which opens no backup.
             Self::Files if !home.maker_key().exists() => {
                 Ok(RootKeys { root: read_key(&home.root_key())?, maker: SealingKey::generate() })
             }
-            Self::Files => read_folder(home),
-            Self::Credentials(folder) => read_folder(&Home::new(folder)),
+            Self::Files => read_key_files(home),
+            Self::Credentials(directory) => read_key_files(&Home::new(directory)),
             Self::Command(command) => command
                 .run()
                 .map_err(|problem| HomeError::KeyCommand { program: command.program().to_owned(), problem }),
@@ -96,13 +106,14 @@ impl fmt::Display for KeySource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Files => f.write_str("the home directory"),
-            Self::Credentials(folder) => write!(f, "the credentials in {}", folder.display()),
+            Self::Credentials(directory) => write!(f, "the credentials in {}", directory.display()),
             Self::Command(command) => write!(f, "the command {}", command.program()),
         }
     }
 }
 
 impl fmt::Debug for KeyCommand {
+    /// Prints only the program, because the arguments can contain secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.program())
     }
@@ -116,18 +127,22 @@ impl KeyCommand {
     fn run(&self) -> Result<RootKeys, KeyCommandError> {
         let mut command = Command::new(self.program());
         command.args(self.command.iter().skip(1)).stdin(Stdio::null()).stdout(Stdio::piped());
-        // A group of its own lets a timeout kill the children of a shell, too.
+
+        // With its own process group, a timeout also kills the command's children, such as those of a shell.
         let mut group = Group::spawn(&mut command)?;
         let status = self.wait(&mut group)?;
         if !status.success() {
             return Err(KeyCommandError::Failed(status));
         }
-        let output = group.child.stdout.take().expect("the output is a pipe");
-        // An agent that the command has started may keep the pipe open.
-        parse(&read_secret(read_without_waiting(output)?)?).ok_or(KeyCommandError::Output)
+
+        // Don't wait for the end of the output: an agent that the command started may keep the pipe open.
+        let stdout = group.child.stdout.take().expect("the output is a pipe");
+        let output = read_secret(read_without_waiting(stdout)?)?;
+        parse_output(&output).ok_or(KeyCommandError::Output)
     }
 
-    /// Waits for the end of the command. Valid output fits into the pipe, so nobody needs to read meanwhile.
+    /// Waits until the command exits, and kills it at the timeout. Valid output fits into the pipe's buffer,
+    /// so the pipe needn't be drained while waiting.
     fn wait(&self, group: &mut Group) -> Result<ExitStatus, KeyCommandError> {
         let deadline = Instant::now() + Duration::from_secs(self.timeout_seconds.into());
         while Instant::now() < deadline {
@@ -136,6 +151,7 @@ impl KeyCommand {
             }
             thread::sleep(POLL_INTERVAL);
         }
+
         if group.kill().is_ok() {
             group.child.wait()?;
         }
@@ -147,44 +163,55 @@ const fn default_timeout() -> u32 {
     30
 }
 
-/// Reads both files, whatever their owner and mode.
-fn read_folder(folder: &Home) -> Result<RootKeys, HomeError> {
-    Ok(RootKeys { root: read_key(&folder.root_key())?, maker: read_key(&folder.maker_key())? })
+/// Reads `root.key` and `maker.key` from a directory, without checking their owners and modes.
+fn read_key_files(directory: &Home) -> Result<RootKeys, HomeError> {
+    Ok(RootKeys { root: read_key(&directory.root_key())?, maker: read_key(&directory.maker_key())? })
 }
 
 fn read_key(path: &Path) -> Result<SealingKey, HomeError> {
     let bytes = File::open(path).and_then(read_secret).map_err(|error| HomeError::io("read", path, error))?;
-    SealingKey::from_bytes(bytes).map_err(|error| problem(path, KeyFileError::Damaged(error)))
+    SealingKey::from_bytes(bytes).map_err(|error| key_file_error(path, KeyFileError::Damaged(error)))
 }
 
-/// Reads into a buffer that never grows, so that no copy is left in memory.
-fn read_secret(mut from: impl Read) -> io::Result<Blob> {
-    let mut bytes = Blob::zeroed(MAX_OUTPUT);
+/// Reads up to [`MAX_SECRET_LEN`] bytes. The buffer is never reallocated, which would leave an unwiped copy
+/// of the secret in memory.
+fn read_secret(mut reader: impl Read) -> io::Result<Blob> {
+    let mut bytes = Blob::zeroed(MAX_SECRET_LEN);
     let mut len = 0;
     loop {
-        match from.read(&mut bytes[len..]) {
+        match reader.read(&mut bytes[len..]) {
             Ok(0) => break,
             Ok(read) => len += read,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
             Err(error) => return Err(error),
         }
     }
+
     bytes.truncate(len);
     Ok(bytes)
 }
 
-fn parse(output: &[u8]) -> Option<RootKeys> {
-    // Text of 64 bytes is one key in hexadecimal, or a message. Random bytes are never all ASCII.
+/// Parses a key command's output: both keys as raw bytes, or as hexadecimal digits with optional whitespace.
+fn parse_output(output: &[u8]) -> Option<RootKeys> {
+    // 64 ASCII bytes aren't accepted as raw keys, because they are probably a message, or a single key in
+    // hexadecimal. In practice, 64 random bytes are never all ASCII.
     if !output.is_ascii() {
         return RootKeys::from_bytes(output);
     }
-    let digits = output.iter().filter(|byte| !byte.is_ascii_whitespace());
-    let mut digits = digits.map(|byte| char::from(*byte).to_digit(16));
+
+    let mut digits =
+        output.iter().filter(|byte| !byte.is_ascii_whitespace()).map(|byte| char::from(*byte).to_digit(16));
     let mut bytes = Blob::zeroed(RootKeys::LEN);
     for byte in bytes.iter_mut() {
-        *byte = u8::try_from(digits.next()?? * 16 + digits.next()??).ok()?;
+        let high = digits.next().flatten()?;
+        let low = digits.next().flatten()?;
+        *byte = u8::try_from(high * 16 + low).ok()?;
     }
-    RootKeys::from_bytes(&bytes).filter(|_| digits.next().is_none())
+
+    if digits.next().is_some() {
+        return None;
+    }
+    RootKeys::from_bytes(&bytes)
 }
 
 #[cfg(test)]
@@ -199,10 +226,10 @@ mod tests {
         let [root, maker] = [&keys.root, &keys.maker].map(|key| hex(&key.to_bytes()));
         let lines = format!("{root}\r\n{}\r\n", maker.to_uppercase());
         for output in [&*keys.to_bytes(), lines.as_bytes()] {
-            assert!(parse(output).unwrap().is_same(&keys));
+            assert!(parse_output(output).unwrap().is_same(&keys));
         }
         for output in [&b""[..], root.as_bytes(), &keys.to_bytes()[1..], format!("{lines}00").as_bytes()] {
-            assert!(parse(output).is_none());
+            assert!(parse_output(output).is_none());
         }
     }
 }

@@ -1,64 +1,74 @@
-//! The lock of a home directory: one daemon serves it at a time.
+//! The lock file, which ensures that only one daemon serves a home directory at a time.
 
 use std::fs::File;
-use std::io::{ErrorKind, Read, Seek, Write};
+use std::io::{self, ErrorKind, Read, Seek, Write};
 
 use strongroom_os::files::{self, IfExists, PRIVATE};
 
 use crate::{Home, HomeError};
 
 impl Home {
-    /// Returns whether a daemon has locked the home directory, in any container.
+    /// Returns whether a daemon holds the home directory's lock, even if that daemon runs in another
+    /// container.
     pub fn is_taken(&self) -> bool {
         files::is_locked(&self.lock())
     }
 
-    /// Returns the process id of the daemon that has locked the home directory. It's known even if
-    /// the daemon's socket is missing. Returns `None` if there is no such daemon, or if it has no process id
-    /// here, as in another container.
+    /// Returns the process ID of the daemon that holds the lock, even if the daemon's socket is missing.
+    /// Returns `None` if no daemon holds the lock, or if its process isn't visible here, as in another
+    /// container.
     pub fn holder(&self) -> Option<u32> {
         files::lock_holder(&self.lock())
     }
 
-    /// Locks the home directory for this process, until the file is closed.
+    /// Locks the home directory, and writes this process's ID to the lock file. The lock is held until the
+    /// returned file is closed.
     ///
     /// # Errors
     ///
-    /// [`HomeError::Busy`] if another daemon has locked it.
+    /// [`HomeError::Busy`] if another daemon holds the lock.
     pub fn take(&self) -> Result<File, HomeError> {
         let path = self.lock();
         let mut file = files::create_readable(&path, PRIVATE, IfExists::Keep)
             .map_err(|error| HomeError::io("open", &path, error))?;
-        if !files::try_lock(&file).map_err(|error| HomeError::io("lock", &path, error))? {
-            let mut pid = String::new();
-            // The holder may just be writing it; the message does without, then.
-            let _ = file.read_to_string(&mut pid);
-            return Err(HomeError::Busy { home: self.path().to_owned(), pid: pid.trim().parse().ok() });
+
+        let is_acquired = files::try_lock(&file).map_err(|error| HomeError::io("lock", &path, error))?;
+        if !is_acquired {
+            return Err(HomeError::Busy { home: self.path().to_owned(), pid: read_pid(&mut file) });
         }
-        let write = |file: &mut File| {
-            file.set_len(0)?;
-            file.rewind()?;
-            writeln!(file, "{}", std::process::id())
-        };
-        write(&mut file).map_err(|error| HomeError::io("write", &path, error))?;
+        write_pid(&mut file).map_err(|error| HomeError::io("write", &path, error))?;
+
+        // A killed daemon leaves its port file behind, and commands trust that file while the lock is held.
+        // If the removal fails, the daemon reports the cause when it starts listening.
         if strongroom_os::is_portable() {
-            // A killed daemon leaves its port file, and commands trust that file while the lock is held.
-            // If the file can't be removed, listening reports why.
             let _ = std::fs::remove_file(self.control());
         }
         Ok(file)
     }
 
-    /// Returns whether the home directory is still the one that was locked. If somebody deletes it, another
-    /// daemon can create a new one at the same path.
+    /// Returns whether this path still leads to the home directory that `locked` has locked. After that
+    /// directory is deleted, another daemon can create a new one at the same path.
     pub fn is_still(&self, locked: &File) -> bool {
         match (files::status(&self.lock()), files::status_of(locked)) {
-            (Ok(present), Ok(own)) => present.identity == own.identity,
+            (Ok(on_disk), Ok(held)) => on_disk.identity == held.identity,
             (Err(error), _) if error.kind() == ErrorKind::NotFound => self.path().exists(),
-            // The disk may have a problem that passes.
+            // Any other error may be a transient disk problem, and doesn't prove that the directory is gone.
             _ => true,
         }
     }
+}
+
+/// Reads the holder's process ID from the lock file. Returns `None` if the holder hasn't written it yet.
+fn read_pid(file: &mut File) -> Option<u32> {
+    let mut pid = String::new();
+    let _ = file.read_to_string(&mut pid);
+    pid.trim().parse().ok()
+}
+
+fn write_pid(file: &mut File) -> io::Result<()> {
+    file.set_len(0)?;
+    file.rewind()?;
+    writeln!(file, "{}", std::process::id())
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! The key files in the home directory: the root key, and the manufacturer's key for backups. The first start
-//! creates them.
+//! Loads and creates the key files in the home directory: `root.key`, and `maker.key`, which stands in for
+//! the HSM manufacturer's backup key. The daemon creates both files at its first start.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -12,7 +12,7 @@ use strongroom_os::files::{User, access, command_to_restrict, command_to_take, d
 use crate::volume::is_mounted_secret;
 use crate::{Home, HomeError, files};
 
-/// Both keys of a home directory. Backups need both, everything else needs the root key.
+/// A pair of root keys. Backups need both keys, and everything else needs only `root`.
 pub struct RootKeys {
     /// The content of `root.key`.
     pub root: SealingKey,
@@ -23,22 +23,22 @@ pub struct RootKeys {
 /// One of the two root keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyFile {
-    /// `root.key`.
+    /// The key in `root.key`.
     Root,
-    /// `maker.key`.
+    /// The key in `maker.key`.
     Maker,
 }
 
-/// Why the file of a key can't be used. The message follows the file's name.
+/// The reasons why a key file can't be used. Each message is printed after the file's path.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
-    /// The file is missing, and data exists that needs it.
+    /// The file is missing, and existing data depends on its key.
     #[error(
         "the file is missing, and what is in {} can't be read without it: restore it from your copy",
         protected.display()
     )]
     Missing {
-        /// The folder that the key protects.
+        /// The directory whose content the key protects.
         protected: PathBuf,
     },
     /// Another user owns the file.
@@ -46,33 +46,33 @@ pub enum KeyFileError {
     OtherOwner {
         /// The file's owner.
         owner: User,
-        /// The daemon's user.
+        /// The user as whom the daemon runs.
         own: User,
-        /// The command that corrects it.
+        /// The shell command that fixes the ownership.
         command: String,
     },
     /// Other users have access to the file.
     #[error("other users can read or write it ({}): run `{command}`", describe_mode(*mode))]
     Exposed {
-        /// The file's mode.
+        /// The file's permission bits.
         mode: u32,
-        /// The command that corrects it.
+        /// The shell command that fixes the permissions.
         command: String,
     },
-    /// The file's content is no key.
+    /// The file's content isn't a valid key.
     #[error("{}: restore the file from your copy", .0.message)]
     Damaged(strongroom_model::Error),
-    /// The key isn't the one that the key ring names.
+    /// The key doesn't match its ID in `keyring.json`.
     #[error(
         "it was changed or removed, or belongs to another home directory: restore the file from your newest copy"
     )]
     Changed,
-    /// The same for a key from this source.
+    /// A key from the named external source doesn't match its ID in `keyring.json`.
     #[error(
         "the key from {0} isn't the one of this home directory: provide the newest keys there, and restart the daemon"
     )]
     ChangedIn(String),
-    /// The home directory has no key files, and nothing names another source.
+    /// The home directory was used with keys from an external source, but no such source is configured.
     #[error(
         "the root keys of this home directory are kept elsewhere: start the daemon with its credentials or its \
          `root_keys.command`, or set CREDENTIALS_DIRECTORY to a directory with both keys"
@@ -80,27 +80,27 @@ pub enum KeyFileError {
     Elsewhere,
 }
 
-/// Why a running daemon can't use other root keys.
+/// The reasons why a running daemon can't switch to other root keys, for a restore or a rotation.
 #[derive(Debug, thiserror::Error)]
 pub enum OtherKeysError {
     /// A copy of a key has the wrong length.
     #[error("the given {file} is damaged, it has {len} bytes: use another copy")]
     Damaged {
-        /// The file's name.
+        /// The name of the key file.
         file: &'static str,
-        /// Its length in bytes.
+        /// The length of the copy, in bytes.
         len: usize,
     },
-    /// The keys come from a source that the daemon doesn't write to.
+    /// The keys come from the named external source, to which the daemon never writes.
     #[error(
         "the backup needs other root keys than those from {0}, and the daemon never writes keys: provide the backup's \
          keys there, restart the daemon, and restore again"
     )]
     External(String),
-    /// The files can't be replaced.
+    /// The key files can't be replaced.
     #[error("the root keys can't be replaced: {0}")]
     NotReplaced(io::Error),
-    /// The former files can't be restored.
+    /// The previous key files can't be restored.
     #[error("the root key files can't be restored: {0}")]
     NotPutBack(io::Error),
     /// Only a restart can switch to the new keys.
@@ -110,13 +110,13 @@ pub enum OtherKeysError {
         former.display()
     )]
     NeedsRestart {
-        /// The folder with the former keys.
+        /// The directory with the previous keys.
         former: PathBuf,
     },
 }
 
 impl KeyFile {
-    /// Returns the key's file in a home directory.
+    /// Returns the path of this key's file in a home directory.
     pub fn path(self, home: &Home) -> PathBuf {
         match self {
             Self::Root => home.root_key(),
@@ -126,57 +126,51 @@ impl KeyFile {
 }
 
 impl RootKeys {
-    /// The length of [`Self::to_bytes`].
+    /// The length of the result of [`Self::to_bytes`].
     pub(crate) const LEN: usize = 64;
 
-    /// Generates random keys.
+    /// Generates a random key pair.
     pub fn generate() -> Self {
         Self { root: SealingKey::generate(), maker: SealingKey::generate() }
     }
 
-    /// Reads `root.key` followed by `maker.key`.
+    /// Parses the content of `root.key` followed by that of `maker.key`.
     pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (root, maker) = bytes.split_at_checked(Self::LEN / 2)?;
         Self::from_copies(&root.into(), &maker.into()).ok()
     }
 
-    /// Returns `root.key` followed by `maker.key`.
+    /// Returns the content of `root.key` followed by that of `maker.key`.
     pub(crate) fn to_bytes(&self) -> Blob {
         let mut bytes = self.root.to_bytes();
         bytes.extend(&self.maker.to_bytes());
         bytes
     }
 
-    /// Reads the keys of a home directory, or creates those that protect nothing yet.
-    pub(crate) fn load_or_make(home: &Home) -> Result<Self, HomeError> {
-        let root = load_or_make(home, home.root_key(), &[home.clusters(), home.backups()])?;
-        let maker = load_or_make(home, home.maker_key(), &[home.backups()])?;
+    /// Loads a home directory's keys. Creates a missing key if no data depends on it yet.
+    pub(crate) fn load_or_create(home: &Home) -> Result<Self, HomeError> {
+        let root = load_or_create_key(home, &home.root_key(), &[home.clusters(), home.backups()])?;
+        let maker = load_or_create_key(home, &home.maker_key(), &[home.backups()])?;
         Ok(Self { root, maker })
     }
 
-    /// Reads the keys of a home directory, which must exist.
+    /// Loads a home directory's keys. Fails if either key file is missing.
     pub fn load(home: &Home) -> Result<Self, HomeError> {
-        let read = |path: PathBuf| {
-            load(home, &path)?
-                .ok_or_else(|| HomeError::io("read", &path, io::Error::from(ErrorKind::NotFound)))
-        };
-        Ok(Self { root: read(home.root_key())?, maker: read(home.maker_key())? })
+        let root = load_required_key(home, &home.root_key())?;
+        let maker = load_required_key(home, &home.maker_key())?;
+        Ok(Self { root, maker })
     }
 
-    /// Reads the keys from copies of `root.key` and `maker.key`.
+    /// Parses a user's copies of `root.key` and `maker.key`.
     pub fn from_copies(root: &Blob, maker: &Blob) -> Result<Self, OtherKeysError> {
-        let key = |bytes: &Blob, file| {
-            SealingKey::from_bytes(bytes.clone())
-                .map_err(|_| OtherKeysError::Damaged { file, len: bytes.len() })
-        };
-        Ok(Self { root: key(root, "root.key")?, maker: key(maker, "maker.key")? })
+        Ok(Self { root: parse_copy(root, "root.key")?, maker: parse_copy(maker, "maker.key")? })
     }
 
-    /// Writes both files into a folder, in place of others.
-    pub fn write(&self, folder: &Path) -> io::Result<()> {
-        let folder = Home::new(folder);
-        files::replace(&folder.root_key(), &self.root.to_bytes(), files::PRIVATE)?;
-        files::replace(&folder.maker_key(), &self.maker.to_bytes(), files::PRIVATE)
+    /// Writes `root.key` and `maker.key` into a directory, replacing any existing files.
+    pub fn write(&self, directory: &Path) -> io::Result<()> {
+        let home = Home::new(directory);
+        files::replace(&home.root_key(), &self.root.to_bytes(), files::PRIVATE)?;
+        files::replace(&home.maker_key(), &self.maker.to_bytes(), files::PRIVATE)
     }
 
     /// Returns whether two pairs have the same keys.
@@ -185,54 +179,75 @@ impl RootKeys {
     }
 }
 
-/// Reads a key, or creates it if nothing is in the folders that it protects.
-fn load_or_make(home: &Home, path: PathBuf, protected: &[PathBuf]) -> Result<SealingKey, HomeError> {
-    if let Some(key) = load(home, &path)? {
+fn parse_copy(bytes: &Blob, file: &'static str) -> Result<SealingKey, OtherKeysError> {
+    SealingKey::from_bytes(bytes.clone()).map_err(|_| OtherKeysError::Damaged { file, len: bytes.len() })
+}
+
+/// Loads a key. If its file is missing, creates the key, unless one of the `protected` directories has
+/// content.
+fn load_or_create_key(home: &Home, path: &Path, protected: &[PathBuf]) -> Result<SealingKey, HomeError> {
+    if let Some(key) = load_key(home, path)? {
         return Ok(key);
     }
-    for folder in protected {
-        let mut entries = fs::read_dir(folder).map_err(|error| HomeError::io("read", folder, error))?;
+
+    for directory in protected {
+        let mut entries = fs::read_dir(directory).map_err(|error| HomeError::io("read", directory, error))?;
         if entries.next().is_some() {
-            return Err(problem(&path, KeyFileError::Missing { protected: folder.clone() }));
+            return Err(key_file_error(path, KeyFileError::Missing { protected: directory.clone() }));
         }
     }
+
     let key = SealingKey::generate();
-    files::replace(&path, &key.to_bytes(), files::PRIVATE)
-        .map_err(|error| HomeError::io("write", &path, error))?;
+    files::replace(path, &key.to_bytes(), files::PRIVATE)
+        .map_err(|error| HomeError::io("write", path, error))?;
     tracing::info!("created the key {}: store a copy in a safe place", path.display());
     Ok(key)
 }
 
-/// Reads a key. Returns `None` if there is no file.
-pub(crate) fn load(home: &Home, path: &Path) -> Result<Option<SealingKey>, HomeError> {
-    match access(path) {
-        Ok(found) if is_mounted_secret(path, &found) => {}
-        Ok(found) if !found.owner.is_current() => {
-            let (owner, command) = (found.owner, command_to_take(&key_files(home)));
-            return Err(problem(path, KeyFileError::OtherOwner { owner, own: User::current(), command }));
-        }
-        Ok(found) if !found.is_private() => {
-            let command = command_to_restrict(&key_files(home), files::PRIVATE);
-            return Err(problem(path, KeyFileError::Exposed { mode: found.mode, command }));
-        }
-        _ => {}
-    }
-    match fs::read(path) {
-        Ok(bytes) => {
-            let key = SealingKey::from_bytes(Blob::from(bytes));
-            key.map(Some).map_err(|error| problem(path, KeyFileError::Damaged(error)))
-        }
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(HomeError::io("read", path, error)),
-    }
+fn load_required_key(home: &Home, path: &Path) -> Result<SealingKey, HomeError> {
+    load_key(home, path)?.ok_or_else(|| HomeError::io("read", path, io::Error::from(ErrorKind::NotFound)))
 }
 
-/// Returns the key files that exist. Somebody who has copied one has copied the other, too, so advice is for both.
-fn key_files(home: &Home) -> Vec<PathBuf> {
+/// Loads a key after checking that its file is private. Returns `None` if the file doesn't exist.
+pub(crate) fn load_key(home: &Home, path: &Path) -> Result<Option<SealingKey>, HomeError> {
+    check_access(home, path).map_err(|error| key_file_error(path, error))?;
+
+    let bytes = match fs::read(path) {
+        Ok(bytes) => Blob::from(bytes),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(HomeError::io("read", path, error)),
+    };
+    let key =
+        SealingKey::from_bytes(bytes).map_err(|error| key_file_error(path, KeyFileError::Damaged(error)))?;
+    Ok(Some(key))
+}
+
+/// Checks that a key file belongs to the current user and is private, or is a mounted Kubernetes Secret.
+fn check_access(home: &Home, path: &Path) -> Result<(), KeyFileError> {
+    // If the metadata can't be read, the caller's attempt to read the file reports the cause.
+    let Ok(access) = access(path) else { return Ok(()) };
+    if is_mounted_secret(path, &access) {
+        return Ok(());
+    }
+
+    if !access.owner.is_current() {
+        let command = command_to_take(&existing_key_files(home));
+        return Err(KeyFileError::OtherOwner { owner: access.owner, own: User::current(), command });
+    }
+    if !access.is_private() {
+        let command = command_to_restrict(&existing_key_files(home), files::PRIVATE);
+        return Err(KeyFileError::Exposed { mode: access.mode, command });
+    }
+    Ok(())
+}
+
+/// Returns the files that an advised command should fix. Users copy both key files together, so both usually
+/// have the same wrong owner or mode.
+fn existing_key_files(home: &Home) -> Vec<PathBuf> {
     [home.root_key(), home.maker_key()].into_iter().filter(|path| path.exists()).collect()
 }
 
-pub(crate) fn problem(path: &Path, problem: KeyFileError) -> HomeError {
+pub(crate) fn key_file_error(path: &Path, problem: KeyFileError) -> HomeError {
     HomeError::RootKey { path: path.to_owned(), problem }
 }
 
@@ -252,8 +267,8 @@ mod tests {
     #[test]
     fn root_keys_are_created_once_and_private() {
         let (_dir, home) = home();
-        let first = RootKeys::load_or_make(&home).unwrap();
-        assert!(RootKeys::load_or_make(&home).unwrap().is_same(&first));
+        let first = RootKeys::load_or_create(&home).unwrap();
+        assert!(RootKeys::load_or_create(&home).unwrap().is_same(&first));
         for path in [home.root_key(), home.maker_key()] {
             assert_eq!(fs::metadata(path).unwrap().permissions().mode() & 0o777, 0o600);
         }
@@ -266,8 +281,8 @@ mod tests {
             (Home::maker_key, "backups/one.json"),
         ] {
             let (_dir, home) = home();
-            RootKeys::load_or_make(&home).unwrap();
-            let refusal = || match RootKeys::load_or_make(&home).err() {
+            RootKeys::load_or_create(&home).unwrap();
+            let refusal = || match RootKeys::load_or_create(&home).err() {
                 Some(HomeError::RootKey { problem, .. }) => problem,
                 other => panic!("{other:?}"),
             };
@@ -289,8 +304,8 @@ mod tests {
     #[test]
     fn a_key_of_another_user_is_refused_with_the_command_that_helps() {
         let (_dir, home) = home();
-        RootKeys::load_or_make(&home).unwrap();
-        // Only root can give files away.
+        RootKeys::load_or_create(&home).unwrap();
+        // Only root can change a file's owner.
         if std::os::unix::fs::chown(home.root_key(), Some(1), None).is_err() {
             return;
         }

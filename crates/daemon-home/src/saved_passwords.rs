@@ -1,5 +1,5 @@
-//! The content of `secrets.json`. Commands write the file. The daemon reads it for backups, and to compare it
-//! with the clusters.
+//! The content of `secrets.json`: the saved passwords and approval keys of each cluster. Commands write the
+//! file. The daemon reads it to include it in backups, and to compare it with the clusters' users.
 
 use std::collections::BTreeMap;
 
@@ -10,31 +10,31 @@ use zeroize::{ZeroizeOnDrop, Zeroizing};
 
 use crate::Home;
 
-/// The size of the largest file that the daemon reads.
+/// The maximum size of `secrets.json` that the daemon reads, in MiB.
 const MAX_FILE_MIB: u64 = 16;
 
-/// The secrets of all clusters in a home directory, by name.
+/// The saved secrets of all clusters in a home directory, by cluster name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedPasswords(BTreeMap<String, ClusterSecrets>);
 
-/// The users of a cluster whose passwords are saved.
+/// The saved passwords and approval keys of one cluster's users.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSecrets {
     /// The officer `admin`.
     #[serde(default)]
     pub officer: Option<UserSecret>,
-    /// The other officers.
+    /// The officers other than `admin`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_officers: Vec<UserSecret>,
-    /// The approval keys of officers. They are apart from the passwords, which are removed when they're
-    /// wrong.
+    /// The approval keys of officers. They are stored separately from the passwords, because a password that
+    /// turns out to be wrong is removed, and its user's key must stay.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub approval_keys: BTreeMap<UserName, ApprovalKey>,
-    /// The crypto users.
+    /// The crypto users. Commands use the first one by default.
     #[serde(default)]
     pub crypto_users: Vec<UserSecret>,
-    /// The first crypto user, if that user's password was wrong and is no longer saved. Commands must not
-    /// fall back to the next user.
+    /// The name of the default crypto user, if that user's password was wrong and has been removed. The name
+    /// keeps commands from falling back to the next user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_crypto_user: Option<UserName>,
 }
@@ -42,17 +42,18 @@ pub struct ClusterSecrets {
 /// A user name and password.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ZeroizeOnDrop)]
 pub struct UserSecret {
-    /// The name.
+    /// The user's name.
     #[zeroize(skip)]
     pub username: UserName,
-    /// The password.
+    /// The user's password, in plaintext.
     pub password: String,
-    /// Whether the password came from a prompt or from standard input. Then `up` never prints it.
+    /// Whether the password came from a prompt or from standard input. `strongroom up` never prints such a
+    /// password.
     #[serde(default, rename = "unseen", skip_serializing_if = "std::ops::Not::not")]
     pub is_unseen: bool,
 }
 
-/// The private key with which an officer approves, in PEM.
+/// The private key with which an officer signs quorum tokens, in PEM.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ZeroizeOnDrop)]
 pub struct ApprovalKey(pub String);
 
@@ -76,17 +77,17 @@ impl std::fmt::Debug for UserSecret {
 }
 
 impl ClusterSecrets {
-    /// Returns the users of a new cluster.
+    /// Creates the secrets of a new cluster, whose only officer is `admin`.
     pub fn new(officer: UserSecret, crypto_users: Vec<UserSecret>) -> Self {
         Self { officer: Some(officer), crypto_users, ..Self::default() }
     }
 
-    /// Returns the officers, beginning with `admin`.
+    /// Returns the officers, starting with `admin`.
     pub fn officers(&self) -> impl Iterator<Item = &UserSecret> {
         self.officer.iter().chain(&self.other_officers)
     }
 
-    /// Returns each user with the role.
+    /// Returns each user together with the user's role, officers first.
     pub fn users(&self) -> impl Iterator<Item = (Role, &UserSecret)> {
         let officers = self.officers().map(|user| (Role::Admin, user));
         officers.chain(self.crypto_users.iter().map(|user| (Role::CryptoUser, user)))
@@ -94,49 +95,51 @@ impl ClusterSecrets {
 }
 
 impl SavedPasswords {
-    /// The name of the file, also in images.
+    /// The name of the file, in a home directory and in backup archives.
     pub const FILE: &str = "secrets.json";
 
-    /// Reads the file of a home directory. One that is missing or damaged has no passwords.
+    /// Reads a home directory's `secrets.json`. A missing or corrupt file yields no passwords.
     pub fn read(home: &Home) -> Self {
-        read_at_most(&home.secrets(), MAX_FILE_MIB)
-            .map_or_else(|_| Self::default(), |file| Self::parse(&Blob::from(file)))
+        match read_at_most(&home.secrets(), MAX_FILE_MIB) {
+            Ok(content) => Self::parse(&Blob::from(content)),
+            Err(_) => Self::default(),
+        }
     }
 
-    /// Parses the content of a file. One that is damaged has no passwords.
+    /// Parses the content of `secrets.json`. Corrupt content yields no passwords.
     pub fn parse(content: &[u8]) -> Self {
-        let text = strongroom_text::decode(content).ok();
-        text.and_then(|text| strongroom_text::from_json(&text).ok()).unwrap_or_default()
+        let Ok(text) = strongroom_text::decode(content) else { return Self::default() };
+        strongroom_text::from_json(&text).unwrap_or_default()
     }
 
-    /// Returns the content of the file.
+    /// Returns the content of `secrets.json`.
     pub fn to_file(&self) -> Blob {
         let mut content = Blob::from(serde_json::to_vec_pretty(self).expect("the keys of the map are text"));
         content.extend(b"\n");
         content
     }
 
-    /// Returns each cluster's name and passwords.
+    /// Returns each cluster's name and secrets.
     pub fn clusters(&self) -> impl Iterator<Item = (&str, &ClusterSecrets)> {
         self.0.iter().map(|(name, secrets)| (name.as_str(), secrets))
     }
 
-    /// Returns the passwords of a cluster.
+    /// Returns the secrets of a cluster, if any are saved.
     pub fn of(&self, cluster: &str) -> Option<&ClusterSecrets> {
         self.0.get(cluster)
     }
 
-    /// Replaces the passwords of a cluster.
+    /// Replaces all secrets of a cluster.
     pub fn set(&mut self, cluster: &str, secrets: ClusterSecrets) {
         self.0.insert(cluster.to_string(), secrets);
     }
 
-    /// Removes the passwords of a cluster.
+    /// Removes all secrets of a cluster.
     pub fn remove(&mut self, cluster: &str) {
         self.0.remove(cluster);
     }
 
-    /// Returns the name of the officer, or of the first crypto user.
+    /// Returns the name of the default user with this role: the officer `admin`, or the first crypto user.
     pub fn first(&self, cluster: &str, role: Role) -> Option<UserName> {
         let secrets = self.0.get(cluster)?;
         if role == Role::CryptoUser && secrets.first_crypto_user.is_some() {
@@ -151,7 +154,7 @@ impl SavedPasswords {
         user.map(|user| user.username.clone())
     }
 
-    /// Returns the entry of a user, or `None` if there is none.
+    /// Returns a user's saved password for modification, or `None` if it isn't saved.
     pub fn user_mut(&mut self, cluster: &str, role: Role, name: &UserName) -> Option<&mut UserSecret> {
         let secrets = self.0.get_mut(cluster)?;
         match role {
@@ -165,16 +168,18 @@ impl SavedPasswords {
         }
     }
 
-    /// Saves the password of a user.
+    /// Saves a user's password, replacing any previous password of that user.
     pub fn note(&mut self, cluster: &str, role: Role, user: UserSecret) {
-        if let Some(known) = self.user_mut(cluster, role, &user.username) {
-            *known = user;
+        if let Some(saved) = self.user_mut(cluster, role, &user.username) {
+            *saved = user;
             return;
         }
+
         let secrets = self.0.entry(cluster.to_owned()).or_default();
         match role {
             Role::Admin if user.username == UserName::first_officer() => secrets.officer = Some(user),
             Role::Admin => secrets.other_officers.push(user),
+            // The default crypto user, whose wrong password was removed, returns to the front.
             Role::CryptoUser if secrets.first_crypto_user.as_ref() == Some(&user.username) => {
                 secrets.first_crypto_user = None;
                 secrets.crypto_users.insert(0, user);
@@ -184,7 +189,8 @@ impl SavedPasswords {
         }
     }
 
-    /// Removes a wrong password. The first crypto user stays the first.
+    /// Removes a password that turned out to be wrong. If its user is the default crypto user, that user
+    /// remains the default.
     pub fn forget_password(&mut self, cluster: &str, role: Role, name: &UserName) {
         let is_first = role == Role::CryptoUser && self.first(cluster, role).as_ref() == Some(name);
         self.remove_password(cluster, role, name);
@@ -194,18 +200,19 @@ impl SavedPasswords {
         }
     }
 
-    /// Removes a user who was deleted.
+    /// Removes the password and the approval key of a deleted user.
     pub fn forget_user(&mut self, cluster: &str, role: Role, name: &UserName) {
         self.remove_password(cluster, role, name);
         self.set_approval_key(cluster, name, None);
     }
 
-    /// Returns the approval key of an officer.
+    /// Returns an officer's approval key, if it's saved.
     pub fn approval_key(&self, cluster: &str, name: &UserName) -> Option<&ApprovalKey> {
         self.0.get(cluster)?.approval_keys.get(name)
     }
 
-    /// Saves or removes the approval key of an officer, if the cluster has an entry.
+    /// Saves an officer's approval key, or removes it if `key` is `None`. Does nothing if the cluster has no
+    /// saved secrets.
     pub fn set_approval_key(&mut self, cluster: &str, name: &UserName, key: Option<ApprovalKey>) {
         let Some(secrets) = self.0.get_mut(cluster) else { return };
         match key {

@@ -1,7 +1,8 @@
-//! Home directories that are deleted at the end, and so needn't survive a power failure.
+//! Temporary home directories. They are deleted after use, so their files needn't be flushed to disk.
 //!
-//! A file marks them. Unlike an option, it outlasts a restart and reaches all commands. Unlike a variable, it
-//! doesn't reach other home directories. It contains the directory's real path, so that a copy is durable.
+//! A marker file identifies a temporary home directory. Unlike a command-line option, the marker outlasts a
+//! restart and is seen by all commands. Unlike an environment variable, it doesn't affect other home
+//! directories. The marker contains the directory's canonical path, so a copy of the directory is durable.
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -11,40 +12,42 @@ use strongroom_os::files::{self, IfExists, PRIVATE};
 use crate::{Home, HomeError};
 
 impl Home {
-    /// Prepares the home directory, and marks it as temporary: no process flushes its files from now on.
+    /// Prepares the home directory and marks it as temporary, so that no process flushes its files.
     ///
     /// # Errors
     ///
-    /// Those of [`Self::prepare`].
+    /// The errors of [`Self::prepare`], or [`HomeError::Io`] if the marker can't be written.
     pub fn prepare_temporary(&self) -> Result<(), HomeError> {
         self.prepare()?;
-
-        let mark = self.temporary_mark();
-        let write = || -> io::Result<()> {
-            let real = files::canonical(self.path())?;
-            // A copy has the mark of its original. ext4 would write a truncated file to the disk at once.
-            let _ = std::fs::remove_file(&mark);
-            files::create(&mark, PRIVATE, IfExists::Fail)?.write_all(real.as_os_str().as_encoded_bytes())
-        };
-        write().map_err(|error| HomeError::io("write", &mark, error))?;
-
+        self.write_temporary_marker()
+            .map_err(|error| HomeError::io("write", &self.temporary_marker(), error))?;
         self.skip_flushes_if_temporary();
         Ok(())
     }
 
-    /// Turns this process's flushes off in the home directory, if that is marked as temporary.
+    /// Disables this process's flushes inside the home directory, if the directory is marked as temporary.
     pub fn skip_flushes_if_temporary(&self) {
-        let Ok(marked) = files::read_regular(&self.temporary_mark(), 1) else { return };
-        let Ok(real) = files::canonical(self.path()) else { return };
+        let Ok(marked_path) = files::read_regular(&self.temporary_marker(), 1) else { return };
+        let Ok(canonical) = files::canonical(self.path()) else { return };
 
-        if marked == real.as_os_str().as_encoded_bytes() {
+        if marked_path == canonical.as_os_str().as_encoded_bytes() {
             files::skip_flushes_in(self.path());
-            // Stores use their real paths.
-            files::skip_flushes_in(&real);
+            // Stores access their files by canonical paths, which differ if the path has a symbolic link.
+            files::skip_flushes_in(&canonical);
         }
     }
 
-    fn temporary_mark(&self) -> PathBuf {
+    fn write_temporary_marker(&self) -> io::Result<()> {
+        let marker = self.temporary_marker();
+        let canonical = files::canonical(self.path())?;
+
+        // A copied directory still has the marker of its original. Remove that marker instead of truncating
+        // it, because ext4 writes a truncated and rewritten file to disk immediately.
+        let _ = std::fs::remove_file(&marker);
+        files::create(&marker, PRIVATE, IfExists::Fail)?.write_all(canonical.as_os_str().as_encoded_bytes())
+    }
+
+    fn temporary_marker(&self) -> PathBuf {
         self.path().join("temporary")
     }
 }
@@ -64,7 +67,7 @@ mod tests {
 
         let copy = Home::new(dir.path().join("copy"));
         copy.prepare().unwrap();
-        fs::copy(original.temporary_mark(), copy.temporary_mark()).unwrap();
+        fs::copy(original.temporary_marker(), copy.temporary_marker()).unwrap();
         copy.prepare().unwrap();
         assert!(files::is_flushed(&copy.root_key()));
 

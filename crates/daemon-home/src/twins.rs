@@ -1,52 +1,66 @@
-//! The copies of twins' files: `twins/CLUSTER/NAME`. They keep their names, which refusals cite.
+//! Stores a copy of each twin's file as `twins/CLUSTER/NAME`. A copy keeps the original's file name, because
+//! the twin's error messages cite that name.
 
 use std::fs;
 use std::path::Path;
 
-use crate::{HOME_MODE, Home, HomeError, files, make_directory};
+use crate::setup::HOME_MODE;
+use crate::{Home, HomeError, files, make_directory};
 
-const FOLDER: &str = "twins";
-/// The modules in other users' programs read the files.
-const MODE: u32 = files::PUBLIC;
+const TWINS_DIRECTORY: &str = "twins";
+/// Twin files are public, because the module reads them inside the programs of other users.
+const TWIN_FILE_MODE: u32 = files::PUBLIC;
 
 impl Home {
-    /// Saves the file of a cluster's twin, and returns its path from the home directory.
+    /// Saves the file of a cluster's twin, and returns its path relative to the home directory.
     ///
     /// # Errors
     ///
-    /// If the file can't be written.
+    /// [`HomeError::Io`] if the file or its directory can't be created.
     pub fn write_twin(&self, cluster: &str, name: &str, content: &[u8]) -> Result<String, HomeError> {
-        let folder = self.path().join(FOLDER);
-        make_directory(&folder, HOME_MODE)?;
-        make_directory(&folder.join(cluster), HOME_MODE)?;
-        let path = folder.join(cluster).join(name);
-        // An empty file counts as damaged.
+        let twins_dir = self.path().join(TWINS_DIRECTORY);
+        let cluster_dir = twins_dir.join(cluster);
+        make_directory(&twins_dir, HOME_MODE)?;
+        make_directory(&cluster_dir, HOME_MODE)?;
+
+        // An empty file would be treated as corrupt, so empty content is stored as a newline.
         let content = if content.is_empty() { b"\n" } else { content };
-        files::replace(&path, content, MODE).map_err(|error| HomeError::io("write", &path, error))?;
-        Ok(format!("{FOLDER}/{cluster}/{name}"))
+        let path = cluster_dir.join(name);
+        files::replace(&path, content, TWIN_FILE_MODE)
+            .map_err(|error| HomeError::io("write", &path, error))?;
+
+        Ok(format!("{TWINS_DIRECTORY}/{cluster}/{name}"))
     }
 
-    /// Returns the paths of a cluster's files from the home directory. Only a restore or a crash leaves more
-    /// than one.
+    /// Returns the paths of a cluster's twin files, relative to the home directory. A cluster has more than
+    /// one such file only after a restore or a crash.
     pub fn twin_files(&self, cluster: &str) -> Vec<String> {
-        let entries = fs::read_dir(self.path().join(FOLDER).join(cluster)).into_iter().flatten().flatten();
-        entries.map(|entry| format!("{FOLDER}/{cluster}/{}", entry.file_name().display())).collect()
+        let Ok(entries) = fs::read_dir(self.path().join(TWINS_DIRECTORY).join(cluster)) else {
+            return Vec::new();
+        };
+        entries
+            .flatten()
+            .map(|entry| format!("{TWINS_DIRECTORY}/{cluster}/{}", entry.file_name().display()))
+            .collect()
     }
 
-    /// Returns whether the file of any cluster's twin is saved here.
+    /// Returns whether any cluster has a twin file in this home directory.
     pub fn has_twin_files(&self) -> bool {
-        let mut clusters = fs::read_dir(self.path().join(FOLDER)).into_iter().flatten().flatten();
-        clusters.any(|cluster| !self.twin_files(&cluster.file_name().to_string_lossy()).is_empty())
+        let Ok(clusters) = fs::read_dir(self.path().join(TWINS_DIRECTORY)) else { return false };
+        clusters.flatten().any(|cluster| !self.twin_files(&cluster.file_name().to_string_lossy()).is_empty())
     }
 
-    /// Returns the cluster and the name in a path that [`Self::write_twin`] could have returned.
+    /// Splits `twins/CLUSTER/NAME` into the cluster and the file name. Returns `None` for any other path,
+    /// including a path that would lead out of the directory.
     pub fn parse_twin_path(path: &str) -> Option<(&str, &str)> {
-        let is_name = |part: &str| Path::new(part).file_name().is_some_and(|name| name == part);
-        path.strip_prefix(FOLDER)?
-            .strip_prefix('/')?
-            .split_once('/')
-            .filter(|(cluster, name)| is_name(cluster) && is_name(name))
+        let relative = path.strip_prefix(TWINS_DIRECTORY)?.strip_prefix('/')?;
+        relative.split_once('/').filter(|(cluster, name)| is_file_name(cluster) && is_file_name(name))
     }
+}
+
+/// Returns whether `text` is a single path component other than `.` and `..`.
+fn is_file_name(text: &str) -> bool {
+    Path::new(text).file_name().is_some_and(|name| name == text)
 }
 
 #[cfg(test)]

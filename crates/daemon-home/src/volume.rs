@@ -1,9 +1,9 @@
-//! Files in the volumes of Kubernetes.
+//! Handles the permissions that Kubernetes gives to files in volumes.
 //!
-//! At each mount, the kubelet gives all files of a volume to the pod's `fsGroup`, adds that group's
-//! permissions, and sets the setgid bit of directories
-//! (<https://github.com/kubernetes/kubernetes/blob/master/pkg/volume/volume_linux.go>). The same modes are
-//! still refused if other users are in the group: they could have read the keys, or changed settings.
+//! At each mount, the kubelet assigns all files of a volume to the pod's `fsGroup`, adds permissions for that
+//! group, and sets the setgid bit of directories
+//! (<https://github.com/kubernetes/kubernetes/blob/master/pkg/volume/volume_linux.go>). Strongroom tolerates
+//! these modes only if the group has no other users, who could have read the keys or changed the settings.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -13,88 +13,103 @@ use strongroom_os::files::{Access, PRIVATE, access, has_private_group, set_mode}
 
 use crate::{Home, HomeError};
 
-/// What a new file system contains.
+/// The directory that even a new file system contains.
 pub(crate) const LOST_AND_FOUND: &str = "lost+found";
-/// The setgid bit and the group's permissions, which the kubelet adds to a directory.
-const GROUP_BITS: u32 = 0o2070;
+/// The mode bits that the kubelet adds to a directory: setgid, and all permissions for the group.
+const KUBELET_BITS: u32 = 0o2070;
 
 impl Home {
-    /// Takes back the permissions that the kubelet has added. Any other directory stays as it is.
+    /// Removes the group permissions that the kubelet has added throughout the home directory. Does nothing
+    /// unless the directory is clearly a home directory on a Kubernetes volume.
     ///
     /// # Errors
     ///
-    /// [`HomeError::Io`].
+    /// [`HomeError::Io`] if a mode can't be read or changed.
     pub fn undo_fs_group(&self) -> Result<(), HomeError> {
-        let is_opened = access(self.path()).is_ok_and(|found| is_opened_by_kubelet(found.mode));
-        if !is_opened || !self.is_used_or_new() || !has_private_group(self.path()) {
+        let has_kubelet_mode = access(self.path()).is_ok_and(|access| is_kubelet_mode(access.mode));
+        if !has_kubelet_mode || !self.is_used_or_new() || !has_private_group(self.path()) {
             return Ok(());
         }
-        close(self.path()).map_err(|error| HomeError::io("set the modes in", self.path(), error))
+
+        restrict_tree(self.path()).map_err(|error| HomeError::io("set the modes in", self.path(), error))
     }
 
-    /// Returns whether the directory is certainly meant as a home directory. A mistaken `--home` must not
-    /// change a tree of other files.
+    /// Returns whether the directory has been used as a home directory, or contains only files that a user
+    /// provides for a new one. A mistaken `--home` must not change the modes of unrelated files.
     fn is_used_or_new(&self) -> bool {
+        if [self.clusters(), self.backups(), self.sockets()].iter().all(|directory| directory.is_dir()) {
+            return true;
+        }
+
         let provided = [self.config(), self.root_key(), self.maker_key(), self.path().join(LOST_AND_FOUND)];
-        [self.clusters(), self.backups(), self.sockets()].iter().all(|folder| folder.is_dir())
-            || fs::read_dir(self.path())
-                .is_ok_and(|entries| entries.flatten().all(|entry| provided.contains(&entry.path())))
+        let Ok(entries) = fs::read_dir(self.path()) else { return false };
+        entries.flatten().all(|entry| provided.contains(&entry.path()))
     }
 }
 
-/// Checks that no other user but root can read or change a file with secrets that the user provides.
+/// Checks that a user-provided file with secrets can't be read or changed by other users, except root.
 ///
 /// # Errors
 ///
-/// [`HomeError::Exposed`], [`HomeError::ExposedByRoot`] or [`HomeError::Io`].
+/// [`HomeError::Exposed`] or [`HomeError::ExposedByRoot`] if other users have access, and [`HomeError::Io`]
+/// if the file's mode can't be read.
 pub fn check_secret_file(path: &Path) -> Result<(), HomeError> {
-    let found = access(path).map_err(|error| HomeError::io("read", path, error))?;
-    if found.is_private() || is_mounted_secret(path, &found) {
+    let access = access(path).map_err(|error| HomeError::io("read", path, error))?;
+    if access.is_private() || is_mounted_secret(path, &access) {
         return Ok(());
     }
-    let mode = found.mode & 0o777;
-    // After `chmod` alone, this user couldn't read the file.
-    if found.owner.id() == Some(0) && !found.owner.is_current() {
+
+    // For a file of root, advising only `chmod` would leave the current user unable to read the file.
+    let mode = access.mode & 0o777;
+    if access.owner.id() == Some(0) && !access.owner.is_current() {
         return Err(HomeError::ExposedByRoot { path: path.to_owned(), mode });
     }
     Err(HomeError::Exposed { path: path.to_owned(), mode, wanted: PRIVATE })
 }
 
-/// Returns whether a file is as private as a Secret can be: it's root's, and only the pod's group reads it.
-pub(crate) fn is_mounted_secret(path: &Path, found: &Access) -> bool {
-    // Root can make a file private that it owns and can write.
-    let is_provided = found.mode == 0o440 || (found.mode == 0o640 && !found.owner.is_current());
-    found.owner.id() == Some(0) && is_provided && has_private_group(path)
+/// Returns whether a file is as private as a mounted Kubernetes Secret can be: root owns it, and only the
+/// pod's group can read it.
+pub(crate) fn is_mounted_secret(path: &Path, access: &Access) -> bool {
+    // A process that runs as root could make a writable file of its own private, so it must not accept 0640.
+    let has_secret_mode = access.mode == 0o440 || (access.mode == 0o640 && !access.owner.is_current());
+    access.owner.id() == Some(0) && has_secret_mode && has_private_group(path)
 }
 
-const fn is_opened_by_kubelet(mode: u32) -> bool {
-    mode & GROUP_BITS == GROUP_BITS && mode & 0o006 == 0
+/// Returns whether a directory has the bits that the kubelet adds, and other users can't read or write it.
+const fn is_kubelet_mode(mode: u32) -> bool {
+    mode & KUBELET_BITS == KUBELET_BITS && mode & 0o006 == 0
 }
 
-/// Leaves the group only what everybody may do. The pod's application is in the group, and needs the sockets.
-const fn closed(mode: u32) -> u32 {
-    mode & (!GROUP_BITS | ((mode & 0o007) << 3))
+/// Clears the setgid bit, and each group permission that other users don't have, too. The group keeps the
+/// remaining permissions, because the pod's application belongs to the group and must reach the sockets.
+const fn restricted_mode(mode: u32) -> u32 {
+    let others_as_group_bits = (mode & 0o007) << 3;
+    mode & (!KUBELET_BITS | others_as_group_bits)
 }
 
-/// Closes a directory after its content, so that the next start finishes an interrupted walk.
-fn close(path: &Path) -> io::Result<()> {
+/// Applies [`restricted_mode`] to the current user's files in a tree. A directory is changed after its
+/// content, so that the next start resumes an interrupted walk.
+fn restrict_tree(path: &Path) -> io::Result<()> {
     let Access { owner, mode } = access(path)?;
-    if !owner.is_current() || closed(mode) == mode {
+    if !owner.is_current() || restricted_mode(mode) == mode {
         return Ok(());
     }
+
     if path.is_dir() {
         for entry in fs::read_dir(path)? {
-            let path = entry?.path();
-            // A running daemon removes files, and a Secret can be mounted among them.
-            if !path.is_symlink()
-                && let Err(error) = close(&path)
+            let child = entry?.path();
+            // Two errors are expected: a running daemon can remove files during the walk, and a read-only
+            // Secret can be mounted inside the tree.
+            if !child.is_symlink()
+                && let Err(error) = restrict_tree(&child)
                 && !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::ReadOnlyFilesystem)
             {
                 return Err(error);
             }
         }
     }
-    set_mode(path, closed(mode))
+
+    set_mode(path, restricted_mode(mode))
 }
 
 #[cfg(test)]
@@ -104,17 +119,17 @@ mod tests {
     #[test]
     fn modes_return_to_what_they_were_before_the_mount() {
         for file in [0o600, 0o644, 0o666, 0o755] {
-            assert_eq!(closed(file | 0o660), file);
+            assert_eq!(restricted_mode(file | 0o660), file);
         }
         for folder in [0o700, 0o711, 0o755] {
-            assert_eq!(closed(folder | 0o2770), folder);
+            assert_eq!(restricted_mode(folder | 0o2770), folder);
         }
-        assert_eq!(closed(0o604), 0o604);
+        assert_eq!(restricted_mode(0o604), 0o604);
     }
 
     #[test]
     fn other_open_modes_are_not_taken_for_the_kubelets() {
-        assert!([0o2771, 0o2770].into_iter().all(is_opened_by_kubelet));
-        assert!(![0o711, 0o771, 0o2751, 0o2775, 0o2773].into_iter().any(is_opened_by_kubelet));
+        assert!([0o2771, 0o2770].into_iter().all(is_kubelet_mode));
+        assert!(![0o711, 0o771, 0o2751, 0o2775, 0o2773].into_iter().any(is_kubelet_mode));
     }
 }

@@ -2,7 +2,7 @@
 //! IDs, and the former keys sealed under them. The present keys never pass through etcd, because after a leak
 //! the former ones protect nothing.
 
-use strongroom_daemon_home::{Home, KeyRing, Standing};
+use strongroom_daemon_home::{Home, KeyRing, KeyComparison};
 use strongroom_store::etcd::{EtcdRecord, Operation, Transaction};
 
 use super::{MachinesError, SharedStores, settings};
@@ -22,7 +22,7 @@ pub fn published_keys(home: &Home) -> Option<Vec<u8>> {
 impl SharedStores {
     /// Returns whether another machine had replaced these keys when etcd last answered.
     pub fn are_outdated(&self, keys: &KeyRing) -> bool {
-        self.key_ring.lock().as_ref().is_some_and(|found| keys.standing(&found.value) == Standing::Outdated)
+        self.key_ring.lock().as_ref().is_some_and(|found| keys.compare_with_published(&found.value) == KeyComparison::Outdated)
     }
 
     /// Asks etcd for the key ring.
@@ -38,10 +38,10 @@ impl SharedStores {
     pub fn publish_keys(&self, keys: &KeyRing, force: bool) -> Result<bool, MachinesError> {
         let key = self.key(KEY_RING, &[]);
         let found = self.read_keys()?;
-        match found.as_ref().map_or(Standing::Newer, |found| keys.standing(&found.value)) {
-            Standing::Current => return Ok(true),
-            Standing::Outdated if !force => return Ok(false),
-            Standing::Outdated | Standing::Newer => {}
+        match found.as_ref().map_or(KeyComparison::Newer, |found| keys.compare_with_published(&found.value)) {
+            KeyComparison::Current => return Ok(true),
+            KeyComparison::Outdated if !force => return Ok(false),
+            KeyComparison::Outdated | KeyComparison::Newer => {}
         }
         // Of two machines that rotate at once, only one succeeds.
         self.transact(Transaction {

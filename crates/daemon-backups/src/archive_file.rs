@@ -1,4 +1,4 @@
-//! Files with images, also temporary ones.
+//! An open archive file, which may be temporary. Writing one never fills the disk completely.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -7,123 +7,139 @@ use std::path::{Path, PathBuf};
 use strongroom_daemon_home::files::{self, FileError};
 use strongroom_os::files::{IfExists, PRIVATE, create_readable, flush, flush_data};
 
-/// Disk space that an image leaves, in bytes: twice what a store wants to be free before it commits. One that
-/// runs out of space in the middle of a commit takes no more until the daemon is started again.
-const LEFT: u64 = 16 * 1024 * 1024;
-/// How many bytes are written between two flushes. A commit's `fsync` can wait for a whole flush of another
-/// file.
-const FLUSH_EVERY: usize = 4 * 1024 * 1024;
+/// The number of bytes that writing an archive leaves free on the disk: twice the space that a store requires
+/// before it commits. A store that runs out of space during a commit rejects all further commits until the
+/// daemon restarts.
+const MIN_FREE_SPACE: u64 = 16 * 1024 * 1024;
+/// The number of written bytes after which an archive is flushed. Flushes are kept small because a commit's
+/// `fsync` may have to wait for another file's entire flush.
+const MAX_UNFLUSHED: usize = 4 * 1024 * 1024;
 
-/// An open image. A temporary one is deleted when it's dropped.
-pub struct ImageFile {
-    // Fields are dropped in order, and Windows deletes no open file.
+/// An open backup archive. A temporary archive is deleted when it's dropped.
+pub struct ArchiveFile {
+    // `file` must be declared, and therefore dropped, before `temporary`: Windows can't delete an open file.
     file: File,
-    temporary: Temporary,
+    temporary: TemporaryPath,
+    /// The number of bytes that were written since the last flush.
     unflushed: usize,
 }
 
-struct Temporary(Option<PathBuf>);
+/// The path of a file to delete on drop, or `None` if the file is permanent.
+struct TemporaryPath(Option<PathBuf>);
 
-impl ImageFile {
-    /// Opens a regular file.
+impl ArchiveFile {
+    /// Opens an existing regular file for reading.
     pub(super) fn open(path: &Path) -> Result<Self, FileError> {
-        // Opening a pipe would wait for its writer.
-        let open = || {
-            if fs::metadata(path)?.is_file() {
-                File::open(path)
-            } else {
-                Err(io::Error::other("it isn't a file"))
-            }
-        };
-        let file = open().map_err(|error| FileError::Read { path: path.to_owned(), error })?;
-        Ok(Self { file, temporary: Temporary(None), unflushed: 0 })
+        let file = open_regular(path).map_err(|error| FileError::Read { path: path.to_owned(), error })?;
+        Ok(Self { file, temporary: TemporaryPath(None), unflushed: 0 })
     }
 
-    /// Creates an empty temporary file.
+    /// Creates an empty temporary file, replacing any file at `path`.
     pub(super) fn create(path: &Path) -> io::Result<Self> {
         files::remove(path)?;
         let file = create_readable(path, PRIVATE, IfExists::Fail)?;
-        Ok(Self { file, temporary: Temporary(Some(path.to_owned())), unflushed: 0 })
+        Ok(Self { file, temporary: TemporaryPath(Some(path.to_owned())), unflushed: 0 })
     }
 
-    /// Returns the file, at its start.
+    /// Seeks to the start of the file, and returns the file.
     pub(super) fn rewound(&self) -> io::Result<&File> {
-        (&self.file).rewind().map(|()| &self.file)
+        let mut file = &self.file;
+        file.rewind()?;
+        Ok(file)
     }
 
     pub(super) fn len(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
     }
 
-    /// Discards what was written.
+    /// Truncates the file to zero bytes, and seeks to its start.
     pub(super) fn clear(&mut self) -> io::Result<()> {
-        self.file.set_len(0).and_then(|()| self.file.rewind())
+        self.file.set_len(0)?;
+        self.file.rewind()
     }
 
-    /// Gives a temporary file a lasting name.
-    pub(super) fn persist(self, to: &Path) -> io::Result<()> {
+    /// Flushes a temporary file, and makes it permanent by renaming it to `target`.
+    pub(super) fn persist(self, target: &Path) -> io::Result<()> {
         let Self { file, mut temporary, .. } = self;
-        flush(&file, to)?;
+        flush(&file, target)?;
         drop(file);
-        files::rename(temporary.0.as_deref().ok_or(io::ErrorKind::InvalidInput)?, to)?;
+
+        let path = temporary.0.as_deref().ok_or(io::ErrorKind::InvalidInput)?;
+        files::rename(path, target)?;
         temporary.0 = None;
         Ok(())
     }
 }
 
-impl Read for ImageFile {
+impl Read for ArchiveFile {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.file.read(buffer)
     }
 }
 
-impl Seek for ImageFile {
-    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
-        self.file.seek(to)
+impl Seek for ArchiveFile {
+    fn seek(&mut self, position: SeekFrom) -> io::Result<u64> {
+        self.file.seek(position)
     }
 }
 
-impl Write for ImageFile {
+impl Write for ArchiveFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if let Some(folder) = self.temporary.0.as_deref().and_then(Path::parent) {
-            check_space(folder, bytes.len())?;
+        if let Some(directory) = self.temporary.0.as_deref().and_then(Path::parent) {
+            check_space(directory, bytes.len())?;
         }
-        if self.unflushed >= FLUSH_EVERY {
+        if self.unflushed >= MAX_UNFLUSHED {
             self.flush()?;
         }
-        self.file.write(bytes).inspect(|len| self.unflushed += len)
+
+        let written = self.file.write(bytes)?;
+        self.unflushed += written;
+        Ok(written)
     }
 
     fn flush(&mut self) -> io::Result<()> {
         self.unflushed = 0;
-        // Only a temporary file is written.
-        self.temporary.0.as_deref().map_or(Ok(()), |path| flush_data(&self.file, path))
+        match &self.temporary.0 {
+            Some(path) => flush_data(&self.file, path),
+            // A permanent file is open only for reading, so it has nothing to flush.
+            None => Ok(()),
+        }
     }
 }
 
-impl Drop for Temporary {
+impl Drop for TemporaryPath {
     fn drop(&mut self) {
-        // The next start deletes what is left.
+        // If the removal fails, the daemon's next start deletes the file.
         if let Some(path) = &self.0 {
             let _ = fs::remove_file(path);
         }
     }
 }
 
-/// Refuses so many more bytes if they would leave too little to others.
-fn check_space(folder: &Path, size: usize) -> io::Result<()> {
-    let free = files::free_space(folder)?;
-    if free >= LEFT.saturating_add(size as u64) { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
+/// Opens `path` only if it's a regular file. Opening a named pipe would block until the pipe has a writer.
+fn open_regular(path: &Path) -> io::Result<File> {
+    if !fs::metadata(path)?.is_file() {
+        return Err(io::Error::other("it isn't a file"));
+    }
+    File::open(path)
+}
+
+/// Fails if writing `size` more bytes to `directory` would leave less than [`MIN_FREE_SPACE`].
+fn check_space(directory: &Path, size: usize) -> io::Result<()> {
+    if files::free_space(directory)? < MIN_FREE_SPACE.saturating_add(size as u64) {
+        return Err(io::ErrorKind::StorageFull.into());
+    }
+    Ok(())
 }
 
 #[cfg(test)]
-impl ImageFile {
-    /// Returns a temporary file with some bytes.
+impl ArchiveFile {
+    /// Creates a temporary file that contains `bytes`.
     pub(super) fn with(bytes: &[u8]) -> Self {
         let path = std::env::temp_dir().join(super::catalog::new_id());
-        let mut image = Self::create(&path).unwrap();
-        image.write_all(bytes).unwrap();
-        image
+        let mut archive = Self::create(&path).unwrap();
+        archive.write_all(bytes).unwrap();
+        archive
     }
 }
 
@@ -143,7 +159,7 @@ mod tests {
     #[test]
     fn only_a_persisted_file_stays() {
         let folder = tempfile::tempdir().unwrap();
-        let [kept, other] = ["a", "b"].map(|name| ImageFile::create(&folder.path().join(name)).unwrap());
+        let [kept, other] = ["a", "b"].map(|name| ArchiveFile::create(&folder.path().join(name)).unwrap());
         drop(other);
         kept.persist(&folder.path().join("image")).unwrap();
         let names: Vec<_> =

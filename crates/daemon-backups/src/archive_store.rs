@@ -1,8 +1,7 @@
-//! Where images are: a folder of the home, and the bucket that they move to if there is one.
+//! Stores and finds archives: in the home directory, in an optional bucket, or on other machines.
 //!
-//! An image is written to the folder first, which is quick and needs nobody, so that a backup never fails for
-//! a service that doesn't answer; it leaves the folder when the bucket has it. Other machines can have
-//! further images.
+//! A new archive is always written to the local directory first. That is fast and needs no other service, so
+//! an unreachable bucket never makes a backup fail. The archive leaves the directory once the bucket has it.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -18,58 +17,86 @@ use strongroom_store::etcd::DaemonId;
 
 use super::bucket::Bucket;
 use super::catalog::new_id;
-use super::{BackupError, ImageFile};
+use super::{ArchiveFile, BackupError};
 
-/// The images of a home directory.
-pub(super) struct Images {
-    folder: PathBuf,
+/// The archives of a home directory's backups.
+///
+/// The local directory contains `ID.image` for an archive, `ID.cached` for a cached copy of an archive in the
+/// bucket, and `ID.new` for a temporary file.
+pub(super) struct ArchiveStore {
+    directory: PathBuf,
     bucket: Option<Bucket>,
-    others: OnceLock<Arc<dyn OtherMachines>>,
+    other_machines: OnceLock<Arc<dyn OtherMachines>>,
 }
 
-/// The other machines of an installation.
+/// Access to the other machines of an installation.
 pub trait OtherMachines: Send + Sync {
-    /// Copies an image from one of them.
+    /// Copies the archive of the backup `id` from any other machine to `target`.
     ///
     /// # Errors
     ///
-    /// [`BackupError::MachineUnreachable`] if no machine that has it answers.
-    fn fetch(&self, id: &str, to: &mut dyn Write) -> Result<(), BackupError>;
+    /// [`BackupError::MachineUnreachable`] if no machine that has the archive responds.
+    fn fetch(&self, id: &str, target: &mut dyn Write) -> Result<(), BackupError>;
 
-    /// Checks that one of them has an image.
+    /// Checks that another machine has the archive of the backup `id`, without copying the archive.
     ///
     /// # Errors
     ///
-    /// As [`Self::fetch`].
+    /// The same as [`Self::fetch`].
     fn probe(&self, id: &str) -> Result<(), BackupError>;
 
-    /// Returns those whose daemons run.
+    /// Returns the IDs of the other daemons that are running.
     fn running(&self) -> BTreeSet<DaemonId>;
 
-    /// Returns whether one of them has replaced these root keys. It asks etcd, if that answers.
-    fn have_replaced(&self, keys: &KeyRing) -> bool;
+    /// Returns whether another machine has rotated the root keys, so that `keys` are outdated. Queries etcd,
+    /// and falls back to its last response if etcd is unreachable.
+    fn have_rotated(&self, keys: &KeyRing) -> bool;
 }
 
-impl Images {
-    pub(super) fn new(folder: &Path, bucket: Option<Bucket>) -> Self {
-        Self { folder: folder.to_owned(), bucket, others: OnceLock::new() }
+impl ArchiveStore {
+    pub(super) fn new(directory: &Path, bucket: Option<Bucket>) -> Self {
+        Self { directory: directory.to_owned(), bucket, other_machines: OnceLock::new() }
     }
 
-    /// Creates a temporary file in the folder.
-    pub(super) fn draft(&self) -> io::Result<ImageFile> {
-        // Somebody may have removed the folder while the daemon runs. The next step reports any other
-        // problem.
-        let _ = make_directory(&self.folder, PRIVATE_FOLDER);
-        ImageFile::create(&self.path(&new_id()).with_extension("new"))
+    /// Enables fetching archives from other machines. Only the first call has an effect.
+    pub(super) fn set_other_machines(&self, other_machines: Arc<dyn OtherMachines>) {
+        let _ = self.other_machines.set(other_machines);
     }
 
-    /// Makes a draft the image of a backup.
-    pub(super) fn add(&self, id: &str, draft: ImageFile) -> Result<(), BackupError> {
-        draft.persist(&self.path(id)).map_err(self.unwritten(id))
+    pub(super) fn other_machines(&self) -> Option<&Arc<dyn OtherMachines>> {
+        self.other_machines.get()
     }
 
-    /// Returns the conversion for errors in writing an image.
-    pub(super) fn unwritten(&self, id: &str) -> impl Fn(io::Error) -> BackupError + use<> {
+    pub(super) const fn has_bucket(&self) -> bool {
+        self.bucket.is_some()
+    }
+
+    /// Returns whether an archive can only be on another machine, because it isn't in the local directory and
+    /// there is no bucket.
+    pub(super) fn is_only_on_other_machines(&self, id: &str) -> bool {
+        self.bucket.is_none() && self.other_machines().is_some() && !self.path(id).exists()
+    }
+
+    /// Returns the path of a backup's archive in the local directory.
+    pub(super) fn path(&self, id: &str) -> PathBuf {
+        self.directory.join(id).with_extension("image")
+    }
+
+    /// Creates a temporary file in the local directory, which [`Self::add`] can make permanent.
+    pub(super) fn draft(&self) -> io::Result<ArchiveFile> {
+        // The directory may have been removed while the daemon runs. If it can't be recreated, creating the
+        // file reports the error.
+        let _ = make_directory(&self.directory, PRIVATE_FOLDER);
+        ArchiveFile::create(&self.path(&new_id()).with_extension("new"))
+    }
+
+    /// Makes a draft the archive of the backup `id`.
+    pub(super) fn add(&self, id: &str, draft: ArchiveFile) -> Result<(), BackupError> {
+        draft.persist(&self.path(id)).map_err(self.write_error(id))
+    }
+
+    /// Returns a function for `map_err` that converts an error in writing the archive of the backup `id`.
+    pub(super) fn write_error(&self, id: &str) -> impl Fn(io::Error) -> BackupError + use<> {
         let path = self.path(id);
         move |error| match error.kind() {
             io::ErrorKind::FileTooLarge => BackupError::TooLarge(error),
@@ -77,80 +104,79 @@ impl Images {
         }
     }
 
-    /// Opens an image. One that isn't in the folder is downloaded into a temporary file.
-    pub(super) fn open(&self, id: &str) -> Result<ImageFile, BackupError> {
+    /// Opens an archive. If it isn't in the local directory, downloads it into a temporary file, from the
+    /// bucket if there is one, and otherwise from another machine.
+    pub(super) fn open(&self, id: &str) -> Result<ArchiveFile, BackupError> {
         let path = self.path(id);
         if path.exists() {
-            return Ok(ImageFile::open(&path)?);
+            return Ok(ArchiveFile::open(&path)?);
         }
-        if self.bucket.is_none() && self.others().is_none() {
-            return Err(BackupError::NoImage { path });
+        if self.bucket.is_none() && self.other_machines().is_none() {
+            return Err(BackupError::ArchiveMissing { path });
         }
-        let mut image = self.draft().map_err(self.unwritten(id))?;
-        match (&self.bucket, self.others()) {
-            (Some(bucket), _) => bucket.get(id, &mut image)?,
-            (None, others) => others.map_or(Ok(()), |others| others.fetch(id, &mut image))?,
+
+        let mut download = self.draft().map_err(self.write_error(id))?;
+        if let Some(bucket) = &self.bucket {
+            bucket.get(id, &mut download)?;
+        } else if let Some(other_machines) = self.other_machines() {
+            other_machines.fetch(id, &mut download)?;
         }
-        Ok(image)
+        Ok(download)
     }
 
-    /// Opens an image that is in the folder.
-    pub(super) fn open_here(&self, id: &str) -> Option<ImageFile> {
-        // Another machine sends the id.
-        if is_id(id) { ImageFile::open(&self.path(id)).ok() } else { None }
+    /// Opens an archive only if it's in the local directory.
+    pub(super) fn open_local(&self, id: &str) -> Option<ArchiveFile> {
+        // The ID may come from another machine's request, and must not lead out of the directory.
+        if !is_valid_id(id) {
+            return None;
+        }
+        ArchiveFile::open(&self.path(id)).ok()
     }
 
-    /// Uses the images of other machines from now on.
-    pub(super) fn share(&self, others: Arc<dyn OtherMachines>) {
-        let _ = self.others.set(others);
+    /// Opens an archive that is in the local directory, or the cached copy of an archive in the bucket.
+    pub(super) fn open_cached(&self, id: &str) -> Option<ArchiveFile> {
+        self.open_local(id).or_else(|| ArchiveFile::open(&self.cache_path(id)).ok())
     }
 
-    pub(super) fn others(&self) -> Option<&Arc<dyn OtherMachines>> {
-        self.others.get()
-    }
+    /// Removes an archive and its cached copy from the local directory, but not from the bucket.
+    pub(super) fn remove_local(&self, id: &str) -> Result<(), BackupError> {
+        self.evict_cached(id)?;
 
-    /// Returns whether only another machine can have an image.
-    pub(super) fn is_missing(&self, id: &str) -> bool {
-        self.bucket.is_none() && self.others.get().is_some() && !self.path(id).exists()
-    }
-
-    /// Removes an image from the folder, after another machine has deleted the backup.
-    pub(super) fn remove_here(&self, id: &str) -> Result<(), BackupError> {
-        self.uncache(id)?;
         let path = self.path(id);
         files::remove(&path).map_err(|error| FileError::Change { path, error }.into())
     }
 
-    /// Removes an image from wherever it is.
+    /// Removes an archive from the bucket and from the local directory.
     pub(crate) fn remove(&self, id: &str) -> Result<(), BackupError> {
-        // Also while it's in the folder: it may have been copied just before the daemon was killed.
+        // Even an archive that is still local may be in the bucket, if the daemon was killed after the
+        // upload.
         if let Some(bucket) = &self.bucket {
             bucket.remove(id)?;
         }
-        self.remove_here(id)
+        self.remove_local(id)
     }
 
-    /// Moves an image to the bucket if it's still in the folder; whether it was. A cached copy stays.
-    pub(super) fn move_out(&self, id: &str) -> Result<bool, BackupError> {
+    /// Uploads a local archive to the bucket, and keeps the local file as a cached copy. Returns false if
+    /// there is no bucket, or no local archive.
+    pub(super) fn move_to_bucket(&self, id: &str) -> Result<bool, BackupError> {
+        let Some(bucket) = &self.bucket else { return Ok(false) };
         let path = self.path(id);
-        let Some(bucket) = self.bucket.as_ref().filter(|_| path.exists()) else { return Ok(false) };
-        bucket.put(id, &ImageFile::open(&path)?)?;
+        if !path.exists() {
+            return Ok(false);
+        }
+
+        bucket.put(id, &ArchiveFile::open(&path)?)?;
         fs::rename(&path, self.cache_path(id)).map_err(|error| FileError::Change { path, error })?;
         Ok(true)
     }
 
-    /// Opens an image that is in the folder, or the cached copy of one in the bucket.
-    pub(super) fn open_cached(&self, id: &str) -> Option<ImageFile> {
-        self.open_here(id).or_else(|| ImageFile::open(&self.cache_path(id)).ok())
+    /// Keeps a downloaded archive as the cached copy of the backup `id`.
+    pub(super) fn cache(&self, id: &str, download: ArchiveFile) -> Result<(), BackupError> {
+        download.persist(&self.cache_path(id)).map_err(self.write_error(id))
     }
 
-    /// Keeps a downloaded image.
-    pub(super) fn cache(&self, id: &str, download: ImageFile) -> Result<(), BackupError> {
-        download.persist(&self.cache_path(id)).map_err(self.unwritten(id))
-    }
-
-    /// Deletes the cached copy of an image, if there is one.
-    pub(super) fn uncache(&self, id: &str) -> Result<(), BackupError> {
+    /// Deletes the cached copy of an archive, if there is one.
+    pub(super) fn evict_cached(&self, id: &str) -> Result<(), BackupError> {
         let path = self.cache_path(id);
         if path.exists() {
             files::remove(&path).map_err(|error| FileError::Change { path, error })?;
@@ -158,42 +184,45 @@ impl Images {
         Ok(())
     }
 
+    /// Creates the file `target` with a backup's archive. Tries a hard link first, which needs no space and
+    /// so works on a full disk, and otherwise copies `archive`.
+    pub(super) fn export(&self, id: &str, archive: &ArchiveFile, target: &Path) -> Result<(), FileError> {
+        if fs::hard_link(self.path(id), target).is_ok() {
+            return Ok(());
+        }
+        copy_to_new_file(archive, target)
+            .map_err(|error| FileError::Create { path: target.to_owned(), error })
+    }
+
     fn cache_path(&self, id: &str) -> PathBuf {
         self.path(id).with_extension("cached")
     }
-
-    /// Creates another file with an image. A hard link needs no space, so it works on a full disk.
-    pub(super) fn export(&self, id: &str, image: &ImageFile, to: &Path) -> Result<(), FileError> {
-        let copy = || {
-            let mut file = create(to, PRIVATE, IfExists::Fail)?;
-            let copied = io::copy(&mut image.rewound()?, &mut file).and_then(|_| flush(&file, to));
-            drop(file);
-            copied.and_then(|()| flush_parent(to)).inspect_err(|_| drop(fs::remove_file(to)))
-        };
-        let exported = fs::hard_link(self.path(id), to).or_else(|_| copy());
-        exported.map_err(|error| FileError::Create { path: to.to_owned(), error })
-    }
-
-    /// Returns whether images can be in a bucket.
-    pub(super) const fn has_bucket(&self) -> bool {
-        self.bucket.is_some()
-    }
-
-    pub(super) fn path(&self, id: &str) -> PathBuf {
-        self.folder.join(id).with_extension("image")
-    }
 }
 
-/// Returns whether a text from elsewhere can name a file in the folder.
-pub(super) fn is_id(id: &str) -> bool {
+/// Copies an archive to a new private file, and flushes the copy. Leaves no partial file after an error.
+fn copy_to_new_file(archive: &ArchiveFile, target: &Path) -> io::Result<()> {
+    let mut file = create(target, PRIVATE, IfExists::Fail)?;
+    let copied = io::copy(&mut archive.rewound()?, &mut file).and_then(|_| flush(&file, target));
+    drop(file);
+
+    let result = copied.and_then(|()| flush_parent(target));
+    if result.is_err() {
+        let _ = fs::remove_file(target);
+    }
+    result
+}
+
+/// Returns whether an ID from an untrusted source is safe to use as a file name.
+pub(super) fn is_valid_id(id: &str) -> bool {
     !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
-/// Checks by its length and its header that an open file can be an image.
+/// Checks that a file's length and header are those of an archive. This needs no keys.
 ///
 /// # Errors
 ///
-/// [`BackupError::Image`] if it can't be one.
+/// [`BackupError::Archive`] if the file isn't an archive.
 pub fn check_file(file: &File) -> Result<(), BackupError> {
-    Ok(SealedImage::parse(file).map(drop)?)
+    SealedImage::parse(file)?;
+    Ok(())
 }

@@ -1,4 +1,7 @@
-//! The backups of a home directory, and the rules for changing them. Other machines may share the list.
+//! The catalog: the list of a home directory's backups, and the rules for changing their states.
+//!
+//! The catalog always keeps its entries in the home directory ([`LocalList`]). In an installation with
+//! several machines, each change goes through the list in etcd first ([`SharedList`]).
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -9,83 +12,206 @@ use strongroom_daemon_control::{BackupInfo, BackupState};
 use strongroom_daemon_home::HomeError;
 use strongroom_store::{Attempt, Records, Store};
 
-use super::archive_store::Images;
+use super::archive_store::ArchiveStore;
 use super::bucket::Bucket;
 use super::local_list::LocalList;
 use super::shared_list::{Change, SharedList};
-use super::{BackupError, ImageFile};
+use super::{ArchiveFile, BackupError};
 
-/// The characters of ids, as in AWS's.
-const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
+/// The prefix of every backup ID.
+pub(super) const ID_PREFIX: &str = "backup-";
+/// The characters after the prefix of an ID. AWS uses the same alphabet.
+const ID_ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
 const ID_LEN: usize = 16;
 
-/// The backups of a home directory.
-pub(super) struct Catalogue {
+/// The entries and the archives of a home directory's backups.
+pub(super) struct Catalog {
     local: Arc<LocalList>,
-    /// Locked while a backup is changed, from reading its entry to writing it. Once the list is shared,
-    /// `shared` does that.
-    changing: Mutex<()>,
-    /// The list of all machines, if there are several.
+    /// Serializes changes, from reading an entry to writing it. Once the list is shared, `shared` serializes
+    /// them instead.
+    change_lock: Mutex<()>,
+    /// The list in etcd, if the installation has one.
     shared: OnceLock<Records<SharedList>>,
 }
 
-/// Generates the id of a backup.
+/// Generates a random backup ID.
 pub(super) fn new_id() -> String {
-    let letters = random::bytes::<ID_LEN>().map(|byte| char::from(ALPHABET[usize::from(byte % 32)]));
-    format!("backup-{}", letters.iter().collect::<String>())
+    let characters = random::bytes::<ID_LEN>().map(|byte| char::from(ID_ALPHABET[usize::from(byte % 32)]));
+    format!("{ID_PREFIX}{}", String::from_iter(characters))
 }
 
-impl Catalogue {
-    /// Reads the list of a home directory.
-    pub(super) fn open(folder: &Path, bucket: Option<Bucket>) -> Result<Self, HomeError> {
-        let local = Arc::new(LocalList::open(folder, bucket)?);
-        Ok(Self { local, changing: Mutex::default(), shared: OnceLock::new() })
+impl Catalog {
+    /// Reads the entries in the directory of backups.
+    pub(super) fn open(directory: &Path, bucket: Option<Bucket>) -> Result<Self, HomeError> {
+        let local = Arc::new(LocalList::open(directory, bucket)?);
+        Ok(Self { local, change_lock: Mutex::default(), shared: OnceLock::new() })
     }
 
-    /// Shares the list with other machines from now on.
+    /// Starts sharing the list with other machines through `store`.
     pub(super) fn share(&self, store: Arc<dyn Store>) -> Result<(), BackupError> {
-        let changing = self.changing.lock();
+        let guard = self.change_lock.lock();
         self.shared.get_or_init(|| Records::new(store, SharedList::new(&self.local)));
-        drop(changing);
+        drop(guard);
+
         self.catch_up()
     }
 
-    /// Applies what other machines have changed, and adds the backups to their list that it lacks.
+    /// Applies the changes of other machines, and publishes the local backups that the shared list is
+    /// missing.
     pub(super) fn catch_up(&self) -> Result<(), BackupError> {
         let Some(shared) = self.shared.get() else { return Ok(()) };
+
         shared.change_unsettled(|list| {
-            list.lacking().into_iter().try_for_each(|info| commit(list, Change::Put(Box::new(info))))
+            for info in list.unpublished() {
+                commit(list, Change::Put(Box::new(info)))?;
+            }
+            Ok(())
         })?
     }
 
-    /// Returns whether the list certainly has the changes of other machines.
+    /// Returns whether the list is known to include all changes of other machines.
     pub(super) fn is_current(&self) -> bool {
         self.shared.get().is_none_or(|shared| shared.check_current().is_ok())
     }
 
-    /// Makes the change that `plan` decides on, here and for other machines, and returns its result.
-    fn change<T>(
-        &self,
-        plan: impl Fn() -> Result<(Option<Change>, T), BackupError>,
-    ) -> Result<T, BackupError> {
-        let changing = self.changing.lock();
-        let Some(shared) = self.shared.get() else {
-            let (change, result) = plan()?;
-            match change {
-                Some(Change::Put(info)) => self.local.put(*info)?,
-                Some(Change::Deleted(id)) => self.local.forget(&id),
-                None => {}
-            }
-            return Ok(result);
-        };
-        drop(changing);
-        shared.change(|list| {
-            let (change, result) = plan()?;
-            change.map_or(Ok(()), |change| commit(list, change)).map(|()| result)
-        })?
+    pub(super) fn archives(&self) -> &ArchiveStore {
+        &self.local.archives
     }
 
-    /// Changes the properties of a backup.
+    /// Drops all entries from memory. The caller must have moved their files away.
+    pub(super) fn clear(&self) {
+        let _guard = self.change_lock.lock();
+        self.local.clear();
+    }
+
+    /// Returns all backups, oldest first.
+    pub(super) fn list(&self) -> Vec<Arc<BackupInfo>> {
+        self.local.list()
+    }
+
+    /// Allocates the number of a new backup, which is higher than the numbers of all existing backups.
+    pub(super) fn next_number(&self) -> u64 {
+        self.local.next_number()
+    }
+
+    /// Adds a backup. The backup exists once both its archive and its entry are written.
+    pub(super) fn add(&self, info: &BackupInfo, archive: ArchiveFile) -> Result<(), BackupError> {
+        self.archives().add(&info.id, archive)?;
+        if let Err(error) = self.local.put(info.clone()) {
+            let _ = self.archives().remove(&info.id);
+            return Err(error);
+        }
+
+        // The backup is valid even while etcd is unreachable. A later `catch_up` publishes it.
+        if let Err(error) = self.catch_up() {
+            tracing::warn!("other machines don't know {} yet: {error}", info.id);
+        } else if let Some(shared) = self.shared.get() {
+            shared.settle();
+        }
+        Ok(())
+    }
+
+    /// Returns the IDs of the archives that had no readable entry when the catalog was opened.
+    pub(super) fn unlisted(&self) -> &[String] {
+        &self.local.unlisted
+    }
+
+    /// Writes the entry of an archive that has none. Use this only if the list isn't shared.
+    pub(super) fn relist(&self, info: BackupInfo) -> Result<(), BackupError> {
+        self.local.put(info)
+    }
+
+    /// Stores an archive that was copied from another machine, for a backup that is already listed.
+    pub(super) fn add_replica(&self, id: &str, archive: ArchiveFile) -> Result<(), BackupError> {
+        self.archives().add(id, archive)?;
+
+        // If the backup was deleted during the transfer, no later deletion would remove this archive.
+        if self.find(id).is_err() {
+            self.archives().remove_local(id)?;
+        }
+        Ok(())
+    }
+
+    /// Opens the archive of a listed backup, downloading it if necessary.
+    pub(super) fn open_archive(&self, id: &str) -> Result<ArchiveFile, BackupError> {
+        self.find(id)?;
+        self.archives().open(id)
+    }
+
+    /// Returns the backups whose archives can only be on other machines, oldest first.
+    pub(super) fn only_on_other_machines(&self) -> Vec<Arc<BackupInfo>> {
+        let mut backups = self.list();
+        backups.retain(|info| self.archives().is_only_on_other_machines(&info.id));
+        backups
+    }
+
+    /// Returns a backup's entry. Fails if the backup's deletion is scheduled.
+    pub(super) fn ready(&self, id: &str) -> Result<BackupInfo, BackupError> {
+        check_ready(self.find(id)?)
+    }
+
+    /// Schedules the deletion of a backup for the time `at`, in seconds since 1970.
+    pub(super) fn delete(&self, id: &str, at: u64) -> Result<BackupInfo, BackupError> {
+        self.modify(id, |info| Ok(pending_deletion(check_ready(info)?, at)))
+    }
+
+    /// Schedules the deletion of an expired backup. Leaves the backup unchanged if a user or another machine
+    /// has just scheduled its deletion, or exempted it from expiration.
+    pub(super) fn expire(&self, id: &str, at: u64) -> Result<BackupInfo, BackupError> {
+        self.modify(id, |info| {
+            let can_expire = info.state == BackupState::Ready && !info.never_expires;
+            Ok(if can_expire { pending_deletion(info, at) } else { info })
+        })
+    }
+
+    /// Cancels a scheduled deletion. If `must_keep` returns true, the backup is also exempted from
+    /// expiration.
+    pub(super) fn undelete(
+        &self,
+        id: &str,
+        must_keep: impl Fn(&BackupInfo) -> bool,
+    ) -> Result<BackupInfo, BackupError> {
+        self.modify(id, |info| {
+            if info.state == BackupState::Ready {
+                return Err(BackupError::NotBeingDeleted { id: info.id });
+            }
+
+            let never_expires = info.never_expires || must_keep(&info);
+            Ok(BackupInfo { state: BackupState::Ready, delete_at: None, never_expires, ..info })
+        })
+    }
+
+    /// Sets whether a backup is exempt from expiration.
+    pub(super) fn keep(&self, id: &str, never_expires: bool) -> Result<BackupInfo, BackupError> {
+        self.modify(id, |info| Ok(BackupInfo { never_expires, ..check_ready(info)? }))
+    }
+
+    /// Records that the backup's cluster was deleted after this backup.
+    pub(super) fn mark_final(&self, id: &str) -> Result<BackupInfo, BackupError> {
+        self.modify(id, |mut info| {
+            info.parts.is_final = true;
+            Ok(info)
+        })
+    }
+
+    /// Permanently deletes a backup's archive and entry. Returns false, and deletes nothing, if the entry no
+    /// longer equals `info`, for example because a user has just canceled the deletion.
+    pub(super) fn purge(&self, info: &BackupInfo) -> Result<bool, BackupError> {
+        // Unlist the backup first, so that users can't undelete it while a slow bucket deletes its archive.
+        let is_unlisted = self.change(|| {
+            if !self.local.contains(info) {
+                return Ok((None, false));
+            }
+            Ok((Some(Change::Deleted(info.id.clone())), true))
+        })?;
+
+        if is_unlisted {
+            self.local.remove_everywhere(info)?;
+        }
+        Ok(is_unlisted)
+    }
+
+    /// Replaces a backup's entry with the result of `modify`, and returns the new entry.
     fn modify(
         &self,
         id: &str,
@@ -97,129 +223,32 @@ impl Catalogue {
         })
     }
 
-    pub(super) fn images(&self) -> &Images {
-        &self.local.images
-    }
-
-    /// Forgets all backups, whose files were moved away.
-    pub(super) fn forget_all(&self) {
-        let _changing = self.changing.lock();
-        self.local.forget_all();
-    }
-
-    /// Returns all backups, the oldest first.
-    pub(super) fn list(&self) -> Vec<Arc<BackupInfo>> {
-        self.local.list()
-    }
-
-    /// Returns a number that is higher than those of all other backups.
-    pub(super) fn next_number(&self) -> u64 {
-        self.local.next_number()
-    }
-
-    /// Adds a backup. It exists when both the image and the entry are written.
-    pub(super) fn add(&self, info: &BackupInfo, image: ImageFile) -> Result<(), BackupError> {
-        self.images().add(&info.id, image)?;
-        self.local.put(info.clone()).inspect_err(|_| {
-            let _ = self.images().remove(&info.id);
-        })?;
-        if let Err(problem) = self.catch_up() {
-            tracing::warn!("other machines don't know {} yet: {problem}", info.id);
-        } else if let Some(shared) = self.shared.get() {
-            shared.settle();
-        }
-        Ok(())
-    }
-
-    /// Returns the IDs of the images that had no entry at the start.
-    pub(super) fn unlisted(&self) -> &[String] {
-        &self.local.unlisted
-    }
-
-    /// Writes the entry of an image that has none. The list must not be shared.
-    pub(super) fn relist(&self, info: BackupInfo) -> Result<(), BackupError> {
-        self.local.put(info)
-    }
-
-    /// Adds an image that another machine has sent.
-    pub(super) fn add_copy(&self, id: &str, image: ImageFile) -> Result<(), BackupError> {
-        self.images().add(id, image)?;
-        // The backup may have been deleted meanwhile. Otherwise its later deletion removes the image.
-        if self.find(id).is_err() { self.images().remove_here(id) } else { Ok(()) }
-    }
-
-    pub(super) fn image(&self, id: &str) -> Result<ImageFile, BackupError> {
-        self.find(id)?;
-        self.images().open(id)
-    }
-
-    /// Returns the backups whose images only other machines can have.
-    pub(super) fn without_image(&self) -> Vec<Arc<BackupInfo>> {
-        let mut all = self.list();
-        all.retain(|info| self.images().is_missing(&info.id));
-        all
-    }
-
-    /// Returns a backup whose deletion isn't scheduled.
-    pub(super) fn ready(&self, id: &str) -> Result<BackupInfo, BackupError> {
-        check_ready(self.find(id)?)
-    }
-
-    pub(super) fn delete(&self, id: &str, at: u64) -> Result<BackupInfo, BackupError> {
-        self.modify(id, |info| {
-            let info = check_ready(info)?;
-            Ok(BackupInfo { state: BackupState::PendingDeletion, delete_at: Some(at), ..info })
-        })
-    }
-
-    /// Schedules the deletion of an expired backup, unless a user or another machine has just changed it.
-    pub(super) fn expire(&self, id: &str, at: u64) -> Result<BackupInfo, BackupError> {
-        self.modify(id, |info| match info.state {
-            BackupState::Ready if !info.never_expires => {
-                Ok(BackupInfo { state: BackupState::PendingDeletion, delete_at: Some(at), ..info })
-            }
-            _ => Ok(info),
-        })
-    }
-
-    /// Cancels a deletion. `must_keep` decides whether the backup stops expiring.
-    pub(super) fn undelete(
+    /// Calls `plan`, applies the change that it returns, and returns its second value. With a shared list,
+    /// `plan` is called again if another machine has changed the list in between.
+    fn change<T>(
         &self,
-        id: &str,
-        must_keep: impl Fn(&BackupInfo) -> bool,
-    ) -> Result<BackupInfo, BackupError> {
-        self.modify(id, |info| {
-            if info.state == BackupState::Ready {
-                return Err(BackupError::NotBeingDeleted { id: info.id });
-            }
-            let never_expires = info.never_expires || must_keep(&info);
-            Ok(BackupInfo { state: BackupState::Ready, delete_at: None, never_expires, ..info })
-        })
-    }
+        plan: impl Fn() -> Result<(Option<Change>, T), BackupError>,
+    ) -> Result<T, BackupError> {
+        let guard = self.change_lock.lock();
 
-    pub(super) fn keep(&self, id: &str, never_expires: bool) -> Result<BackupInfo, BackupError> {
-        self.modify(id, |info| Ok(BackupInfo { never_expires, ..check_ready(info)? }))
-    }
-
-    pub(super) fn mark_final(&self, id: &str) -> Result<BackupInfo, BackupError> {
-        self.modify(id, |mut info| {
-            info.parts.is_final = true;
-            Ok(info)
-        })
-    }
-
-    /// Deletes the image, then the entry. Returns false if the backup has changed meanwhile: its deletion may
-    /// have been cancelled.
-    pub(super) fn purge(&self, info: &BackupInfo) -> Result<bool, BackupError> {
-        // Nobody can have it back from here on, however long the service of a bucket takes.
-        let is_deleted = self.change(|| {
-            let is_same = self.local.has(info);
-            Ok((is_same.then(|| Change::Deleted(info.id.clone())), is_same))
-        })?;
-        if is_deleted {
-            self.local.remove_everywhere(info)?;
+        if let Some(shared) = self.shared.get() {
+            drop(guard);
+            return shared.change(|list| {
+                let (change, result) = plan()?;
+                if let Some(change) = change {
+                    commit(list, change)?;
+                }
+                Ok(result)
+            })?;
         }
-        Ok(is_deleted)
+
+        let (change, result) = plan()?;
+        match change {
+            Some(Change::Put(info)) => self.local.put(*info)?,
+            Some(Change::Deleted(id)) => self.local.unlist(&id),
+            None => {}
+        }
+        Ok(result)
     }
 
     fn find(&self, id: &str) -> Result<BackupInfo, BackupError> {
@@ -236,4 +265,8 @@ fn check_ready(info: BackupInfo) -> Result<BackupInfo, BackupError> {
         BackupState::Ready | BackupState::Damaged => Ok(info),
         BackupState::PendingDeletion => Err(BackupError::BeingDeleted { id: info.id }),
     }
+}
+
+fn pending_deletion(info: BackupInfo, at: u64) -> BackupInfo {
+    BackupInfo { state: BackupState::PendingDeletion, delete_at: Some(at), ..info }
 }

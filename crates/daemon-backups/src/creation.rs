@@ -1,7 +1,8 @@
-//! Makes backups of a cluster, and of a whole installation.
+//! Creates backups of a single cluster, or of a whole installation.
 
 use std::collections::BTreeSet;
-use std::io;
+use std::fs::File;
+use std::io::{self, Write};
 use std::sync::{Arc, Weak};
 
 use strongroom_aws::stored::RecordKinds;
@@ -14,136 +15,152 @@ use strongroom_store::Export;
 
 use super::entry::{Entry, EntryError};
 use super::opened_archive::{self, backup_roots, wiping_stack};
-use super::{BackupError, Backups, ImageFile, OutdatedKeysError, archive_store, catalog, millis_of};
+use super::{ArchiveFile, BackupError, Backups, OutdatedKeysError, archive_store, catalog, subsec_millis};
 
-/// The records of the AWS APIs.
+/// Provides the records of the AWS APIs for backups.
 pub trait RecordSource: Send + Sync {
-    /// Returns the records of an API at one revision, or `None` if it has no store. The error says why they
-    /// can't be read.
+    /// Returns an API's records at a single revision, or `None` if the API has no store.
     fn records(&self, api: AwsApi) -> Result<Option<ApiExport>, String>;
 
-    /// Returns whether the daemon is stopping, and has closed the records.
+    /// Returns whether the daemon is stopping, and has closed the APIs' stores.
     fn has_stopped(&self) -> bool;
 }
 
-/// The records of an API.
+/// A snapshot of one API's records.
 pub struct ApiExport {
-    /// The records.
+    /// The records and their revision.
     pub export: Export,
-    /// The kinds of records that users create.
+    /// The name and the first key byte of each kind of record that users create.
     pub kinds: RecordKinds,
 }
 
-/// What goes into an image. Clusters and records are references to what the daemon has in memory.
-#[derive(Default)]
-struct Content {
-    clusters: Vec<Backup>,
-    apis: Vec<(AwsApi, ApiExport)>,
-    nested: Vec<Arc<BackupInfo>>,
-    installation: Installation,
-}
-
 impl ApiExport {
-    /// Returns whether users have created anything in the API.
+    /// Returns whether users have created any resources in the API.
     pub fn has_data(mut self) -> bool {
         self.export.records.any(|(key, _)| self.kinds.iter().any(|(_, kind)| key.first() == Some(kind)))
     }
 }
 
+/// The content of an archive that is about to be written. The snapshots of clusters and records refer to the
+/// daemon's data in memory instead of copying it.
+#[derive(Default)]
+struct Content {
+    clusters: Vec<Backup>,
+    apis: Vec<(AwsApi, ApiExport)>,
+    /// The backups whose archives are embedded in the new archive.
+    nested: Vec<Arc<BackupInfo>>,
+    installation: Installation,
+}
+
 impl Backups {
-    /// Includes the records of the AWS APIs from now on.
-    pub fn include(&self, records: Weak<dyn RecordSource>) {
-        let _ = self.records.set(records);
+    /// Sets the source from which future backups get the records of the AWS APIs. Only the first call has an
+    /// effect.
+    pub fn include(&self, source: Weak<dyn RecordSource>) {
+        let _ = self.record_source.set(source);
     }
 
-    /// Makes a backup of a cluster, with its saved passwords. That of KMS or Private CA includes the
-    /// service's records.
+    /// Creates a backup of a cluster and its saved passwords. For the cluster of KMS or Private CA, the
+    /// backup also includes that service's records.
     pub fn make(&self, cluster: &Cluster, reason: BackupReason) -> Result<BackupInfo, BackupError> {
-        let api = AwsApi::of_cluster(cluster.name()).filter(|_| is_service_cluster(cluster.name()));
+        let name = cluster.name();
+        let api = if is_service_cluster(name) { AwsApi::of_cluster(name) } else { None };
         let mut content = self.snapshot(&[cluster], api.as_slice(), Installation::default())?;
-        if let Some(secrets) = SavedPasswords::read(&self.home).of(cluster.name()) {
-            let mut own = SavedPasswords::default();
-            own.set(cluster.name(), secrets.clone());
-            let file = NamedBytes { name: SavedPasswords::FILE.to_owned(), content: own.to_file() };
+
+        if let Some(secrets) = SavedPasswords::read(&self.home).of(name) {
+            let mut passwords = SavedPasswords::default();
+            passwords.set(name, secrets.clone());
+            let file = NamedBytes { name: SavedPasswords::FILE.to_owned(), content: passwords.to_file() };
             content.installation.files.push(file);
         }
-        self.write(self.catalogue.next_number(), Some(cluster), content, Vec::new(), reason)
+
+        self.write_backup(self.catalog.next_number(), Some(cluster), content, Vec::new(), reason)
     }
 
-    /// Makes a backup of the whole installation. It's listed under `first`. `installation` has the files, and
-    /// `referenced_files` are those that only its configuration names.
+    /// Creates a backup of the whole installation, which the catalog lists under the cluster `primary`.
+    ///
+    /// `installation` contains the files to include. `referenced_files` are the files that the configuration
+    /// refers to, of which only the paths are recorded.
     pub fn make_whole(
         &self,
-        first: Option<&Cluster>,
-        all: &[&Cluster],
+        primary: Option<&Cluster>,
+        clusters: &[&Cluster],
         address_of: impl Fn(&str, NodeId) -> Option<String>,
         installation: Installation,
         referenced_files: Vec<String>,
         reason: BackupReason,
     ) -> Result<BackupInfo, BackupError> {
-        // A backup of a cluster that begins meanwhile is the newer one.
-        let number = self.catalogue.next_number();
-        let mut content =
-            self.snapshot(all, &AwsApi::ALL, Installation { is_whole: true, ..installation })?;
-        content.clusters.sort_by_key(|backup| first.is_none_or(|first| first.name() != backup.layout.name));
+        // Allocate the number before the snapshot, so that a backup that starts in between counts as newer.
+        let number = self.catalog.next_number();
+        let installation = Installation { is_whole: true, ..installation };
+        let mut content = self.snapshot(clusters, &AwsApi::ALL, installation)?;
+
+        // The primary cluster comes first in the archive.
+        if let Some(primary) = primary {
+            content.clusters.sort_by_key(|backup| backup.layout.name != primary.name());
+        }
         for Backup { layout, .. } in &mut content.clusters {
             for (node, address) in &mut layout.nodes {
                 *address = address_of(&layout.name, NodeId(*node));
             }
         }
-        content.nested = self.of_cloudhsm_api();
-        self.write(number, first, content, referenced_files, reason)
+
+        content.nested = self.cloudhsm_api_backups();
+        self.write_backup(number, primary, content, referenced_files, reason)
     }
 
-    /// Adds the backups that are inside an image, unless this home directory has them intact.
-    pub fn add_nested(&self, image: &mut Image) -> Result<(), BackupError> {
-        let unreadable =
-            |error| BackupError::UnreadableEntry { id: "a backup in the image".to_owned(), error };
-        let images = self.catalogue.images();
-        for (index, entry) in image.nested_entries().iter().enumerate() {
-            let info = Entry::read(entry).map_err(unreadable)?;
-            if !archive_store::is_id(&info.id) {
-                return Err(unreadable(EntryError::OtherId));
+    /// Adds the backups that are embedded in an archive to the catalog. Skips those of which this
+    /// installation already has an intact archive.
+    pub fn add_nested(&self, archive: &mut Image) -> Result<(), BackupError> {
+        let archives = self.catalog.archives();
+
+        for (index, entry) in archive.nested_entries().iter().enumerate() {
+            let info = parse_nested_entry(entry).map_err(|error| BackupError::UnreadableEntry {
+                id: "a backup in the image".to_owned(),
+                error,
+            })?;
+            if self.has_intact_backup(&info.id) {
+                continue;
             }
-            let is_listed = self.list(None).iter().any(|listed| listed.id == info.id);
-            let is_in_bucket = is_listed && images.has_bucket() && !self.is_damaged(&info.id);
-            if !is_listed || (!is_in_bucket && self.without_download(&info.id).is_err()) {
-                let mut draft = images.draft().map_err(images.unwritten(&info.id))?;
-                image.copy_nested(index, &mut draft).map_err(images.unwritten(&info.id))?;
-                self.catalogue.add(&info, draft)?;
-            }
+
+            let mut draft = archives.draft().map_err(archives.write_error(&info.id))?;
+            archive.copy_nested(index, &mut draft).map_err(archives.write_error(&info.id))?;
+            self.catalog.add(&info, draft)?;
         }
         Ok(())
     }
 
-    /// Reads records and clusters while both change, so that each record has its key material. A service
-    /// creates material before its record, so the clusters are read last. Material that is destroyed
-    /// meanwhile comes from an earlier look. No lock is needed, which other machines wouldn't respect.
+    /// Returns whether a backup is listed and has an intact archive. An archive in the bucket counts as
+    /// intact unless a check has found it corrupt.
+    fn has_intact_backup(&self, id: &str) -> bool {
+        if !self.list(None).iter().any(|listed| listed.id == id) {
+            return false;
+        }
+
+        let is_intact_in_bucket = self.catalog.archives().has_bucket() && !self.is_corrupt(id);
+        is_intact_in_bucket || self.open_without_bucket(id).is_ok()
+    }
+
+    /// Takes snapshots of clusters and API records while both may be changing, in an order that gives each
+    /// record its key material. A lock wouldn't help, because other machines wouldn't respect it.
     fn snapshot(
         &self,
         clusters: &[&Cluster],
         apis: &[AwsApi],
         installation: Installation,
     ) -> Result<Content, BackupError> {
-        let mut content = Content { installation, ..Content::default() };
-        let earlier: Vec<_> = clusters
+        // A service may destroy key material after its record has been exported. An earlier snapshot of the
+        // service's cluster preserves that material.
+        let earlier_snapshots: Vec<_> = clusters
             .iter()
-            .map(|cluster| is_service_cluster(cluster.name()).then(|| cluster.snapshot()))
+            .map(|cluster| if is_service_cluster(cluster.name()) { Some(cluster.snapshot()) } else { None })
             .collect();
-        if let Some(source) = self.records.get() {
-            for api in apis {
-                let source = source.upgrade().ok_or(BackupError::Stopping)?;
-                match source.records(*api) {
-                    Ok(records) => content.apis.extend(records.map(|records| (*api, records))),
-                    Err(_) if source.has_stopped() => return Err(BackupError::Stopping),
-                    Err(cause) => {
-                        tracing::warn!("a backup lacks {}: {cause}", Part::Api(*api));
-                        content.installation.missing.push(Part::Api(*api).to_string());
-                    }
-                }
-            }
-        }
-        for (cluster, earlier) in clusters.iter().zip(earlier) {
+
+        let mut content = Content { installation, ..Content::default() };
+        self.export_records(apis, &mut content)?;
+
+        // A service creates key material before its record, so a snapshot after the export has the material
+        // of every exported record.
+        for (cluster, earlier) in clusters.iter().zip(earlier_snapshots) {
             let mut backup = cluster.snapshot();
             if let Some(earlier) = earlier {
                 backup.keep_objects_of(earlier);
@@ -153,144 +170,231 @@ impl Backups {
         Ok(content)
     }
 
-    /// Returns the backups that are resources of the CloudHSM API rather than history: the newest of each
-    /// cluster, copies, and those that never expire.
-    pub(super) fn of_cloudhsm_api(&self) -> Vec<Arc<BackupInfo>> {
-        let mut seen = BTreeSet::new();
-        let all = self.list(None).into_iter().rev();
-        all.filter(|info| info.state == BackupState::Ready && is_managed_cluster(&info.cluster))
-            .filter(|info| info.origin.is_some() || seen.insert(info.cluster.clone()) || info.never_expires)
-            .collect()
+    /// Adds the records of `apis` to `content`. An API whose records can't be read is listed as missing.
+    fn export_records(&self, apis: &[AwsApi], content: &mut Content) -> Result<(), BackupError> {
+        let Some(source) = self.record_source.get() else { return Ok(()) };
+
+        for &api in apis {
+            let source = source.upgrade().ok_or(BackupError::Stopping)?;
+            match source.records(api) {
+                Ok(Some(records)) => content.apis.push((api, records)),
+                Ok(None) => {}
+                Err(_) if source.has_stopped() => return Err(BackupError::Stopping),
+                Err(error) => {
+                    tracing::warn!("a backup lacks {}: {error}", Part::Api(api));
+                    content.installation.missing.push(Part::Api(api).to_string());
+                }
+            }
+        }
+        Ok(())
     }
 
-    /// Returns the entry and the image with which a backup goes into another.
-    fn nested(&self, info: &BackupInfo) -> Result<(Vec<u8>, ImageFile), BackupError> {
-        let unwritten = self.catalogue.images().unwritten(&info.id);
-        let mut image = self.without_download(&info.id)?;
+    /// Returns the backups that a backup of the installation embeds, because they are resources of the
+    /// CloudHSM API rather than history: each API cluster's newest backup, the API's copies, and backups that
+    /// never expire.
+    pub(super) fn cloudhsm_api_backups(&self) -> Vec<Arc<BackupInfo>> {
+        let mut seen_clusters = BTreeSet::new();
+        let mut backups = Vec::new();
+
+        for info in self.list(None).into_iter().rev() {
+            if info.state != BackupState::Ready || !is_managed_cluster(&info.cluster) {
+                continue;
+            }
+
+            let is_copy = info.origin.is_some();
+            let is_newest = !is_copy && seen_clusters.insert(info.cluster.clone());
+            if is_copy || is_newest || info.never_expires {
+                backups.push(info);
+            }
+        }
+        backups
+    }
+
+    /// Returns the entry and the archive with which a backup is embedded in another archive.
+    fn prepare_nested(&self, info: &BackupInfo) -> Result<(Vec<u8>, ArchiveFile), BackupError> {
+        let write_error = self.catalog.archives().write_error(&info.id);
+        let mut archive = self.open_without_bucket(&info.id)?;
+
+        // Embed only the primary cluster of a backup of the installation. Otherwise each such backup would
+        // contain the previous one.
         if info.parts.is_installation {
-            // Otherwise each backup of the installation would contain the one before.
-            let whole = opened_archive::open(image, Some(&self.keys()), None)?.image;
-            image = self.first_cluster_of(whole).map_err(&unwritten)?;
+            let whole = opened_archive::open(archive, Some(&self.keys()), None)?.image;
+            archive = self.extract_primary_cluster(whole).map_err(&write_error)?;
         }
-        let bytes = image.len().map_err(&unwritten)?;
-        Ok((Entry::encode(&BackupInfo { parts: BackupParts::default(), bytes, ..info.clone() }), image))
+
+        let bytes = archive.len().map_err(&write_error)?;
+        let entry = Entry::encode(&BackupInfo { parts: BackupParts::default(), bytes, ..info.clone() });
+        Ok((entry, archive))
     }
 
-    /// Returns an intact image without asking the bucket.
-    fn without_download(&self, id: &str) -> Result<ImageFile, BackupError> {
-        let images = self.catalogue.images();
-        if !images.has_bucket() {
-            return self.intact_image(id);
+    /// Opens and authenticates an archive without downloading it from the bucket. Evicts a cached copy that
+    /// fails the authentication.
+    fn open_without_bucket(&self, id: &str) -> Result<ArchiveFile, BackupError> {
+        let archives = self.catalog.archives();
+        if !archives.has_bucket() {
+            return self.open_intact(id);
         }
 
-        let mut image = images.open_cached(id).ok_or(BackupError::NotDownloaded)?;
-        if let Err(error) = self.authenticate(&mut image) {
-            images.uncache(id)?;
+        let mut archive = archives.open_cached(id).ok_or(BackupError::NotDownloaded)?;
+        if let Err(error) = self.authenticate(&mut archive) {
+            archives.evict_cached(id)?;
             return Err(error);
         }
-        Ok(image)
+        Ok(archive)
     }
 
-    fn first_cluster_of(&self, mut image: Image) -> io::Result<ImageFile> {
-        let mut draft = self.catalogue.images().draft()?;
-        let mut writer = ImageWriter::new(&mut draft, &backup_roots(&self.keys()), image.header.clone())?;
-        if !image.clusters.is_empty() {
-            image.copy_cluster(0, &mut writer)?;
+    /// Writes a temporary archive that contains only the first cluster of `archive`.
+    fn extract_primary_cluster(&self, mut archive: Image) -> io::Result<ArchiveFile> {
+        let mut draft = self.catalog.archives().draft()?;
+
+        let mut writer = ImageWriter::new(&mut draft, &backup_roots(&self.keys()), archive.header.clone())?;
+        if !archive.clusters.is_empty() {
+            archive.copy_cluster(0, &mut writer)?;
         }
-        writer.finish(Installation::default()).map(|()| draft)
+        writer.finish(Installation::default())?;
+        Ok(draft)
     }
 
-    fn write(
+    /// Writes an archive, verifies it, and adds the backup to the catalog and the inventory.
+    fn write_backup(
         &self,
         number: u64,
-        first: Option<&Cluster>,
+        primary: Option<&Cluster>,
         content: Content,
         referenced_files: Vec<String>,
         reason: BackupReason,
     ) -> Result<BackupInfo, BackupError> {
         let keys = self.keys();
-        if keys.changed().is_some() {
-            return Err(BackupError::ChangedKeys);
-        }
-        if self.catalogue.images().others().is_some_and(|others| others.have_replaced(&keys)) {
-            return Err(OutdatedKeysError.into());
-        }
+        self.check_keys_are_current(&keys)?;
+
         let now = SystemClock::since_epoch();
-        let serial = first.map(|cluster| cluster.info().serial).unwrap_or_default();
-        let id = catalog::new_id();
-        let header = BackupHeader { id: id.clone(), created: now.as_secs(), serial };
-        let unwritten = self.catalogue.images().unwritten(&id);
-        let draft = wiping_stack(|| self.write_image(header, &keys, content)).map_err(&unwritten)?;
-        // An image counts only if it can be read again.
-        let written = draft.rewound().and_then(std::fs::File::try_clone).map_err(&unwritten)?;
-        let image = wiping_stack(|| SealedImage::parse(written)?.open(&backup_roots(&keys)))?;
-        let described = describe(&image, draft.len().map_err(&unwritten)?);
+        let serial = primary.map(|cluster| cluster.info().serial).unwrap_or_default();
+        let header = BackupHeader { id: catalog::new_id(), created: now.as_secs(), serial };
+        let write_error = self.catalog.archives().write_error(&header.id);
+        let draft = wiping_stack(|| self.write_archive(header, &keys, content)).map_err(&write_error)?;
+
+        // Read the archive back, so that the catalog never lists a backup that couldn't be restored.
+        let written = draft.rewound().and_then(File::try_clone).map_err(&write_error)?;
+        let archive = wiping_stack(|| SealedImage::parse(written)?.open(&backup_roots(&keys)))?;
+
+        let derived = entry_from_archive(&archive, draft.len().map_err(&write_error)?);
         let info = BackupInfo {
-            parts: BackupParts { referenced_files, ..described.parts },
-            millis: millis_of(now),
+            parts: BackupParts { referenced_files, ..derived.parts },
+            millis: subsec_millis(now),
             reason,
             number,
-            ..described
+            ..derived
         };
-        self.catalogue.add(&info, draft)?;
-        self.note_revisions_in(&image);
+        self.catalog.add(&info, draft)?;
+        self.record_revisions(&archive);
         self.note_newest_backup();
-        drop(image);
+        drop(archive);
 
-        let BackupInfo { id, cluster, users, objects, bytes, .. } = &info;
-        if info.parts.is_installation {
-            tracing::info!("made {id} of the installation: {bytes} bytes ({reason})");
-        } else {
-            tracing::info!(
-                "made {id} of cluster {cluster}: {users} users, {objects} objects, {bytes} bytes ({reason})"
-            );
-        }
+        log_new_backup(&info);
         Ok(info)
     }
 
-    fn write_image(&self, header: BackupHeader, keys: &KeyRing, content: Content) -> io::Result<ImageFile> {
-        let Content { clusters, apis, nested, mut installation } = content;
-        let mut draft = self.catalogue.images().draft()?;
-        let mut writer = ImageWriter::new(&mut draft, &backup_roots(keys), header)?;
-        clusters.into_iter().try_for_each(|cluster| writer.add_cluster(&cluster))?;
-        for (api, ApiExport { export, kinds }) in apis {
-            let mut counts = [0; 256];
-            let records = export.records.inspect(|(key, _)| counts[usize::from(key[0])] += 1);
-            writer.add_api(api.name(), records)?;
-            let counted = |(name, kind): &(&str, u8)| ((*name).to_owned(), counts[usize::from(*kind)]);
-            installation.apis.push(ApiRecords {
-                name: api.name().to_owned(),
-                revision: export.revision,
-                inventory: kinds.iter().map(counted).collect(),
-                records: Vec::new(),
-            });
+    /// Fails unless `keys` are the root keys that users have copies of, and that all machines use.
+    fn check_keys_are_current(&self, keys: &KeyRing) -> Result<(), BackupError> {
+        if keys.changed().is_some() {
+            return Err(BackupError::ChangedKeys);
         }
+        if self.catalog.archives().other_machines().is_some_and(|others| others.have_rotated(keys)) {
+            return Err(OutdatedKeysError.into());
+        }
+        Ok(())
+    }
+
+    /// Writes `content` to a temporary archive, together with the inventory and the key ring.
+    fn write_archive(
+        &self,
+        header: BackupHeader,
+        keys: &KeyRing,
+        content: Content,
+    ) -> io::Result<ArchiveFile> {
+        let Content { clusters, apis, nested, mut installation } = content;
+        let mut draft = self.catalog.archives().draft()?;
+        let mut writer = ImageWriter::new(&mut draft, &backup_roots(keys), header)?;
+
+        for cluster in clusters {
+            writer.add_cluster(&cluster)?;
+        }
+        for (api, records) in apis {
+            installation.apis.push(write_api_records(&mut writer, api, records)?);
+        }
+
         for info in nested {
-            match self.nested(&info) {
-                Ok((entry, image)) => writer.add_nested(entry, image.rewound()?)?,
+            match self.prepare_nested(&info) {
+                Ok((entry, archive)) => writer.add_nested(entry, archive.rewound()?)?,
                 Err(error) => {
                     tracing::warn!("the backup of the installation lacks {}: {error}", info.id);
                     installation.missing.push(info.id.clone());
                 }
             }
         }
-        let content = self.inventory.get().to_file().into();
-        installation.files.push(NamedBytes { name: Inventory::FILE.to_owned(), content });
-        writer.finish(Installation { key_ring: keys.to_bytes(), ..installation }).map(|()| draft)
+
+        let inventory = self.inventory.get().to_file().into();
+        installation.files.push(NamedBytes { name: Inventory::FILE.to_owned(), content: inventory });
+        writer.finish(Installation { key_ring: keys.to_bytes(), ..installation })?;
+        Ok(draft)
     }
 }
 
-/// Returns the entry of a requested backup, as far as its image tells it.
-pub(super) fn describe(image: &Image, bytes: u64) -> BackupInfo {
-    let BackupHeader { id, created, serial } = image.header.clone();
-    let first = image.clusters.iter().find(|cluster| cluster.lineage().serial == serial);
-    let cluster = first.map(|first| first.layout.name.clone()).unwrap_or_default();
-    let summary = first.map(|first| first.summary).unwrap_or_default();
+/// Streams an API's records into an archive, and returns their summary with the count of each kind.
+fn write_api_records(
+    writer: &mut ImageWriter<impl Write>,
+    api: AwsApi,
+    ApiExport { export, kinds }: ApiExport,
+) -> io::Result<ApiRecords> {
+    // The first byte of a key is the record's kind. The iterator can be consumed only once, so the records
+    // are counted while the writer consumes them.
+    let mut counts = [0; 256];
+    let records = export.records.inspect(|(key, _)| counts[usize::from(key[0])] += 1);
+    writer.add_api(api.name(), records)?;
+
+    Ok(ApiRecords {
+        name: api.name().to_owned(),
+        revision: export.revision,
+        inventory: kinds
+            .iter()
+            .map(|(name, kind)| ((*name).to_owned(), counts[usize::from(*kind)]))
+            .collect(),
+        records: Vec::new(),
+    })
+}
+
+/// Parses the entry of an embedded backup, and checks that its ID is safe to use as a file name.
+fn parse_nested_entry(json: &[u8]) -> Result<BackupInfo, EntryError> {
+    let info = Entry::decode(json)?;
+    if !archive_store::is_valid_id(&info.id) {
+        return Err(EntryError::OtherId);
+    }
+    Ok(info)
+}
+
+fn log_new_backup(info: &BackupInfo) {
+    let BackupInfo { id, cluster, users, objects, bytes, reason, .. } = info;
+    if info.parts.is_installation {
+        tracing::info!("made {id} of the installation: {bytes} bytes ({reason})");
+    } else {
+        tracing::info!(
+            "made {id} of cluster {cluster}: {users} users, {objects} objects, {bytes} bytes ({reason})"
+        );
+    }
+}
+
+/// Builds a catalog entry from an archive of `bytes` bytes. The fields that an archive doesn't record, such
+/// as the reason and the number, get default values.
+pub(super) fn entry_from_archive(archive: &Image, bytes: u64) -> BackupInfo {
+    let BackupHeader { id, created, serial } = archive.header.clone();
+    let primary = archive.clusters.iter().find(|cluster| cluster.lineage().serial == serial);
+    let cluster = primary.map(|primary| primary.layout.name.clone()).unwrap_or_default();
+    let summary = primary.map(|primary| primary.summary).unwrap_or_default();
 
     BackupInfo {
         id,
         state: BackupState::Ready,
-        parts: parts_of(image, &cluster),
+        parts: describe_parts(archive, &cluster),
         cluster,
         serial,
         created,
@@ -303,25 +407,26 @@ pub(super) fn describe(image: &Image, bytes: u64) -> BackupInfo {
         users: summary.users,
         objects: summary.objects,
         number: 0,
-        cloudhsm_options: first.and_then(|first| first.cloudhsm_options),
+        cloudhsm_options: primary.and_then(|primary| primary.cloudhsm_options),
         origin: None,
     }
 }
 
-/// Describes what an image contains besides the cluster that it's listed under.
-fn parts_of(Image { clusters, installation, .. }: &Image, first: &str) -> BackupParts {
-    let others = || clusters.iter().filter(|cluster| cluster.layout.name != first);
+/// Describes what an archive contains in addition to `primary`, the cluster under which the backup is listed.
+fn describe_parts(archive: &Image, primary: &str) -> BackupParts {
+    let Image { clusters, installation, .. } = archive;
+    let other_clusters = clusters.iter().filter(|cluster| cluster.layout.name != primary);
+    let has_data = other_clusters.clone().any(|cluster| cluster.summary.objects > 0)
+        || installation.apis.iter().any(ApiRecords::has_data);
+    let serials = clusters.iter().map(|cluster| (cluster.layout.name.clone(), cluster.lineage().serial));
+
     BackupParts {
         is_installation: installation.is_whole,
-        clusters: others().map(|cluster| cluster.layout.name.clone()).collect(),
+        clusters: other_clusters.map(|cluster| cluster.layout.name.clone()).collect(),
         apis: installation.apis.iter().map(|api| api.name.clone()).collect(),
         missing: installation.missing.clone(),
-        has_data: others().any(|cluster| cluster.summary.objects > 0)
-            || installation.apis.iter().any(ApiRecords::has_data),
-        serials: clusters
-            .iter()
-            .map(|cluster| (cluster.layout.name.clone(), cluster.lineage().serial))
-            .collect(),
+        has_data,
+        serials: serials.collect(),
         ..BackupParts::default()
     }
 }

@@ -1,4 +1,4 @@
-//! What is known of a backup, as the home directory keeps it: `backups/ID.json`.
+//! The stored form of a backup's catalog entry, in `backups/ID.json` and in etcd.
 
 use std::io;
 
@@ -7,24 +7,26 @@ use strongroom_daemon_control::{BackupInfo, BackupOrigin, BackupReason, BackupSt
 use strongroom_formats::HOME;
 use strongroom_model::{BackupParts, CloudHsmOptions};
 
-/// The first format of home directories that has all members of an entry.
+/// The oldest format of home directories whose entries have all current members.
 const UNCHANGED_SINCE: u32 = 5;
 
-/// The file's content.
+/// A backup's properties, tagged with the format in which they were written.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Entry {
-    /// The format of the home directory that it was written in; Strongroom 0.1 wrote none.
-    #[serde(default = "first")]
+    /// The format of the home directory that wrote the entry. Strongroom 0.1 didn't write this member.
+    #[serde(default = "first_format")]
     format: u32,
-    #[serde(flatten, with = "Stored")]
+    #[serde(flatten, with = "StoredInfo")]
     info: BackupInfo,
 }
 
-/// Tells serde how the file differs from the control socket's form of [`BackupInfo`]. The compiler checks
-/// that no member is missing. A member that is added later is an `Option`, or has a `#[serde(default)]`.
+/// The stored serialization of [`BackupInfo`], which differs from its serialization on the control socket.
+///
+/// The compiler checks that no field is missing here. A new field must be an `Option`, or have a
+/// `#[serde(default)]`, so that older entries stay readable.
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "BackupInfo")]
-struct Stored {
+struct StoredInfo {
     id: String,
     state: BackupState,
     cluster: String,
@@ -48,7 +50,7 @@ struct Stored {
     parts: BackupParts,
 }
 
-/// Why the properties of a backup can't be read.
+/// The reasons why a backup's entry can't be read.
 #[derive(Debug, thiserror::Error)]
 pub enum EntryError {
     #[error("it has format {0}, and this version only reads formats up to {HOME}")]
@@ -56,32 +58,33 @@ pub enum EntryError {
     #[error("it describes another backup than the one in its name")]
     OtherId,
     #[error(transparent)]
-    Damaged(#[from] serde_json::Error),
+    Corrupt(#[from] serde_json::Error),
     #[error(transparent)]
     Unreadable(#[from] io::Error),
 }
 
-const fn first() -> u32 {
+const fn first_format() -> u32 {
     1
 }
 
 impl Entry {
-    /// Reads a file's content.
-    pub(super) fn read(text: &[u8]) -> Result<BackupInfo, EntryError> {
-        let entry: Self = serde_json::from_slice(text)?;
+    /// Parses an entry. Fails if a later version wrote it, in a format that this version doesn't know.
+    pub(super) fn decode(json: &[u8]) -> Result<BackupInfo, EntryError> {
+        let entry: Self = serde_json::from_slice(json)?;
         if entry.format > HOME {
             return Err(EntryError::LaterFormat(entry.format));
         }
         Ok(entry.info)
     }
 
-    /// Returns the entry of a backup for the list in etcd, which machines of different versions share.
+    /// Encodes an entry for the list in etcd. Machines of different versions share that list, so the entry
+    /// states the oldest format that can represent it.
     pub(super) fn encode_shared(info: &BackupInfo) -> Vec<u8> {
         let entry = Self { format: UNCHANGED_SINCE, info: info.clone() };
         serde_json::to_vec(&entry).expect("the keys of all maps in it are text")
     }
 
-    /// Returns the entry of a backup as one line.
+    /// Encodes an entry as compact JSON, in the newest format.
     pub(super) fn encode(info: &BackupInfo) -> Vec<u8> {
         serde_json::to_vec(&Self::from(info)).expect("the keys of all maps in it are text")
     }
@@ -93,7 +96,8 @@ impl From<&BackupInfo> for Entry {
     }
 }
 
-/// The HSM that the cluster emulated. The file names its quirks, because their defaults can change.
+/// Serializes the member `variant`: the HSM that the cluster emulated. The member lists each enabled quirk by
+/// name, because the default quirks can change between versions.
 mod variant {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
     use strongroom_formats::v2;
@@ -109,29 +113,30 @@ mod variant {
     #[derive(Serialize, Deserialize)]
     #[serde(untagged)]
     enum StoredQuirks {
-        /// Those that are on, by their words on the command line.
+        /// The enabled quirks, by the names that the command line uses.
         On(Vec<String>),
-        /// The differences from the defaults of Strongroom 0.1.
+        /// A bit mask of the quirks that differ from the defaults of Strongroom 0.1, which wrote this form.
         Differences(u32),
     }
 
     pub(super) fn serialize<S: Serializer>(
         options: &Option<CloudHsmOptions>,
-        to: S,
+        serializer: S,
     ) -> Result<S::Ok, S::Error> {
         let variant = options.map(|CloudHsmOptions { hsm, mode, quirks }| {
-            let words = quirks.words().into_iter().map(str::to_owned);
-            Variant { hsm, mode, quirks: StoredQuirks::On(words.collect()) }
+            let names = quirks.words().into_iter().map(str::to_owned);
+            Variant { hsm, mode, quirks: StoredQuirks::On(names.collect()) }
         });
-        variant.serialize(to)
+        variant.serialize(serializer)
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(
-        from: D,
+        deserializer: D,
     ) -> Result<Option<CloudHsmOptions>, D::Error> {
-        let Some(Variant { hsm, mode, quirks }) = Option::deserialize(from)? else { return Ok(None) };
+        let Some(Variant { hsm, mode, quirks }) = Option::deserialize(deserializer)? else { return Ok(None) };
+
         let quirks = match quirks {
-            StoredQuirks::On(words) => Quirks::from_words(words.iter().map(String::as_str)),
+            StoredQuirks::On(names) => Quirks::from_words(names.iter().map(String::as_str)),
             StoredQuirks::Differences(bits) => (&v2::Quirks::from_differences(bits)).into(),
         };
         Ok(Some(CloudHsmOptions { hsm, mode, quirks }))
@@ -142,14 +147,14 @@ mod variant {
 mod tests {
     use super::*;
 
-    /// As Strongroom 0.1 wrote it.
+    /// An entry as Strongroom 0.1 wrote it.
     const FIRST: &str = r#"{"id": "backup-2ps67vsjsyopbtfx", "state": "PENDING_DELETION", "cluster": "cloud",
         "serial": "714c4dcd66f8483b", "created": 1797852881, "millis": 878, "reason": "node-removed", "never_expires": true,
         "delete_at": 1798457687, "source": "backup-ijuqyvf4tstfhywk", "bytes": 2719, "users": 3, "objects": 2, "number": 7,
         "variant": {"hsm": "Hsm1", "mode": "NonFips", "quirks": 1828},
         "origin": {"account": "111111111111", "region": "eu-west-1", "source_region": "us-east-1",
         "source_cluster": "cluster-nfuhuxdxnt7", "copied": 5, "seed_of": "cluster-aaaaaaaaaaa"}}"#;
-    /// The same in format 2.
+    /// The entry in [`FIRST`], in format 2.
     const SECOND: &str = r#"{"format":2,"id":"backup-2ps67vsjsyopbtfx","state":"PENDING_DELETION","cluster":"cloud","serial":"714c4dcd66f8483b","created":1797852881,"millis":878,"reason":"node-removed","never_expires":true,"delete_at":1798457687,"source":"backup-ijuqyvf4tstfhywk","bytes":2719,"users":3,"objects":2,"number":7,"variant":{"hsm":"Hsm1","mode":"NonFips","quirks":["vendor-templates","missing-functions","vendor-sizes","data-limits","oaep-same-hash","derived-is-local","certificate-storage","unique-ids","drawn-iv","one-part"]},"origin":{"account":"111111111111","region":"eu-west-1","source_region":"us-east-1","source_cluster":"cluster-nfuhuxdxnt7","copied":5,"seed_of":"cluster-aaaaaaaaaaa"}}"#;
 
     /// The entry of a single cluster's backup has the same members in the newest format.
@@ -159,15 +164,15 @@ mod tests {
 
     #[test]
     fn entries_of_both_formats_are_read_and_the_newest_is_written() {
-        let first = Entry::read(FIRST.as_bytes()).unwrap();
-        assert_eq!(Entry::read(SECOND.as_bytes()).unwrap(), first);
+        let first = Entry::decode(FIRST.as_bytes()).unwrap();
+        assert_eq!(Entry::decode(SECOND.as_bytes()).unwrap(), first);
         assert_eq!(serde_json::to_string(&Entry::from(&first)).unwrap(), newest(SECOND));
         let later = SECOND.replace("\"format\":2", "\"format\":4000");
-        assert!(matches!(Entry::read(later.as_bytes()), Err(EntryError::LaterFormat(4000))));
+        assert!(matches!(Entry::decode(later.as_bytes()), Err(EntryError::LaterFormat(4000))));
     }
 
-    /// The words are those of types that other code uses, too. Renaming a variant there would change the
-    /// files.
+    /// The stored strings come from enums that other code uses, too. Renaming one of their variants would
+    /// change the stored format.
     #[test]
     fn all_stored_words_are_read_and_written() {
         let reasons = ["requested", "activated", "node-added", "scheduled", "copied"]
@@ -176,7 +181,7 @@ mod tests {
             [("PENDING_DELETION", "READY"), ("Hsm1", "Hsm2m"), ("NonFips", "Fips")].iter().chain(&reasons)
         {
             let text = SECOND.replace(from, to);
-            let info = Entry::read(text.as_bytes()).unwrap();
+            let info = Entry::decode(text.as_bytes()).unwrap();
             assert_eq!(serde_json::to_string(&Entry::from(&info)).unwrap(), newest(&text));
         }
     }
@@ -185,8 +190,8 @@ mod tests {
     fn members_that_were_added_later_can_be_missing() {
         let oldest = br#"{"id": "backup-a", "state": "READY", "cluster": "c", "serial": "s", "created": 1, "reason": "requested",
             "never_expires": false, "bytes": 1, "users": 1, "objects": 1}"#;
-        let info = Entry::read(oldest).unwrap();
+        let info = Entry::decode(oldest).unwrap();
         assert_eq!((info.millis, info.number, info.cloudhsm_options, &info.origin), (0, 0, None, &None));
-        assert_eq!(Entry::read(&serde_json::to_vec(&Entry::from(&info)).unwrap()).unwrap(), info);
+        assert_eq!(Entry::decode(&serde_json::to_vec(&Entry::from(&info)).unwrap()).unwrap(), info);
     }
 }

@@ -1,4 +1,4 @@
-//! The errors of backups.
+//! The error types for operations on backups.
 
 use std::path::PathBuf;
 
@@ -10,7 +10,7 @@ use strongroom_store::RecordsError;
 use super::bucket::BucketError;
 use super::entry::EntryError;
 
-/// Why a backup can't be made, read or changed.
+/// The reasons why a backup can't be created, read or changed.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// No backup has this ID.
@@ -25,24 +25,24 @@ pub enum BackupError {
         /// The backup's ID.
         id: String,
     },
-    /// A backup needs an image that only the bucket has.
+    /// A new backup should embed an archive of which only the bucket has a copy.
     #[error("the daemon hasn't downloaded its image from the bucket yet")]
     NotDownloaded,
-    /// There is no deletion to cancel.
+    /// The user asked to cancel a deletion, but none is scheduled.
     #[error("{id} isn't being deleted: there is nothing to undo")]
     NotBeingDeleted {
         /// The backup's ID.
         id: String,
     },
-    /// An expired backup can't be deleted.
+    /// A backup whose deletion time has come can't be deleted.
     #[error("{id} is due for deletion, but can't be deleted: {error}")]
     NotPurged {
         /// The backup's ID.
         id: String,
-        /// The cause.
+        /// The error of the deletion.
         error: Box<Self>,
     },
-    /// A root key of the daemon isn't the one that users have stored.
+    /// One of the daemon's root keys differs from the key with which the home directory was used.
     #[error(
         "root.key or maker.key has changed, so your copies couldn't decrypt a new backup: see `strongroom status`"
     )]
@@ -50,30 +50,30 @@ pub enum BackupError {
     /// Another machine has rotated the root keys.
     #[error(transparent)]
     OutdatedKeys(#[from] OutdatedKeysError),
-    /// The installation doesn't fit into an image.
+    /// The content exceeds the maximum size of an archive.
     #[error(
         "the backup can't be made: {0}. Back up each cluster with --cluster, and delete what isn't needed"
     )]
     TooLarge(std::io::Error),
-    /// The keys that a user gave don't open the image.
+    /// The root keys that the user provided don't open the archive. The string explains how they differ.
     #[error(
         "the backup is refused: {0}. With --keys FOLDER, name the keys that the home directory had when it made the \
          backup"
     )]
     WrongKeys(&'static str),
-    /// The records of the AWS APIs are closed already.
+    /// The daemon is stopping, and has already closed the stores of the AWS APIs.
     #[error("the daemon is stopping: start it again with `strongroom up`")]
     Stopping,
-    /// The image is missing.
+    /// The archive's file is missing, and there is neither a bucket nor another machine to get it from.
     #[error(
         "{} isn't there; if it was moved to a bucket, name that in [backups.bucket] of the configuration",
         path.display()
     )]
-    NoImage {
-        /// The file.
+    ArchiveMissing {
+        /// The expected path of the archive.
         path: PathBuf,
     },
-    /// The machine with the image is unreachable.
+    /// No running machine has provided the archive.
     #[error(
         "no running machine has the image of {id}: start the daemon on the machine that made it. If that machine \
          is lost, use another backup"
@@ -82,41 +82,42 @@ pub enum BackupError {
         /// The backup's ID.
         id: String,
     },
-    /// The image changed during its transfer.
+    /// The archive changed while it was being copied from another machine.
     #[error("{id} changed while it was copied: try again")]
     ChangedWhileCopied {
         /// The backup's ID.
         id: String,
     },
-    /// The backup's entry in the list is damaged.
+    /// The backup's catalog entry is corrupt, or has a later format.
     #[error("the properties of {id} can't be read: {error}")]
     UnreadableEntry {
         /// The backup's ID.
         id: String,
-        /// The cause.
+        /// What is wrong with the entry.
         error: EntryError,
     },
-    /// The list of backups can't be written.
+    /// A change can't be committed to the shared list of backups.
     #[error("the list of backups can't be changed: {0}")]
     ListUnchanged(Box<Self>),
-    /// The list in etcd can't be used.
+    /// The shared list of backups in etcd can't be used.
     #[error(transparent)]
     List(#[from] RecordsError),
-    /// An image can't be made, or isn't intact.
+    /// An archive can't be written, or fails verification.
     #[error(transparent)]
-    Image(#[from] ClusterError),
+    Archive(#[from] ClusterError),
     /// A request to the bucket failed.
     #[error(transparent)]
     Bucket(#[from] BucketError),
     /// A file can't be read or written.
     #[error(transparent)]
     File(#[from] FileError),
-    /// An image can't be requested from other machines.
+    /// A transfer from another machine failed. The error is boxed because the implementation of
+    /// [`OtherMachines`](super::OtherMachines) defines it, in a crate that depends on this crate.
     #[error(transparent)]
     OtherMachines(Box<dyn std::error::Error + Send + Sync>),
 }
 
-/// This machine lacks the present root keys, so it seals nothing.
+/// Another machine has rotated the root keys. This machine must not seal anything until it has the new keys.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error(
     "another machine has rotated the root keys, so this one makes no backups and creates no clusters: copy its \
@@ -125,13 +126,13 @@ pub enum BackupError {
 )]
 pub struct OutdatedKeysError;
 
-/// Why the backups of a home directory can't be opened.
+/// The reasons why [`Backups::open`](super::Backups::open) can fail.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The folder of the backups can't be used.
+    /// The directory of the backups can't be used.
     #[error(transparent)]
     Home(#[from] HomeError),
-    /// The configuration of the bucket can't be used.
+    /// The bucket's configuration is invalid.
     #[error(transparent)]
     Bucket(#[from] BucketError),
 }

@@ -1,4 +1,4 @@
-//! Finds damaged images before somebody needs them.
+//! Checks archives in the background, so that corruption is found before a restore needs them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,118 +10,147 @@ use strongroom_daemon_home::files::FileError;
 use strongroom_model::SECONDS_PER_DAY;
 use strongroom_os::files::{self, Stamp};
 
-use super::{BackupError, Backups, ImageFile, lineage};
+use super::{ArchiveFile, BackupError, Backups, lineage};
 
-/// How long a check of an unchanged image holds.
-const RECHECK: Duration = Duration::from_secs(SECONDS_PER_DAY);
-/// How long one round goes on to further images. With a round each second, checks take little of a core.
-const ROUND: Duration = Duration::from_millis(20);
+/// The time after which an unchanged archive is checked again.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(SECONDS_PER_DAY);
+/// The time after which a round of checks starts no further check. With one round per second, the checks use
+/// only a small share of a core.
+const MAX_ROUND_DURATION: Duration = Duration::from_millis(20);
 
-/// The last check of an image.
+/// The result of the most recent check of an archive.
 pub(super) struct Check {
-    at: Instant,
-    file: Option<Stamp>,
+    checked_at: Instant,
+    /// The stamp of the archive's file, or `None` if there was no local file.
+    stamp: Option<Stamp>,
     verdict: Verdict,
 }
 
 #[derive(Clone, PartialEq, Eq)]
 enum Verdict {
     Intact,
-    /// It may be intact, but the daemon lacks its root keys.
+    /// The archive may be intact, but the daemon doesn't have the root keys that open it.
     OtherKeys,
-    Damaged(String),
+    /// The archive is corrupt or missing. The string is the error message.
+    Corrupt(String),
 }
 
 impl Backups {
-    /// Checks some images that have changed, or weren't checked for a day, the newest first. In a bucket it
-    /// checks only the newest backup of each cluster, because downloads cost money.
+    /// Runs one round of checks, newest backup first, on archives that have changed or weren't checked for a
+    /// day. Of the archives in a bucket, only each cluster's newest is checked, because downloads cost money.
+    ///
+    /// # Errors
+    ///
+    /// Fails if an archive can't be downloaded from the bucket. A corrupt archive isn't an error here, and is
+    /// reported by [`Self::damaged`].
     pub fn check_images(&self) -> Result<(), BackupError> {
-        let began = Instant::now();
-        let images = self.catalogue.images();
-        let all = self.list(None);
-        let ids: BTreeSet<_> = all.iter().map(|info| &info.id).collect();
+        let started = Instant::now();
+        let archives = self.catalog.archives();
+        let backups = self.list(None);
+
+        // Evict the results for backups that no longer exist.
+        let ids: BTreeSet<_> = backups.iter().map(|info| &info.id).collect();
         self.checks.lock().retain(|id, _| ids.contains(id));
+
         let mut seen = BTreeSet::new();
-        let mut outcome = Ok(());
-        for info in all.iter().rev().filter(|info| info.state != BackupState::PendingDeletion) {
+        let mut result = Ok(());
+        for info in backups.iter().rev().filter(|info| info.state != BackupState::PendingDeletion) {
             let is_newest =
                 info.state == BackupState::Ready && seen.insert((&info.cluster, info.parts.is_installation));
-            let file = self.stamp(&info.id);
-            let is_remote = file.is_none() && images.has_bucket();
-            let is_current = |check: &Check| check.at.elapsed() < RECHECK && check.file == file;
-            if self.checks.lock().get(&info.id).is_some_and(is_current)
-                || images.is_missing(&info.id)
-                || (is_remote && !is_newest)
+            let stamp = self.stamp(&info.id);
+            let is_in_bucket = stamp.is_none() && archives.has_bucket();
+            if self.has_recent_check(&info.id, stamp)
+                || archives.is_only_on_other_machines(&info.id)
+                || (is_in_bucket && !is_newest)
             {
                 continue;
             }
-            if let Err(error) = self.intact_image(&info.id)
-                && verdict(&error).is_none()
-                && is_remote
+
+            // `open_intact` records the verdict. An error without a verdict concerns the bucket itself.
+            if let Err(error) = self.open_intact(&info.id)
+                && Verdict::from_error(&error).is_none()
+                && is_in_bucket
             {
-                outcome = Err(error);
+                result = Err(error);
             }
-            if began.elapsed() > ROUND {
+
+            if started.elapsed() > MAX_ROUND_DURATION {
                 break;
             }
         }
-        outcome
+        result
     }
 
-    /// Returns whether the last check of an image has failed. That no longer counts once a missing file is
-    /// back, as after a disk was mounted again.
-    pub(super) fn is_damaged(&self, id: &str) -> bool {
-        let failed = self
-            .checks
-            .lock()
+    /// Returns whether an archive was checked within [`RECHECK_INTERVAL`], and its file hasn't changed since.
+    fn has_recent_check(&self, id: &str, stamp: Option<Stamp>) -> bool {
+        let checks = self.checks.lock();
+        checks
             .get(id)
-            .filter(|check| matches!(check.verdict, Verdict::Damaged(_)))
-            .map(|check| check.file);
-        failed.is_some_and(|file| file.is_some() || self.stamp(id).is_none())
+            .is_some_and(|check| check.checked_at.elapsed() < RECHECK_INTERVAL && check.stamp == stamp)
     }
 
-    /// Returns the id and the damage of each damaged backup, the oldest first.
+    /// Returns whether the most recent check found an archive corrupt or missing. A missing archive no longer
+    /// counts once its file is back, for example after a disk was mounted again.
+    pub(super) fn is_corrupt(&self, id: &str) -> bool {
+        let had_file = match self.checks.lock().get(id) {
+            Some(Check { verdict: Verdict::Corrupt(_), stamp, .. }) => stamp.is_some(),
+            _ => return false,
+        };
+        had_file || self.stamp(id).is_none()
+    }
+
+    /// Returns the ID and the error message of each corrupt backup, oldest first.
     pub fn damaged(&self) -> Vec<(String, String)> {
-        let all = self.list(None).into_iter().filter(|info| info.state == BackupState::Damaged);
+        let backups = self.list(None);
         let checks = self.checks.lock();
-        let damage = |info: Arc<BackupInfo>| match &checks.get(&info.id)?.verdict {
-            Verdict::Damaged(damage) => Some((info.id.clone(), damage.clone())),
-            Verdict::Intact | Verdict::OtherKeys => None,
-        };
-        all.filter_map(damage).collect()
+
+        let mut corrupt = Vec::new();
+        for info in backups.iter().filter(|info| info.state == BackupState::Damaged) {
+            if let Some(Check { verdict: Verdict::Corrupt(message), .. }) = checks.get(&info.id) {
+                corrupt.push((info.id.clone(), message.clone()));
+            }
+        }
+        corrupt
     }
 
-    /// Returns how many backups need root keys that the daemon lacks, and the first backup of the
-    /// installation after them, which has the former keys.
+    /// Returns the number of backups that need root keys that the daemon doesn't have. Also returns the ID of
+    /// the first backup of the installation after those backups, whose key ring contains the previous keys.
     pub fn under_other_keys(&self) -> (usize, Option<String>) {
-        let mut all = self.list(None);
-        all.retain(|info| info.state == BackupState::Ready);
+        let mut backups = self.list(None);
+        backups.retain(|info| info.state == BackupState::Ready);
         let checks = self.checks.lock();
-        let needs_keys = |info: &Arc<BackupInfo>| {
-            checks.get(&info.id).is_some_and(|check| check.verdict == Verdict::OtherKeys)
-        };
-        let mut later = all.rsplit(needs_keys).next().into_iter().flatten();
-        let next = later.find(|info| info.parts.is_installation && info.source.is_none());
-        (all.iter().filter(|info| needs_keys(info)).count(), next.map(|info| info.id.clone()))
+
+        let mut count = 0;
+        let mut next_installation_backup = None;
+        for info in &backups {
+            if checks.get(&info.id).is_some_and(|check| check.verdict == Verdict::OtherKeys) {
+                count += 1;
+                next_installation_backup = None;
+            } else if info.parts.is_installation && info.source.is_none() {
+                next_installation_backup.get_or_insert(info);
+            }
+        }
+        (count, next_installation_backup.map(|info| info.id.clone()))
     }
 
-    /// Returns the newest backup that contains a part. It checks an image that is here, unless it has
-    /// already.
+    /// Returns the newest usable backup that contains `part`. Checks local archives that have no verdict yet.
     pub fn newest_with(&self, part: &Part) -> Option<Arc<BackupInfo>> {
-        let all = self.list(None);
+        let backups = self.list(None);
+        let newest_first = backups.iter().rev();
+
         match part {
             Part::Cluster(name) => {
                 let inventory = self.inventory.get();
-                self.first_usable(lineage::backups_of(&all, name, inventory.serial(name)))
+                self.first_usable(lineage::backups_with_cluster(&backups, name, inventory.serial(name)))
             }
-            Part::Api(api) => self.first_usable(all.iter().rev().filter(|info| info.has_api(api.name()))),
+            Part::Api(api) => self.first_usable(newest_first.filter(|info| info.has_api(api.name()))),
             Part::Files => self.first_usable(
-                all.iter().rev().filter(|info| info.parts.is_installation && info.parts.missing.is_empty()),
+                newest_first.filter(|info| info.parts.is_installation && info.parts.missing.is_empty()),
             ),
         }
     }
 
-    /// Returns the newest backup of the installation that doesn't lack the file with this name.
+    /// Returns the newest usable backup of the installation from which the named file isn't missing.
     pub fn newest_with_file(&self, name: &str) -> Option<Arc<BackupInfo>> {
         self.first_usable(lineage::backups_with_file(&self.list(None), name))
     }
@@ -130,65 +159,80 @@ impl Backups {
         &self,
         mut backups: impl Iterator<Item = &'a Arc<BackupInfo>>,
     ) -> Option<Arc<BackupInfo>> {
-        let is_usable = |id: &str| {
-            let file = self.stamp(id);
-            let known = self
-                .checks
-                .lock()
-                .get(id)
-                .filter(|check| check.file == file)
-                .map(|check| check.verdict == Verdict::Intact);
-            known.unwrap_or_else(|| match file {
-                None => self.catalogue.images().has_bucket() || self.catalogue.images().is_missing(id),
-                Some(_) => self.intact_image(id).is_ok(),
-            })
-        };
-        backups.find(|info| info.state == BackupState::Ready && is_usable(&info.id)).cloned()
+        backups.find(|info| info.state == BackupState::Ready && self.is_usable(&info.id)).cloned()
     }
 
-    /// Returns whether the oldest image here was made under root keys that the daemon doesn't have.
+    /// Returns whether an archive can be restored, as far as this can be known without a download.
+    fn is_usable(&self, id: &str) -> bool {
+        let stamp = self.stamp(id);
+        if let Some(check) = self.checks.lock().get(id)
+            && check.stamp == stamp
+        {
+            return check.verdict == Verdict::Intact;
+        }
+
+        if stamp.is_some() {
+            return self.open_intact(id).is_ok();
+        }
+
+        // An unchecked archive in the bucket or on another machine is assumed to be intact.
+        let archives = self.catalog.archives();
+        archives.has_bucket() || archives.is_only_on_other_machines(id)
+    }
+
+    /// Returns whether the oldest local archive was created under root keys that the daemon doesn't have.
     pub fn needs_other_keys(&self) -> bool {
-        let oldest = self.catalogue.list().into_iter().find_map(|info| self.image_here(&info.id));
-        let checked = oldest.map(|mut image| self.authenticate(&mut image));
-        matches!(checked, Some(Err(BackupError::Image(ClusterError::OtherBackupKeys))))
+        let Some(mut oldest) = self.catalog.list().iter().find_map(|info| self.image_here(&info.id)) else {
+            return false;
+        };
+        matches!(self.authenticate(&mut oldest), Err(BackupError::Archive(ClusterError::OtherBackupKeys)))
     }
 
-    /// Passes the image of a backup to `verify`, and remembers whether it's damaged.
-    pub(super) fn checking<T>(
+    /// Opens a backup's archive and passes it to `verify`. Records the outcome as the archive's latest check.
+    pub(super) fn verify_and_record<T>(
         &self,
         id: &str,
-        verify: impl FnOnce(ImageFile) -> Result<T, BackupError>,
+        verify: impl FnOnce(ArchiveFile) -> Result<T, BackupError>,
     ) -> Result<T, BackupError> {
-        let file = self.stamp(id);
-        let outcome = self.catalogue.image(id).and_then(verify);
-        let found = match &outcome {
+        let stamp = self.stamp(id);
+        let result = self.catalog.open_archive(id).and_then(verify);
+
+        let verdict = match &result {
             Ok(_) => Some(Verdict::Intact),
-            // With a changed key the image isn't at fault, and nobody should delete it.
-            Err(error) => verdict(error).filter(|_| self.keys().changed().is_none()),
+            // If a root key has changed, the archive isn't at fault, and must not be reported for deletion.
+            Err(_) if self.keys().changed().is_some() => None,
+            Err(error) => Verdict::from_error(error),
         };
-        let Some(verdict) = found else { return outcome };
-        if let Verdict::Damaged(damage) = &verdict {
-            tracing::error!("{id} is damaged: {damage}");
+        let Some(verdict) = verdict else { return result };
+
+        if let Verdict::Corrupt(message) = &verdict {
+            tracing::error!("{id} is damaged: {message}");
         }
-        self.checks.lock().insert(id.to_owned(), Check { at: Instant::now(), file, verdict });
-        outcome
+        self.checks.lock().insert(id.to_owned(), Check { checked_at: Instant::now(), stamp, verdict });
+        result
     }
 
+    /// Returns the stamp of an archive's local file, or `None` if there is no such file.
     fn stamp(&self, id: &str) -> Option<Stamp> {
-        files::stamp(&self.catalogue.images().path(id)).ok()
+        files::stamp(&self.catalog.archives().path(id)).ok()
     }
 }
 
-/// Returns what an error says about the image. An unreachable bucket or a lack of descriptors says nothing.
-fn verdict(error: &BackupError) -> Option<Verdict> {
-    let is_damage = match error {
-        BackupError::Image(ClusterError::OtherBackupKeys) => return Some(Verdict::OtherKeys),
-        BackupError::Image(_) | BackupError::NoImage { .. } => true,
-        BackupError::Bucket(error) => error.is_not_found(),
-        BackupError::File(FileError::Read { error, .. }) => {
-            error.raw_os_error().is_none() || files::is_device_error(error) || files::is_access_denied(error)
-        }
-        _ => false,
-    };
-    is_damage.then(|| Verdict::Damaged(error.to_string()))
+impl Verdict {
+    /// Returns what an error proves about an archive. Returns `None` for errors that prove nothing, such as
+    /// an unreachable bucket or a shortage of file descriptors.
+    fn from_error(error: &BackupError) -> Option<Self> {
+        let is_corrupt = match error {
+            BackupError::Archive(ClusterError::OtherBackupKeys) => return Some(Self::OtherKeys),
+            BackupError::Archive(_) | BackupError::ArchiveMissing { .. } => true,
+            BackupError::Bucket(error) => error.is_not_found(),
+            BackupError::File(FileError::Read { error, .. }) => {
+                error.raw_os_error().is_none()
+                    || files::is_device_error(error)
+                    || files::is_access_denied(error)
+            }
+            _ => false,
+        };
+        if is_corrupt { Some(Self::Corrupt(error.to_string())) } else { None }
+    }
 }

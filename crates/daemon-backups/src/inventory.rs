@@ -1,4 +1,5 @@
-//! Reads from backups what an installation must have, and keeps the inventory up to date with them.
+//! Reconciles the inventory with the backups. Backups show which parts an installation must have, so they can
+//! rebuild a lost inventory, and bring an outdated one up to date.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,57 +13,68 @@ use strongroom_model::is_managed_cluster;
 use super::Backups;
 
 impl Backups {
-    /// Reads the inventory at the daemon's start. The backups replace a missing or damaged one.
+    /// Loads the inventory when the daemon starts. A missing or corrupt inventory is rebuilt from the
+    /// backups.
     pub fn load_inventory(&self) {
-        self.inventory.load(|| self.backed_up_inventory());
+        self.inventory.load(|| self.inventory_from_backups());
     }
 
-    /// Compares the backups with the inventory at the daemon's start. Either of them may be an older copy.
+    /// Compares the catalog with the inventory when the daemon starts, because either may have been replaced
+    /// by an older copy. Records that backups were lost, or updates the inventory from backups that it
+    /// doesn't know.
     pub fn compare_with_inventory(&self) {
-        self.relist_images();
-        // With etcd, other machines add and delete backups.
-        if self.home.store_settings().exists() {
+        self.recover_lost_entries();
+        // With etcd, other machines add and delete backups, so a difference proves nothing.
+        if self.uses_etcd() {
             return;
         }
-        let Some(known) = self.inventory.get().newest_backup else { return };
+        let Some(newest_known) = self.inventory.get().newest_backup else { return };
 
-        let all = self.list(None);
-        let position = all.iter().position(|info| info.id == known);
-        if position.is_none() && !known.is_empty() {
-            tracing::warn!("the newest backup, {known}, has disappeared");
-            self.inventory.change(|inventory| inventory.has_lost_backups = true);
-        } else {
-            self.catch_up_with(&all[position.map_or(0, |position| position + 1)..]);
+        let backups = self.list(None);
+        match backups.iter().position(|info| info.id == newest_known) {
+            Some(index) => self.update_inventory_from(&backups[index + 1..]),
+            // An empty ID means that the inventory knows no backup.
+            None if newest_known.is_empty() => self.update_inventory_from(&backups),
+            None => {
+                tracing::warn!("the newest backup, {newest_known}, has disappeared");
+                self.inventory.change(|inventory| inventory.has_lost_backups = true);
+            }
         }
         self.note_newest_backup();
     }
 
-    /// Adds to the inventory what the backups that it doesn't know have.
-    fn catch_up_with(&self, newer: &[Arc<BackupInfo>]) {
-        if !newer.iter().any(|info| info.is_ready_original()) {
+    /// Adds the parts and the revisions in backups that are newer than the inventory.
+    fn update_inventory_from(&self, newer_backups: &[Arc<BackupInfo>]) {
+        if !newer_backups.iter().any(|info| info.is_ready_original()) {
             return;
         }
-        let backed_up = self.backed_up_inventory();
+
+        let backed_up = self.inventory_from_backups();
         self.inventory.change(|inventory| inventory.extend(backed_up));
 
+        // Only the newest backup of each part can have that part's highest revision.
         let Inventory { clusters, apis, .. } = self.inventory.get();
         let parts = clusters.into_keys().map(Part::Cluster).chain(apis.into_iter().map(Part::Api));
-        let newest: BTreeSet<_> =
-            parts.filter_map(|part| Some(self.newest_with(&part)?.id.clone())).collect();
-        for info in newer.iter().filter(|info| info.is_ready_original() && newest.contains(&info.id)) {
-            // A download would delay the start.
+        let newest_ids: BTreeSet<_> =
+            parts.filter_map(|part| self.newest_with(&part)).map(|info| info.id.clone()).collect();
+
+        for info in
+            newer_backups.iter().filter(|info| info.is_ready_original() && newest_ids.contains(&info.id))
+        {
+            // Read only local archives, because a download would delay the daemon's start.
             if self.image_here(&info.id).is_some()
-                && let Ok(image) = self.read(&info.id)
+                && let Ok(archive) = self.read(&info.id)
             {
-                self.note_revisions_in(&image);
+                self.record_revisions(&archive);
             }
         }
     }
 
-    /// Notes in the inventory that the stores have acknowledged the revisions in an image.
-    pub(super) fn note_revisions_in(&self, image: &Image) {
+    /// Raises the inventory's revisions to those in an archive, which the stores are known to have
+    /// acknowledged.
+    pub(super) fn record_revisions(&self, archive: &Image) {
         self.inventory.change(|inventory| {
-            for cluster in &image.clusters {
+            for cluster in &archive.clusters {
                 if let Some(listed) = inventory.clusters.get_mut(&cluster.layout.name)
                     && listed.serial == Some(cluster.lineage().serial)
                 {
@@ -71,67 +83,74 @@ impl Backups {
             }
 
             for api in AwsApi::ALL {
-                if let Some(records) = image.installation.api(api.name()) {
-                    let listed = inventory.api_revisions.entry(api).or_default();
-                    *listed = records.revision.max(*listed);
+                if let Some(records) = archive.installation.api(api.name()) {
+                    let revision = inventory.api_revisions.entry(api).or_default();
+                    *revision = records.revision.max(*revision);
                 }
             }
         });
     }
 
-    /// Returns whether the newest backup with a cluster is that of its deletion.
+    /// Returns whether the newest backup that contains the named cluster was created for the cluster's
+    /// deletion.
     pub fn shows_deletion(&self, name: &str) -> bool {
-        let mut all = self.list(None);
-        all.retain(|info| info.source.is_none());
-        was_deleted(&all, name)
+        was_deleted(&self.originals(), name)
     }
 
-    /// Notes the newest backup in the inventory, unless its deletion is scheduled.
+    /// Records the ID of the newest backup in the inventory, ignoring copies and backups that are scheduled
+    /// for deletion.
     pub fn note_newest_backup(&self) {
         self.inventory.change(|inventory| {
-            let newest = self.catalogue.list().into_iter().rfind(|info| info.is_ready_original());
+            let newest = self.catalog.list().into_iter().rfind(|info| info.is_ready_original());
             inventory.newest_backup = Some(newest.map(|info| info.id.clone()).unwrap_or_default());
         });
     }
 
-    fn backed_up_inventory(&self) -> Inventory {
-        // The list then has the backups of other machines, which have other parts.
-        if self.home.store_settings().exists() {
+    /// Returns the parts that the installation must have according to its backups.
+    fn inventory_from_backups(&self) -> Inventory {
+        // With etcd, the catalog includes the backups of other machines, which have different local parts.
+        if self.uses_etcd() {
             return Inventory::default();
         }
 
-        let mut all = self.list(None);
-        all.retain(|info| info.source.is_none());
-        let mut inventory =
-            all.last().and_then(|newest| self.inventory_in(newest)).unwrap_or_else(|| of_list(&all));
+        let backups = self.originals();
+        let archived = backups.last().and_then(|newest| self.archived_inventory(newest));
+        let mut inventory = archived.unwrap_or_else(|| inventory_from_entries(&backups));
 
-        // No backup shows that the CloudHSM API has closed a cluster. `status` compares its records instead.
-        inventory.clusters.retain(|name, _| !is_managed_cluster(name) && !was_deleted(&all, name));
+        // Backups don't show whether the CloudHSM API has deleted one of its clusters, so those clusters are
+        // left out. `strongroom status` compares them with the API's records instead.
+        inventory.clusters.retain(|name, _| !is_managed_cluster(name) && !was_deleted(&backups, name));
         inventory
     }
 
-    /// Reads the inventory in an image, unless that needs a download or is too old to have one.
-    fn inventory_in(&self, info: &BackupInfo) -> Option<Inventory> {
+    /// Reads the inventory in a backup's archive. Returns `None` if the archive isn't local, can't be read,
+    /// or is too old to contain an inventory.
+    fn archived_inventory(&self, info: &BackupInfo) -> Option<Inventory> {
         if is_before_format_5(info) || self.image_here(&info.id).is_none() {
             return None;
         }
 
-        let mut inventory = Inventory::parse(self.read(&info.id).ok()?.installation.file(Inventory::FILE)?)?;
-        inventory.clusters.retain(|name, _| is_valid_name(name));
-        // The image lists itself nowhere, so the start must compare the stores with all backups.
-        inventory.newest_backup = inventory.newest_backup.and(Some(String::new()));
+        let archive = self.read(&info.id).ok()?;
+        let mut inventory = Inventory::parse(archive.installation.file(Inventory::FILE)?)?;
+        inventory.clusters.retain(|name, _| is_valid_cluster_name(name));
+
+        // An archive's inventory predates the archive itself. Marking all backups as unknown makes the
+        // daemon's start compare the stores with all of them.
+        if let Some(newest_backup) = &mut inventory.newest_backup {
+            newest_backup.clear();
+        }
         Some(inventory)
     }
 }
 
-/// Returns the parts that an image lacks, although its installation had them.
+/// Returns the parts that an archive doesn't contain, although its installation should have had them.
 pub fn lacking_parts(installation: &Installation) -> Inventory {
     let listed =
         installation.file(Inventory::FILE).and_then(|file| Inventory::parse(file)).unwrap_or_default();
 
-    let mut lacking = named_in(&installation.missing);
-    for (name, cluster) in &mut lacking.clusters {
-        // A stranger may have made the image, and the number appears in messages.
+    let mut missing = parse_missing_parts(&installation.missing);
+    for (name, cluster) in &mut missing.clusters {
+        // The archive may come from an untrusted source, and the serial number is printed in messages.
         if let Some(serial) = listed.serial(name)
             && serial.bytes().all(|digit| digit.is_ascii_hexdigit())
         {
@@ -139,36 +158,38 @@ pub fn lacking_parts(installation: &Installation) -> Inventory {
         }
     }
 
-    for file in listed.files {
-        let is_authority = installation.authorities.iter().any(|ca| file.authority() == Some(&ca.name));
-        if installation.is_whole && !is_authority && installation.file(file.name()).is_none() {
-            lacking.files.insert(file);
-        }
+    // Only a backup of the whole installation is expected to contain the listed files.
+    if installation.is_whole {
+        missing.files.extend(listed.files.into_iter().filter(|file| !contains_file(installation, *file)));
     }
-    if lacking.files.contains(&ListedFile::ClientConfig) {
-        lacking.set_slots(listed.slots);
+    if missing.files.contains(&ListedFile::ClientConfig) {
+        missing.set_slots(listed.slots);
     }
-    lacking
+    missing
 }
 
-/// Returns the clusters and APIs that the list names since the newest backup of the installation.
-pub(super) fn of_list(all: &[Arc<BackupInfo>]) -> Inventory {
+fn contains_file(installation: &Installation, file: ListedFile) -> bool {
+    installation.authorities.iter().any(|ca| file.authority() == Some(&ca.name))
+        || installation.file(file.name()).is_some()
+}
+
+/// Returns the clusters and APIs that catalog entries mention, going back to the newest backup of the
+/// installation. `backups` must be sorted oldest first.
+pub(super) fn inventory_from_entries(backups: &[Arc<BackupInfo>]) -> Inventory {
     let mut inventory = Inventory::default();
-    for info in all.iter().rev() {
-        // Such an entry doesn't say whether its cluster was given up.
+    for info in backups.iter().rev() {
+        // An old entry of a single cluster doesn't record whether that cluster was deleted afterward.
         if is_before_format_5(info) && !info.parts.is_installation {
             continue;
         }
 
-        for name in info.clusters().filter(|name| is_valid_name(name)) {
+        for name in info.clusters().filter(|name| is_valid_cluster_name(name)) {
             let serial = info.serial_of(name).map(str::to_owned);
-            inventory
-                .clusters
-                .entry(name.to_owned())
-                .or_insert(ListedCluster { serial, ..Default::default() });
+            let cluster = ListedCluster { serial, ..Default::default() };
+            inventory.clusters.entry(name.to_owned()).or_insert(cluster);
         }
         inventory.apis.extend(AwsApi::ALL.into_iter().filter(|api| info.has_api(api.name())));
-        inventory.extend(named_in(&info.parts.missing));
+        inventory.extend(parse_missing_parts(&info.parts.missing));
 
         if info.parts.is_installation {
             break;
@@ -177,35 +198,40 @@ pub(super) fn of_list(all: &[Arc<BackupInfo>]) -> Inventory {
     inventory
 }
 
-/// Returns the clusters and APIs among the phrases that say what a backup lacks.
-fn named_in(missing: &[String]) -> Inventory {
+/// Extracts the clusters and APIs from a backup's list of missing parts. That list stores each part in the
+/// form in which [`Part`] is displayed, such as `cluster pay`.
+fn parse_missing_parts(descriptions: &[String]) -> Inventory {
     let mut inventory = Inventory::default();
-    for phrase in missing {
-        if let Some(name) = phrase.strip_prefix("cluster ")
-            && is_valid_name(name)
+    for description in descriptions {
+        if let Some(name) = description.strip_prefix("cluster ")
+            && is_valid_cluster_name(name)
         {
             inventory.clusters.insert(name.to_owned(), ListedCluster::default());
         }
-        inventory.apis.extend(AwsApi::ALL.into_iter().filter(|api| Part::Api(*api).to_string() == *phrase));
+
+        let api = AwsApi::ALL.into_iter().find(|api| Part::Api(*api).to_string() == *description);
+        inventory.apis.extend(api);
     }
     inventory
 }
 
-/// Returns whether the newest backup with a cluster is that of its deletion.
-fn was_deleted(all: &[Arc<BackupInfo>], name: &str) -> bool {
-    let Some(newest) = all.iter().rfind(|info| info.clusters().any(|cluster| cluster == name)) else {
+/// Returns whether the newest backup that contains the named cluster was created for the cluster's deletion.
+fn was_deleted(backups: &[Arc<BackupInfo>], name: &str) -> bool {
+    let Some(newest) = backups.iter().rfind(|info| info.clusters().any(|cluster| cluster == name)) else {
         return false;
     };
 
+    // Old entries have no `is_final`, so a backup for the removal of a node may have been the last one.
     let may_be_final = is_before_format_5(newest) && newest.reason == BackupReason::NodeRemoved;
     newest.cluster == name && (newest.parts.is_final || may_be_final)
 }
 
+/// Returns whether an entry predates format 5, which added the serial number of each cluster.
 fn is_before_format_5(info: &BackupInfo) -> bool {
     info.parts.serials.is_empty() && !info.cluster.is_empty()
 }
 
-/// Checks the name of a cluster, which becomes a path.
-fn is_valid_name(name: &str) -> bool {
+/// Validates a cluster name from a backup, because the name becomes part of a path.
+fn is_valid_cluster_name(name: &str) -> bool {
     RestoreOptions::new(name, [0]).check().is_ok()
 }

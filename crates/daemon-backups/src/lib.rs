@@ -1,8 +1,13 @@
-//! Makes, stores and deletes the backups of a home directory's clusters.
+//! Creates, stores, verifies and deletes the backups of a home directory.
 //!
-//! The images are in `backups/` in the home directory, or in a bucket (`images`). The home directory also
-//! has the properties of each backup (`Catalogue`). Several machines share a list in etcd
-//! (`shared_list`). [`strongroom_cluster::Image`] reads and writes the images.
+//! A backup consists of an encrypted *archive* and a catalog *entry* with its properties. Messages and file
+//! names call an archive an "image". [`Backups`] is the entry point, and the modules add its methods:
+//!
+//! - `creation` writes archives and `opened_archive` reads them, in the format of
+//!   [`strongroom_cluster::Image`].
+//! - `archive_store` keeps archives in `backups/` in the home directory, or in an S3 `bucket`.
+//! - `catalog` keeps the entries in the same directory, and shares them with other machines through etcd.
+//! - `policy` decides when backups are created and when they expire, and `health` finds corrupt archives.
 
 #![forbid(unsafe_code)]
 
@@ -27,6 +32,7 @@ mod shared_list;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::Path;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -38,10 +44,11 @@ use strongroom_daemon_home::{Home, InventoryFile, KeyRing};
 use strongroom_store::Store;
 
 use bucket::Bucket;
-use catalog::Catalogue;
+use catalog::Catalog;
 use health::Check;
+use replication::LastRequest;
 
-pub use archive_file::ImageFile;
+pub use archive_file::ArchiveFile;
 pub use archive_store::{OtherMachines, check_file};
 pub use bucket::{BucketConfig, BucketError};
 pub use creation::{ApiExport, RecordSource};
@@ -50,283 +57,323 @@ pub use inventory::lacking_parts;
 pub use opened_archive::{OpenedImage, open_file, verify_file, wiping_stack};
 pub use policy::{BackupPolicy, RetentionError};
 
-/// The backups of a home directory.
+/// The backups of a home directory. All times in its methods are in seconds since 1970.
 pub struct Backups {
     home: Home,
     inventory: Arc<InventoryFile>,
     keys: RwLock<Arc<KeyRing>>,
-    records: OnceLock<Weak<dyn RecordSource>>,
-    /// The last check of each image, by the id of its backup.
-    checks: Mutex<BTreeMap<String, Check>>,
-    catalogue: Catalogue,
+    record_source: OnceLock<Weak<dyn RecordSource>>,
+    catalog: Catalog,
     policy: BackupPolicy,
-    /// The clusters whose backups the AWS API expires.
-    left: Mutex<BTreeSet<String>>,
-    /// The last request for each image that only other machines can have, by the id of its backup.
-    requests: Mutex<BTreeMap<String, replication::Request>>,
+    /// The most recent check of each archive, by backup ID.
+    checks: Mutex<BTreeMap<String, Check>>,
+    /// The clusters whose backups expire by the rules of the CloudHSM API instead of by `policy`.
+    delegated_clusters: Mutex<BTreeSet<String>>,
+    /// The most recent request for each archive that only other machines can have, by backup ID.
+    last_requests: Mutex<BTreeMap<String, LastRequest>>,
 }
 
 impl Backups {
-    /// Opens the catalogue.
+    /// Reads the catalog of a home directory. Doesn't contact the bucket, and doesn't load the inventory.
     pub fn open(home: &Home, keys: &Arc<KeyRing>, policy: BackupPolicy) -> Result<Self, OpenError> {
         let bucket = policy.bucket.as_ref().map(Bucket::new).transpose()?;
-        let catalogue = Catalogue::open(&home.backups(), bucket)?;
+        let catalog = Catalog::open(&home.backups(), bucket)?;
+
         Ok(Self {
             home: home.clone(),
             inventory: Arc::new(InventoryFile::new(home)),
             keys: RwLock::new(Arc::clone(keys)),
-            records: OnceLock::new(),
-            checks: Mutex::default(),
-            catalogue,
+            record_source: OnceLock::new(),
+            catalog,
             policy,
-            left: Mutex::default(),
-            requests: Mutex::default(),
+            checks: Mutex::default(),
+            delegated_clusters: Mutex::default(),
+            last_requests: Mutex::default(),
         })
     }
 
-    /// Returns the home directory.
+    /// Returns the home directory to which the backups belong.
     pub const fn home(&self) -> &Home {
         &self.home
     }
 
-    /// Returns what the installation must have, and so which backups it needs.
+    /// Returns the inventory, whose parts determine which backups must be kept.
     pub const fn inventory(&self) -> &Arc<InventoryFile> {
         &self.inventory
     }
 
-    /// Returns the IDs of the backups that must not expire, because each is the newest with some part.
+    /// Returns the IDs of the backups that must not expire, because each is the newest backup of some part.
     pub fn needed(&self) -> BTreeSet<String> {
         self.needed_among(&self.list(None))
     }
 
-    fn needed_among(&self, all: &[Arc<BackupInfo>]) -> BTreeSet<String> {
-        lineage::needed(all, &self.inventory.get(), self.catalogue.images().others().is_some())
+    fn needed_among(&self, backups: &[Arc<BackupInfo>]) -> BTreeSet<String> {
+        lineage::needed(backups, &self.inventory.get(), self.catalog.archives().other_machines().is_some())
     }
 
-    /// Notes that a cluster was deleted. Its last backup then expires as others do.
+    /// Records that a cluster was deleted, so that its last backup can expire like any other backup.
     pub fn note_deletion(&self, cluster: &str, serial: Option<&str>) {
-        let is_own = |info: &Arc<BackupInfo>| {
-            info.source.is_none() && serial.is_none_or(|serial| info.serial == serial)
-        };
-        let last = self.list(Some(cluster)).into_iter().rfind(is_own);
-        if let Some(Err(error)) = last.map(|info| self.catalogue.mark_final(&info.id)) {
+        let last_backup = self
+            .list(Some(cluster))
+            .into_iter()
+            .rfind(|info| info.source.is_none() && serial.is_none_or(|serial| info.serial == serial));
+
+        if let Some(info) = last_backup
+            && let Err(error) = self.catalog.mark_final(&info.id)
+        {
             tracing::warn!("the last backup of cluster {cluster} stays until somebody deletes it: {error}");
         }
     }
 
-    /// Uses other root keys from now on.
+    /// Switches to other root keys. Discards the results of earlier checks, which depended on the old keys.
     pub fn set_keys(&self, keys: &Arc<KeyRing>) {
         *self.keys.write() = Arc::clone(keys);
         self.checks.lock().clear();
     }
 
-    /// Forgets all backups, after their files were moved away.
+    /// Empties the catalog. The caller must have moved the files of all backups away.
     pub fn forget_all(&self) {
-        self.catalogue.forget_all();
+        self.catalog.clear();
         self.note_newest_backup();
+    }
+
+    /// Starts sharing the backups with other machines. `store` contains the shared list.
+    pub fn share(&self, store: Arc<dyn Store>, others: Arc<dyn OtherMachines>) -> Result<(), BackupError> {
+        self.catalog.archives().set_other_machines(others);
+        self.catalog.share(store)
+    }
+
+    /// Applies other machines' changes to the catalog, and publishes this machine's new backups.
+    pub fn catch_up(&self) -> Result<(), BackupError> {
+        self.catalog.catch_up()
+    }
+
+    /// Opens a backup's archive only if it's in the home directory. Doesn't verify the archive.
+    pub fn image_here(&self, id: &str) -> Option<ArchiveFile> {
+        self.catalog.archives().open_local(id)
+    }
+
+    /// Returns the backups that are listed under `cluster`, or all backups, oldest first. A backup whose
+    /// archive failed its last check has the state [`BackupState::Damaged`].
+    pub fn list(&self, cluster: Option<&str>) -> Vec<Arc<BackupInfo>> {
+        let mut backups = self.catalog.list();
+        backups.retain(|info| cluster.is_none_or(|name| info.cluster == name));
+
+        for info in &mut backups {
+            if info.state == BackupState::Ready && self.is_corrupt(&info.id) {
+                Arc::make_mut(info).state = BackupState::Damaged;
+            }
+        }
+        backups
+    }
+
+    /// Copies a backup. With `target`, writes the archive to that file, and returns the original's entry.
+    /// Otherwise adds a copy to the catalog, and returns the copy's entry. Copies don't expire.
+    pub fn copy(&self, id: &str, target: Option<&Path>) -> Result<BackupInfo, BackupError> {
+        let original = self.catalog.ready(id)?;
+        let archive = self.open_intact(id)?;
+        if let Some(path) = target {
+            self.catalog.archives().export(id, &archive, path)?;
+            return Ok(original);
+        }
+
+        // The copy keeps the original's `number`, because its content is no newer. Otherwise a cluster
+        // without nodes, which is restored from its newest backup, would come back with outdated content.
+        let now = SystemClock::since_epoch();
+        let copy = BackupInfo {
+            id: catalog::new_id(),
+            created: now.as_secs(),
+            millis: subsec_millis(now),
+            reason: BackupReason::Copied,
+            source: Some(original.id.clone()),
+            never_expires: false,
+            origin: None,
+            ..original
+        };
+        self.add_copy(&copy, &archive)?;
+        Ok(copy)
+    }
+
+    /// Copies a backup for the CloudHSM API: to an account and a region, or for a new cluster. The copy keeps
+    /// the original's creation time.
+    pub fn copy_for(&self, id: &str, origin: BackupOrigin) -> Result<BackupInfo, BackupError> {
+        let original = self.catalog.ready(id)?;
+        let archive = self.open_intact(id)?;
+
+        let copy = BackupInfo {
+            id: catalog::new_id(),
+            reason: BackupReason::Copied,
+            source: Some(original.id.clone()),
+            never_expires: false,
+            number: self.catalog.next_number(),
+            origin: Some(origin),
+            ..original
+        };
+        self.add_copy(&copy, &archive)?;
+        Ok(copy)
+    }
+
+    fn add_copy(&self, info: &BackupInfo, archive: &ArchiveFile) -> Result<(), BackupError> {
+        let archives = self.catalog.archives();
+        let write_error = archives.write_error(&info.id);
+
+        let mut draft = archives.draft().map_err(&write_error)?;
+        let mut source = archive.rewound().map_err(&write_error)?;
+        io::copy(&mut source, &mut draft).map_err(&write_error)?;
+        self.catalog.add(info, draft)
+    }
+
+    /// Returns the certificate of the first cluster in a backup, as PEM.
+    pub fn certificate_in(&self, id: &str) -> Result<Option<String>, BackupError> {
+        Ok(self.read(id)?.clusters.first().and_then(|cluster| cluster.certificate.clone()))
+    }
+
+    /// Exempts the backups of these clusters from the retention policy, because the CloudHSM API expires them
+    /// by its own rules. [`Self::sweep`] still deletes their backups once a deletion is scheduled.
+    pub fn leave(&self, clusters: &[String]) {
+        self.delegated_clusters.lock().extend(clusters.iter().cloned());
+    }
+
+    /// Schedules the deletion of a backup for the time `at`.
+    pub fn delete_at(&self, id: &str, at: u64) -> Result<BackupInfo, BackupError> {
+        self.catalog.delete(id, at)
+    }
+
+    /// Schedules the deletion of a backup for seven days after `now`.
+    pub fn delete(&self, id: &str, now: u64) -> Result<BackupInfo, BackupError> {
+        self.catalog.delete(id, now + policy::DELETION_WINDOW)
+    }
+
+    /// Cancels the scheduled deletion of a backup. A backup that is past its retention is also exempted from
+    /// expiration, because the next sweep would otherwise schedule its deletion again.
+    pub fn undelete(&self, id: &str) -> Result<BackupInfo, BackupError> {
+        let now = SystemClock::since_epoch().as_secs();
+        self.catalog.undelete(id, |info| {
+            !self.is_delegated(&info.cluster) && self.policy.is_past_retention(info, now)
+        })
+    }
+
+    /// Sets whether a backup is exempt from the retention policy.
+    pub fn keep(&self, id: &str, forever: bool) -> Result<BackupInfo, BackupError> {
+        self.catalog.keep(id, forever)
+    }
+
+    /// Returns the time between scheduled backups of a cluster, in seconds.
+    pub fn interval(&self) -> u64 {
+        self.policy.interval()
+    }
+
+    /// Returns the reason to back up the cluster, or `None` if the schedule requires no backup at `now`.
+    pub fn due(&self, cluster: &Cluster, now: u64) -> Option<BackupReason> {
+        let info = cluster.info();
+        let mut backups = self.list(None);
+
+        // A cluster of the CloudHSM API may have existed before under another serial number, so all backups
+        // with its name count as its own.
+        if self.is_delegated(&info.name) {
+            backups.retain(|backup| backup.cluster == info.name);
+            for backup in &mut backups {
+                Arc::make_mut(backup).serial.clone_from(&info.serial);
+            }
+        }
+
+        self.policy.reason_to_back_up(&backups, &info.serial, info.initialized, now)
+    }
+
+    /// Returns whether the schedule requires a backup of the whole installation at `now`.
+    pub fn is_installation_due(&self, now: u64) -> bool {
+        self.policy.is_installation_due(&self.list(None), now)
+    }
+
+    /// Moves local archives to the bucket, oldest first, and updates the cached copies. Stops at the first
+    /// error, so the remaining archives stay in the home directory.
+    pub fn move_out(&self) -> Result<(), BackupError> {
+        let archives = self.catalog.archives();
+        if !archives.has_bucket() {
+            return Ok(());
+        }
+
+        // A backup of the installation embeds these archives, and must not wait for the bucket, so they stay
+        // cached.
+        let backups = self.catalog.list();
+        let cached_ids = BTreeSet::from_iter(self.cloudhsm_api_backups().iter().map(|info| info.id.clone()));
+
+        for BackupInfo { id, .. } in backups.iter().map(Arc::as_ref) {
+            if archives.move_to_bucket(id)? {
+                tracing::info!("{id} is in the bucket");
+            }
+            if !cached_ids.contains(id) {
+                archives.evict_cached(id)?;
+            }
+        }
+
+        for id in cached_ids.iter().filter(|id| archives.open_cached(id).is_none()) {
+            match self.open_intact(id) {
+                Ok(download) => archives.cache(id, download)?,
+                // A corrupt archive is reported separately, and isn't a failure of the bucket.
+                Err(_) if self.is_corrupt(id) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// Schedules the deletion of expired backups, and permanently deletes backups whose deletion time has
+    /// passed. The next call retries failed deletions. `now` must come from a source that ignores jumps of
+    /// the system clock.
+    pub fn sweep(&self, now: u64) -> Result<(), BackupError> {
+        let mut backups = self.list(None);
+        let needed = self.needed_among(&backups);
+        let delegated = self.delegated_clusters.lock().clone();
+        backups
+            .retain(|info| info.state == BackupState::PendingDeletion || !delegated.contains(&info.cluster));
+
+        let expired = BTreeSet::from_iter(self.policy.expired(&backups, now, &needed));
+        for info in backups.iter().filter(|info| expired.contains(&info.id)) {
+            if info.state == BackupState::PendingDeletion {
+                self.purge(info)?;
+            } else {
+                self.catalog.expire(&info.id, now + policy::DELETION_WINDOW)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn purge(&self, info: &BackupInfo) -> Result<(), BackupError> {
+        // If the inventory still named this backup as the newest, the next start would report it as lost.
+        self.note_newest_backup();
+
+        let is_purged = self
+            .catalog
+            .purge(info)
+            .map_err(|error| BackupError::NotPurged { id: info.id.clone(), error: Box::new(error) })?;
+        if is_purged {
+            tracing::info!("{} is permanently deleted", info.id);
+        }
+        Ok(())
+    }
+
+    /// Returns all backups except copies, oldest first.
+    fn originals(&self) -> Vec<Arc<BackupInfo>> {
+        let mut backups = self.list(None);
+        backups.retain(|info| info.source.is_none());
+        backups
     }
 
     fn keys(&self) -> Arc<KeyRing> {
         Arc::clone(&self.keys.read())
     }
 
-    /// Shares the backups with other machines from now on. `store` has the list.
-    pub fn share(&self, store: Arc<dyn Store>, others: Arc<dyn OtherMachines>) -> Result<(), BackupError> {
-        self.catalogue.images().share(others);
-        self.catalogue.share(store)
+    fn is_delegated(&self, cluster: &str) -> bool {
+        self.delegated_clusters.lock().contains(cluster)
     }
 
-    /// Applies what other machines have changed.
-    pub fn catch_up(&self) -> Result<(), BackupError> {
-        self.catalogue.catch_up()
-    }
-
-    /// Opens an image that is on this machine.
-    pub fn image_here(&self, id: &str) -> Option<ImageFile> {
-        self.catalogue.images().open_here(id)
-    }
-
-    /// Returns the backups of all clusters or of one, the oldest first.
-    pub fn list(&self, cluster: Option<&str>) -> Vec<Arc<BackupInfo>> {
-        let mut all = self.catalogue.list();
-        all.retain(|info| cluster.is_none_or(|name| info.cluster == name));
-        for info in all.iter_mut().filter(|info| info.state == BackupState::Ready) {
-            if self.is_damaged(&info.id) {
-                Arc::make_mut(info).state = BackupState::Damaged;
-            }
-        }
-        all
-    }
-
-    /// Creates a copy that doesn't expire, or writes the image to a file.
-    pub fn copy(&self, id: &str, to: Option<&Path>) -> Result<BackupInfo, BackupError> {
-        let info = self.catalogue.ready(id)?;
-        let image = self.intact_image(id)?;
-        if let Some(path) = to {
-            self.catalogue.images().export(id, &image, path)?;
-            return Ok(info);
-        }
-        let now = SystemClock::since_epoch();
-        let copy = BackupInfo {
-            id: catalog::new_id(),
-            created: now.as_secs(),
-            millis: millis_of(now),
-            reason: BackupReason::Copied,
-            source: Some(info.id.clone()),
-            never_expires: false,
-            // It keeps its source's number: what is in it is no newer, and a cluster without nodes comes back
-            // from the newest.
-            origin: None,
-            ..info
-        };
-        self.add_copy(&copy, &image)?;
-        Ok(copy)
-    }
-
-    /// Creates a copy for an account and a region, or for a new cluster. It has the time of its source.
-    pub fn copy_for(&self, id: &str, origin: BackupOrigin) -> Result<BackupInfo, BackupError> {
-        let info = self.catalogue.ready(id)?;
-        let image = self.intact_image(id)?;
-        let copy = BackupInfo {
-            id: catalog::new_id(),
-            reason: BackupReason::Copied,
-            source: Some(info.id.clone()),
-            never_expires: false,
-            number: self.catalogue.next_number(),
-            origin: Some(origin),
-            ..info
-        };
-        self.add_copy(&copy, &image)?;
-        Ok(copy)
-    }
-
-    fn add_copy(&self, info: &BackupInfo, image: &ImageFile) -> Result<(), BackupError> {
-        let images = self.catalogue.images();
-        let copy = || {
-            let mut draft = images.draft()?;
-            std::io::copy(&mut image.rewound()?, &mut draft).map(|_| draft)
-        };
-        self.catalogue.add(info, copy().map_err(images.unwritten(&info.id))?)
-    }
-
-    /// Returns the certificate of the cluster in a backup, as PEM.
-    pub fn certificate_in(&self, id: &str) -> Result<Option<String>, BackupError> {
-        Ok(self.read(id)?.clusters.first().and_then(|cluster| cluster.certificate.clone()))
-    }
-
-    /// Stops expiring the backups of these clusters. Backups whose deletion is scheduled are still deleted.
-    pub fn leave(&self, clusters: &[String]) {
-        self.left.lock().extend(clusters.iter().cloned());
-    }
-
-    /// Schedules the deletion of a backup.
-    pub fn delete_at(&self, id: &str, at: u64) -> Result<BackupInfo, BackupError> {
-        self.catalogue.delete(id, at)
-    }
-
-    /// Schedules the deletion of a backup in seven days.
-    pub fn delete(&self, id: &str, now: u64) -> Result<BackupInfo, BackupError> {
-        self.catalogue.delete(id, now + policy::DELETION_WINDOW)
-    }
-
-    /// Cancels the deletion of a backup.
-    pub fn undelete(&self, id: &str) -> Result<BackupInfo, BackupError> {
-        let is_left = |info: &BackupInfo| self.left.lock().contains(&info.cluster);
-        let now = SystemClock::since_epoch().as_secs();
-        // An expired backup would be deleted again at once.
-        self.catalogue.undelete(id, |info| !is_left(info) && self.policy.is_past_retention(info, now))
-    }
-
-    /// Sets whether the retention policy ignores a backup.
-    pub fn keep(&self, id: &str, forever: bool) -> Result<BackupInfo, BackupError> {
-        self.catalogue.keep(id, forever)
-    }
-
-    /// Returns the time between backups of a cluster, in seconds.
-    pub fn interval(&self) -> u64 {
-        self.policy.interval()
-    }
-
-    /// Returns the reason for a backup of the cluster, if one is due.
-    pub fn due(&self, cluster: &Cluster, now: u64) -> Option<BackupReason> {
-        let info = cluster.info();
-        let all = self.list(None);
-        // One that somebody else looks after may have been there before, under another serial number.
-        if self.left.lock().contains(&info.name) {
-            let own: Vec<_> = all
-                .into_iter()
-                .filter(|backup| backup.cluster == info.name)
-                .map(|backup| {
-                    Arc::new(BackupInfo { serial: info.serial.clone(), ..Arc::unwrap_or_clone(backup) })
-                })
-                .collect();
-            return self.policy.due(&own, &info.serial, info.initialized, now);
-        }
-        self.policy.due(&all, &info.serial, info.initialized, now)
-    }
-
-    /// Returns whether a backup of the whole installation is due.
-    pub fn is_installation_due(&self, now: u64) -> bool {
-        self.policy.is_installation_due(&self.list(None), now)
-    }
-
-    /// Moves images to the bucket, the oldest first. Stops at the first error and returns it; the images that
-    /// are left stay in the home directory.
-    pub fn move_out(&self) -> Result<(), BackupError> {
-        let images = self.catalogue.images();
-        if !images.has_bucket() {
-            return Ok(());
-        }
-
-        let all = self.catalogue.list();
-        let nested = BTreeSet::from_iter(self.of_cloudhsm_api().iter().map(|info| info.id.clone()));
-        for BackupInfo { id, .. } in all.iter().map(Arc::as_ref) {
-            if images.move_out(id)? {
-                tracing::info!("{id} is in the bucket");
-            }
-            if !nested.contains(id) {
-                images.uncache(id)?;
-            }
-        }
-
-        // A backup of the installation includes these, and must not wait for the bucket.
-        for id in nested.iter().filter(|id| images.open_cached(id).is_none()) {
-            match self.intact_image(id) {
-                // That is a trouble of its own.
-                Err(_) if self.is_damaged(id) => {}
-                download => images.cache(id, download?)?,
-            }
-        }
-        Ok(())
-    }
-
-    /// Schedules the deletion of expired backups, and deletes those whose time has come. The next call
-    /// repeats failed deletions. `now` must not follow jumps of the clock.
-    pub fn sweep(&self, now: u64) -> Result<(), BackupError> {
-        let mut all = self.list(None);
-        let needed = self.needed_among(&all);
-        let left = self.left.lock().clone();
-        all.retain(|info| info.state == BackupState::PendingDeletion || !left.contains(&info.cluster));
-
-        let expired = BTreeSet::from_iter(self.policy.expired(&all, now, &needed));
-        for info in all.iter().filter(|info| expired.contains(&info.id)) {
-            if info.state != BackupState::PendingDeletion {
-                self.catalogue.expire(&info.id, now + policy::DELETION_WINDOW)?;
-                continue;
-            }
-            self.note_newest_backup();
-            let purged = self.catalogue.purge(info);
-            if purged
-                .map_err(|error| BackupError::NotPurged { id: info.id.clone(), error: Box::new(error) })?
-            {
-                tracing::info!("{} is permanently deleted", info.id);
-            }
-        }
-        Ok(())
+    fn uses_etcd(&self) -> bool {
+        self.home.store_settings().exists()
     }
 }
 
-/// Returns the milliseconds of a time after its last full second.
-fn millis_of(instant: Duration) -> u16 {
-    u16::try_from(instant.subsec_millis()).unwrap_or(0)
+/// Returns the fractional part of a time in milliseconds, as [`BackupInfo::millis`] stores it.
+fn subsec_millis(time: Duration) -> u16 {
+    u16::try_from(time.subsec_millis()).unwrap_or(0)
 }

@@ -1,4 +1,5 @@
-//! Decides which backups belong to a cluster. A name isn't enough, because a deleted cluster may have had it.
+//! Decides which backups belong to a cluster, and which backups must be kept. A cluster's name doesn't
+//! identify its backups, because a deleted cluster may have had the same name.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,55 +8,69 @@ use strongroom_daemon_control::BackupInfo;
 use strongroom_daemon_home::{AwsApi, Inventory, ListedFile};
 use strongroom_model::is_managed_cluster;
 
-/// Returns the backups that contain the cluster with this name and serial number, the newest first. `all` has
-/// the oldest first.
-pub(super) fn backups_of<'a>(
-    all: &'a [Arc<BackupInfo>],
+/// Returns the backups that contain the cluster with this name and serial number, newest first. `backups`
+/// must be sorted oldest first.
+pub(super) fn backups_with_cluster<'a>(
+    backups: &'a [Arc<BackupInfo>],
     name: &'a str,
     serial: Option<&'a str>,
 ) -> impl Iterator<Item = &'a Arc<BackupInfo>> {
-    // The ID of a cluster of the CloudHSM API is never used twice.
-    let is_unique = is_managed_cluster(name);
-    let mut is_before_other = false;
-    let named = all.iter().rev().filter(move |info| info.clusters().any(|cluster| cluster == name));
-    named.filter(move |info| match (serial, info.serial_of(name)) {
-        _ if is_unique => true,
-        (Some(serial), Some(found)) => {
-            is_before_other |= serial != found;
-            serial == found
+    // The CloudHSM API never reuses a cluster ID, so the names of its clusters are unique.
+    let is_name_unique = is_managed_cluster(name);
+    // This becomes true at the first backup of another cluster with the same name.
+    let mut has_reached_other_cluster = false;
+
+    let with_name = backups.iter().rev().filter(move |info| info.clusters().any(|cluster| cluster == name));
+    with_name.filter(move |info| {
+        if is_name_unique {
+            return true;
         }
-        // Without both numbers, only the order tells: a deletion ends with a backup.
-        _ => {
-            is_before_other |= info.parts.is_final && info.cluster == name;
-            !is_before_other
+
+        if let Some(serial) = serial
+            && let Some(backed_up_serial) = info.serial_of(name)
+        {
+            has_reached_other_cluster |= serial != backed_up_serial;
+            return serial == backed_up_serial;
         }
+
+        // If either serial number is unknown, only the order helps. Deleting a cluster creates a final
+        // backup, so that backup and all older ones belong to a previous cluster.
+        has_reached_other_cluster |= info.parts.is_final && info.cluster == name;
+        !has_reached_other_cluster
     })
 }
 
-/// Returns the backups of the installation that don't lack a file, the newest first.
+/// Returns the backups of the installation from which the named file isn't missing, newest first.
 pub(super) fn backups_with_file<'a>(
-    all: &'a [Arc<BackupInfo>],
+    backups: &'a [Arc<BackupInfo>],
     name: &'a str,
 ) -> impl Iterator<Item = &'a Arc<BackupInfo>> {
-    all.iter()
+    backups
+        .iter()
         .rev()
         .filter(move |info| info.parts.is_installation && info.parts.missing.iter().all(|part| part != name))
 }
 
-/// Returns the IDs of the backups that must not expire: the newest good one with each listed cluster, with
-/// each API, and with each file of users.
-pub(super) fn needed(all: &[Arc<BackupInfo>], inventory: &Inventory, is_shared: bool) -> BTreeSet<String> {
+/// Returns the IDs of the backups that must not expire: the newest usable backup of each listed cluster, of
+/// each API, and of each listed file that users maintain. `is_shared` is true if other machines share the
+/// catalog.
+pub(super) fn needed(
+    backups: &[Arc<BackupInfo>],
+    inventory: &Inventory,
+    is_shared: bool,
+) -> BTreeSet<String> {
     let mut clusters = BTreeSet::new();
     for name in inventory.clusters.keys() {
         clusters.insert((name.as_str(), inventory.serial(name)));
     }
 
-    // This inventory doesn't know the clusters in other machines' home directories.
+    // This machine's inventory doesn't list the local clusters of other machines, so every backed-up cluster
+    // counts unless a backup shows its deletion.
     if is_shared {
-        let deleted =
-            BTreeSet::from_iter(all.iter().filter(|info| info.parts.is_final).map(|info| &info.serial));
-        for (name, serial) in all.iter().flat_map(|info| &info.parts.serials) {
-            if !is_managed_cluster(name) && !deleted.contains(serial) {
+        let deleted_serials =
+            BTreeSet::from_iter(backups.iter().filter(|info| info.parts.is_final).map(|info| &info.serial));
+        for (name, serial) in backups.iter().flat_map(|info| &info.parts.serials) {
+            if !is_managed_cluster(name) && !deleted_serials.contains(serial) {
                 clusters.insert((name, Some(serial)));
             }
         }
@@ -63,13 +78,14 @@ pub(super) fn needed(all: &[Arc<BackupInfo>], inventory: &Inventory, is_shared: 
 
     let mut needed = Vec::new();
     for (name, serial) in clusters {
-        needed.extend(backups_of(all, name, serial).find(|info| info.is_ready_original()));
+        needed.extend(backups_with_cluster(backups, name, serial).find(|info| info.is_ready_original()));
     }
     for api in AwsApi::ALL {
-        needed.extend(all.iter().rfind(|info| info.is_ready_original() && info.has_api(api.name())));
+        needed.extend(backups.iter().rfind(|info| info.is_ready_original() && info.has_api(api.name())));
     }
     for file in ListedFile::OF_USERS.into_iter().filter(|file| inventory.files.contains(file)) {
-        needed.extend(backups_with_file(all, file.name()).find(|info| info.is_ready_original()));
+        needed.extend(backups_with_file(backups, file.name()).find(|info| info.is_ready_original()));
     }
+
     needed.into_iter().map(|info| info.id.clone()).collect()
 }

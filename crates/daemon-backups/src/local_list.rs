@@ -1,4 +1,4 @@
-//! The list of backups in a home directory. Each has an image ([`Images`]) and a file with its properties.
+//! This machine's list of backups. Each backup's entry is stored as `backups/ID.json`, and cached in memory.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -14,74 +14,79 @@ use strongroom_daemon_home::{HomeError, files};
 use strongroom_os::files::read_regular;
 
 use super::BackupError;
-use super::archive_store::Images;
+use super::archive_store::ArchiveStore;
 use super::bucket::Bucket;
 use super::entry::{Entry, EntryError};
 
-/// The size of the largest entry.
+/// The maximum size of an entry's file, in MiB.
 const MAX_ENTRY_MIB: u64 = 1;
 
-/// The backups that this machine knows.
+/// The entries and the archives of all backups that this machine knows.
 pub(super) struct LocalList {
-    folder: PathBuf,
-    pub(super) images: Images,
-    /// The entries are shared, because the schedule and `status` list them several times a second.
+    directory: PathBuf,
+    pub(super) archives: ArchiveStore,
+    /// The entries, by backup ID. They are reference-counted because the scheduler and `strongroom status`
+    /// list them several times a second.
     entries: Mutex<BTreeMap<String, Arc<BackupInfo>>>,
+    /// The highest number that any backup has been given.
     last_number: AtomicU64,
-    /// The IDs of the images whose entries were missing or damaged at the start.
+    /// The IDs of the archives whose entries were missing or corrupt when the list was opened.
     pub(super) unlisted: Vec<String>,
 }
 
 impl LocalList {
-    /// Reads all entries. Logs those that can't be read, and leaves them as they are.
-    pub(super) fn open(folder: &Path, bucket: Option<Bucket>) -> Result<Self, HomeError> {
-        let unreadable = |error| HomeError::io("read", folder, error);
+    /// Reads all entries, and deletes leftover temporary files. An unreadable entry is logged and left in
+    /// place.
+    pub(super) fn open(directory: &Path, bucket: Option<Bucket>) -> Result<Self, HomeError> {
         let mut entries = BTreeMap::new();
-        let mut unlisted = Vec::new();
-        let mut of_later_formats = Vec::new();
-        for entry in fs::read_dir(folder).map_err(unreadable)? {
-            let path = entry.map_err(unreadable)?.path();
+        let mut archive_ids = Vec::new();
+        let mut later_format_ids = Vec::new();
+
+        for file in fs::read_dir(directory).map_err(|error| HomeError::io("read", directory, error))? {
+            let path = file.map_err(|error| HomeError::io("read", directory, error))?.path();
             let id = path.file_stem().and_then(OsStr::to_str).unwrap_or_default().to_owned();
+
             match path.extension().and_then(OsStr::to_str) {
-                // What was being written when the daemon was killed.
+                // The daemon was killed while it wrote this temporary file.
                 Some("new") => files::remove(&path).map_err(|error| HomeError::io("remove", &path, error))?,
                 Some("json") => match read_entry(&path) {
                     Ok(info) => {
-                        entries.insert(info.id.clone(), Arc::new(info));
+                        entries.insert(id, Arc::new(info));
                     }
-                    Err(problem) => {
-                        tracing::warn!("{} is ignored: {problem}", path.display());
-                        if let EntryError::LaterFormat(_) = problem {
-                            of_later_formats.push(id);
+                    Err(error) => {
+                        tracing::warn!("{} is ignored: {error}", path.display());
+                        if let EntryError::LaterFormat(_) = error {
+                            later_format_ids.push(id);
                         }
                     }
                 },
-                Some("image") => unlisted.push(id),
+                Some("image") => archive_ids.push(id),
                 _ => {}
             }
         }
-        unlisted.retain(|id| !entries.contains_key(id) && !of_later_formats.contains(id));
 
-        let images = Images::new(folder, bucket);
-        let last = entries.values().map(|info| info.number).max().unwrap_or(0);
+        // An entry of a later format isn't lost, so it must not be recreated from its archive.
+        archive_ids.retain(|id| !entries.contains_key(id) && !later_format_ids.contains(id));
+        let last_number = entries.values().map(|info| info.number).max().unwrap_or(0);
+
         Ok(Self {
-            folder: folder.to_owned(),
-            images,
+            directory: directory.to_owned(),
+            archives: ArchiveStore::new(directory, bucket),
             entries: Mutex::new(entries),
-            last_number: AtomicU64::new(last),
-            unlisted,
+            last_number: AtomicU64::new(last_number),
+            unlisted: archive_ids,
         })
     }
 
-    /// Returns all backups, the oldest first. Their numbers decide, because the clock can be set back.
-    /// Earlier versions stored no numbers.
+    /// Returns all backups, oldest first. They are ordered by number, because the clock can be set back. The
+    /// creation time only breaks ties, such as between entries of early versions, which stored no numbers.
     pub(super) fn list(&self) -> Vec<Arc<BackupInfo>> {
-        let mut all: Vec<_> = self.entries.lock().values().cloned().collect();
-        all.sort_by(|a, b| (a.number, a.created, &a.id).cmp(&(b.number, b.created, &b.id)));
-        all
+        let mut backups: Vec<_> = self.entries.lock().values().cloned().collect();
+        backups.sort_by(|a, b| (a.number, a.created, &a.id).cmp(&(b.number, b.created, &b.id)));
+        backups
     }
 
-    /// Returns a number that is higher than those of all other backups.
+    /// Allocates the number of a new backup, which is higher than the numbers of all existing backups.
     pub(super) fn next_number(&self) -> u64 {
         self.last_number.fetch_add(1, Ordering::Relaxed) + 1
     }
@@ -90,61 +95,65 @@ impl LocalList {
         self.entries.lock().get(id).map(|info| BackupInfo::clone(info))
     }
 
-    /// Returns whether the list has a backup with exactly these properties.
-    pub(super) fn has(&self, info: &BackupInfo) -> bool {
-        self.entries.lock().get(&info.id).is_some_and(|known| **known == *info)
+    /// Returns whether the list has an entry that equals `info` in all fields.
+    pub(super) fn contains(&self, info: &BackupInfo) -> bool {
+        self.entries.lock().get(&info.id).is_some_and(|listed| **listed == *info)
     }
 
-    /// Writes the properties of a backup.
+    /// Adds or replaces an entry, first on disk and then in memory.
     pub(super) fn put(&self, info: BackupInfo) -> Result<(), BackupError> {
         self.last_number.fetch_max(info.number, Ordering::Relaxed);
+
         let path = self.entry_path(&info.id);
-        let text =
+        let json =
             serde_json::to_vec_pretty(&Entry::from(&info)).expect("the keys of all maps in it are text");
-        files::replace(&path, &text, files::PRIVATE).map_err(|error| FileError::Replace { path, error })?;
+        files::replace(&path, &json, files::PRIVATE).map_err(|error| FileError::Replace { path, error })?;
+
         self.entries.lock().insert(info.id.clone(), Arc::new(info));
         Ok(())
     }
 
-    /// Takes a backup off the list, and leaves its files.
-    pub(super) fn forget(&self, id: &str) {
+    /// Removes a backup's entry from memory, without deleting any file.
+    pub(super) fn unlist(&self, id: &str) {
         self.entries.lock().remove(id);
     }
 
-    pub(super) fn forget_all(&self) {
+    /// Removes all entries from memory, without deleting any file.
+    pub(super) fn clear(&self) {
         self.entries.lock().clear();
     }
 
-    /// Removes this machine's files of a forgotten backup.
-    pub(super) fn remove_here(&self, id: &str) -> Result<(), BackupError> {
-        self.images.remove_here(id)?;
-        self.remove_entry(id)
+    /// Deletes this machine's files of an unlisted backup.
+    pub(super) fn remove_local(&self, id: &str) -> Result<(), BackupError> {
+        self.archives.remove_local(id)?;
+        self.remove_entry_file(id)
     }
 
-    /// Removes the image of a forgotten backup, also from a bucket, and then its entry. After a failure, the
-    /// list has the backup again, so that the deletion is repeated.
+    /// Deletes the archive of an unlisted backup, also from the bucket, and then its entry's file. After a
+    /// failure, the backup is listed again, so that a later sweep retries the deletion.
     pub(super) fn remove_everywhere(&self, info: &BackupInfo) -> Result<(), BackupError> {
-        self.images.remove(&info.id).and_then(|()| self.remove_entry(&info.id)).inspect_err(|_| {
+        let result = self.archives.remove(&info.id).and_then(|()| self.remove_entry_file(&info.id));
+        if result.is_err() {
             self.entries.lock().insert(info.id.clone(), Arc::new(info.clone()));
-        })
+        }
+        result
     }
 
-    fn remove_entry(&self, id: &str) -> Result<(), BackupError> {
+    fn remove_entry_file(&self, id: &str) -> Result<(), BackupError> {
         let path = self.entry_path(id);
         files::remove(&path).map_err(|error| FileError::Change { path, error }.into())
     }
 
     fn entry_path(&self, id: &str) -> PathBuf {
-        self.folder.join(id).with_extension("json")
+        self.directory.join(id).with_extension("json")
     }
 }
 
+/// Reads an entry's file, and checks that the ID in the entry matches the file's name.
 fn read_entry(path: &Path) -> Result<BackupInfo, EntryError> {
-    let text = read_regular(path, MAX_ENTRY_MIB)?;
-    let info = Entry::read(&text)?;
-    if path.file_stem().and_then(OsStr::to_str) == Some(&info.id) {
-        Ok(info)
-    } else {
-        Err(EntryError::OtherId)
+    let info = Entry::decode(&read_regular(path, MAX_ENTRY_MIB)?)?;
+    if path.file_stem().and_then(OsStr::to_str) != Some(&info.id) {
+        return Err(EntryError::OtherId);
     }
+    Ok(info)
 }

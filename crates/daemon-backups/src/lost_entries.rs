@@ -1,61 +1,74 @@
-//! Lists the images again whose entries are missing or damaged. Otherwise the advice after a loss would pass
-//! over them.
+//! Recreates missing or corrupt catalog entries from their archives. Without an entry, an intact archive
+//! would be overlooked when the daemon recommends a backup to restore.
 
 use std::time::SystemTime;
 
 use strongroom_daemon_control::BackupInfo;
 use strongroom_os::terminal::quoted_path;
 
-use super::creation::describe;
+use super::catalog::ID_PREFIX;
+use super::creation::entry_from_archive;
 use super::{Backups, opened_archive};
 
 impl Backups {
-    /// Writes entries for the intact images that have none.
-    pub(super) fn relist_images(&self) {
-        let mut found = Vec::new();
-        for id in self.catalogue.unlisted() {
-            let Some(info) = self.entry_from_image(id) else {
-                let path = self.catalogue.images().path(id);
-                tracing::warn!(
-                    "{} is in no list of backups: remove it, or inspect it with `strongroom backup verify --file {}`",
-                    path.display(),
-                    quoted_path(&path)
-                );
-                continue;
-            };
-            found.push(info);
+    /// Writes an entry for each intact archive that has none, and warns about the other unlisted archives.
+    pub(super) fn recover_lost_entries(&self) {
+        let mut recovered = Vec::new();
+        for id in self.catalog.unlisted() {
+            match self.rebuild_entry(id) {
+                Some(info) => recovered.push(info),
+                None => self.warn_about_unlisted_archive(id),
+            }
         }
 
-        found.sort_by_cached_key(|info| self.time_of(info));
-        for mut info in found {
-            let time = self.time_of(&info);
-            let previous = self.list(None).into_iter().rfind(|listed| self.time_of(listed) <= time);
-            info.number = previous.map_or(0, |previous| previous.number + 1);
-
-            let id = info.id.clone();
-            match self.catalogue.relist(info) {
-                Ok(()) => tracing::warn!("{id} had lost its entry. It's listed again, and never expires"),
-                Err(error) => tracing::warn!("{id} has lost its entry, and can't be listed again: {error}"),
-            }
+        // Each entry's number depends on the entries before it, so the oldest must be listed first.
+        recovered.sort_by_cached_key(|info| self.creation_order(info));
+        for info in recovered {
+            self.relist(info);
         }
     }
 
-    fn entry_from_image(&self, id: &str) -> Option<BackupInfo> {
-        // With etcd, the shared list decides which backups exist.
-        if !id.starts_with("backup-") || self.home.store_settings().exists() {
+    fn rebuild_entry(&self, id: &str) -> Option<BackupInfo> {
+        // With etcd, only the shared list decides which backups exist.
+        if !id.starts_with(ID_PREFIX) || self.uses_etcd() {
             return None;
         }
 
         let opened = opened_archive::open(self.image_here(id)?, Some(&self.keys()), None).ok()?;
-        let described = describe(&opened.image, opened.bytes);
-        // A copy has the header of its source. The lost entry may have said to keep the backup.
-        let source = Some(described.id.clone()).filter(|source| source != id);
-        Some(BackupInfo { id: id.to_owned(), source, never_expires: true, ..described })
+        let derived = entry_from_archive(&opened.image, opened.bytes);
+
+        // The header of a copy has the ID of the original backup.
+        let source = if derived.id == id { None } else { Some(derived.id.clone()) };
+        // The lost entry may have exempted the backup from expiration, so the new entry does, too.
+        Some(BackupInfo { id: id.to_owned(), source, never_expires: true, ..derived })
     }
 
-    /// Returns a value that is higher for later backups. A header has only whole seconds.
-    fn time_of(&self, info: &BackupInfo) -> (u64, Option<SystemTime>) {
-        let file = self.catalogue.images().path(&info.id).metadata();
-        (info.created, file.and_then(|file| file.modified()).ok())
+    /// Adds a rebuilt entry to the catalog, numbered to follow the last backup that was created before it.
+    fn relist(&self, mut info: BackupInfo) {
+        let order = self.creation_order(&info);
+        let previous = self.list(None).into_iter().rfind(|listed| self.creation_order(listed) <= order);
+        info.number = previous.map_or(0, |previous| previous.number + 1);
+
+        let id = info.id.clone();
+        match self.catalog.relist(info) {
+            Ok(()) => tracing::warn!("{id} had lost its entry. It's listed again, and never expires"),
+            Err(error) => tracing::warn!("{id} has lost its entry, and can't be listed again: {error}"),
+        }
+    }
+
+    fn warn_about_unlisted_archive(&self, id: &str) {
+        let path = self.catalog.archives().path(id);
+        tracing::warn!(
+            "{} is in no list of backups: remove it, or inspect it with `strongroom backup verify --file {}`",
+            path.display(),
+            quoted_path(&path)
+        );
+    }
+
+    /// Returns a sort key that is higher for later backups. An archive's header has only whole seconds, so
+    /// the file's modification time breaks ties.
+    fn creation_order(&self, info: &BackupInfo) -> (u64, Option<SystemTime>) {
+        let metadata = self.catalog.archives().path(&info.id).metadata();
+        (info.created, metadata.and_then(|metadata| metadata.modified()).ok())
     }
 }

@@ -1,4 +1,4 @@
-//! Opens images with the right root keys, and describes their content.
+//! Finds the root keys that open an archive, verifies the archive, and summarizes its content.
 
 use std::io::{Read, Seek};
 use std::path::Path;
@@ -9,90 +9,109 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_daemon_control::{BackupSource, VerifiedBackup};
 use strongroom_daemon_home::{KeyRing, RootKeys};
 
-use super::{BackupError, Backups, ImageFile};
+use super::{ArchiveFile, BackupError, Backups};
 
-/// An image that was read and verified completely.
+/// The number of bytes of the stack that [`wiping_stack`] overwrites.
+const WIPED_STACK_SIZE: usize = 128 * 1024;
+
+/// An archive that was decrypted and verified completely.
 pub struct OpenedImage {
-    /// Its content.
+    /// The archive's content.
     pub image: Image,
-    /// The root keys that its installation had.
+    /// The key ring that the installation had when it created the archive.
     pub keys: KeyRing,
-    /// Its size in bytes.
+    /// The size of the archive's file, in bytes.
     pub bytes: u64,
 }
 
-/// Verifies the image in a file with only these keys, and describes it.
+/// Verifies the archive at `path` with `keys`, and summarizes its content. This needs no daemon.
 pub fn verify_file(path: &Path, keys: &KeyRing) -> Result<VerifiedBackup, BackupError> {
-    Ok(describe(open_file(path, keys)?.image))
+    Ok(summarize(open_file(path, keys)?.image))
 }
 
-/// Reads and verifies the image in a file with only these keys.
+/// Reads and verifies the archive at `path` with `keys`. This needs no daemon.
 pub fn open_file(path: &Path, keys: &KeyRing) -> Result<OpenedImage, BackupError> {
-    open(ImageFile::open(path)?, Some(keys), keys.pairs().next())
+    // Passing the current pair as the user's keys makes the error explain which key doesn't match.
+    open(ArchiveFile::open(path)?, Some(keys), keys.pairs().next())
 }
 
 impl Backups {
-    /// Reads and verifies an image, with the root keys of this home directory or with the given ones.
+    /// Reads and verifies an archive. Tries this home directory's key ring first, and then `user_keys`.
     pub fn read_with(
         &self,
         source: &BackupSource,
-        given: Option<&Arc<RootKeys>>,
+        user_keys: Option<&Arc<RootKeys>>,
     ) -> Result<OpenedImage, BackupError> {
-        let open = |image| open(image, Some(&self.keys()), given);
-        match source {
-            BackupSource::Id(id) if given.is_none() => self.checking(id, open),
-            _ => open(self.image(source)?),
+        // Only a listed backup that is opened with the daemon's own keys counts as a health check.
+        if let BackupSource::Id(id) = source
+            && user_keys.is_none()
+        {
+            return self.verify_and_record(id, |file| open(file, Some(&self.keys()), None));
         }
+
+        open(self.open_source(source)?, Some(&self.keys()), user_keys)
     }
 
-    /// Reads and verifies a backup of this home directory.
+    /// Reads and verifies the archive of a listed backup.
     pub fn read(&self, id: &str) -> Result<Image, BackupError> {
         Ok(self.read_with(&BackupSource::Id(id.to_owned()), None)?.image)
     }
 
-    /// Returns the key ring of the newest backup on this machine that the present keys open.
+    /// Returns the key ring in the newest local archive that the daemon's keys can open, ignoring copies.
     pub fn newest_key_ring(&self) -> Option<KeyRing> {
-        let mut all = self.list(None).into_iter().rev().filter(|info| info.source.is_none());
-        all.find_map(|info| Some(open(self.image_here(&info.id)?, Some(&self.keys()), None).ok()?.keys))
+        self.originals().iter().rev().find_map(|info| {
+            let file = self.image_here(&info.id)?;
+            let opened = open(file, Some(&self.keys()), None).ok()?;
+            Some(opened.keys)
+        })
     }
 
-    /// Verifies an image, and describes it. If keys are given, no others are tried.
+    /// Verifies an archive, and summarizes its content. If `user_keys` are given, only those keys are tried,
+    /// so that users can test their copies of the keys.
     pub fn verify(
         &self,
         source: &BackupSource,
-        given: Option<&Arc<RootKeys>>,
+        user_keys: Option<&Arc<RootKeys>>,
     ) -> Result<VerifiedBackup, BackupError> {
-        let opened = match given {
-            Some(_) => open(self.image(source)?, None, given),
-            None => self.read_with(source, None),
+        let opened = match user_keys {
+            Some(_) => open(self.open_source(source)?, None, user_keys)?,
+            None => self.read_with(source, None)?,
         };
-        Ok(describe(opened?.image))
+        Ok(summarize(opened.image))
     }
 
-    /// Returns the image of a backup, after checking every byte.
-    pub(super) fn intact_image(&self, id: &str) -> Result<ImageFile, BackupError> {
-        self.checking(id, |mut image| self.authenticate(&mut image).map(|()| image))
+    /// Opens and authenticates the archive of a listed backup, and records the outcome as a health check.
+    pub(super) fn open_intact(&self, id: &str) -> Result<ArchiveFile, BackupError> {
+        self.verify_and_record(id, |mut file| {
+            self.authenticate(&mut file)?;
+            Ok(file)
+        })
     }
 
-    pub(super) fn authenticate(&self, image: &mut ImageFile) -> Result<(), BackupError> {
-        let sealed = SealedImage::parse(image)?;
+    /// Authenticates every byte of an archive with the daemon's key ring, without decoding the content.
+    pub(super) fn authenticate(&self, file: &mut ArchiveFile) -> Result<(), BackupError> {
+        let sealed = SealedImage::parse(file)?;
         let keys = self.keys();
-        let roots = keys.pairs().map(|pair| backup_roots(pair)).find(|roots| sealed.is_under(roots));
-        let roots = roots.ok_or_else(|| unknown_keys(&sealed, Some(&keys)))?;
+
+        let Some(roots) = keys.pairs().map(|pair| backup_roots(pair)).find(|roots| sealed.is_under(roots))
+        else {
+            return Err(unknown_keys_error(&sealed, Some(&keys)));
+        };
         Ok(wiping_stack(|| sealed.authenticate(&roots))?)
     }
 
-    fn image(&self, source: &BackupSource) -> Result<ImageFile, BackupError> {
+    fn open_source(&self, source: &BackupSource) -> Result<ArchiveFile, BackupError> {
         match source {
-            BackupSource::Id(id) => self.catalogue.image(id),
-            BackupSource::File(path) => Ok(ImageFile::open(path)?),
+            BackupSource::Id(id) => self.catalog.open_archive(id),
+            BackupSource::File(path) => Ok(ArchiveFile::open(path)?),
         }
     }
 }
 
-/// Calls `work`, and then wipes the stack that it has used. The cipher leaves blocks of plaintext there, and
-/// an image contains saved passwords.
+/// Calls `work`, and then overwrites the part of the stack that `work` has used. Encryption and decryption
+/// leave blocks of plaintext on the stack, and an archive contains saved passwords.
 pub fn wiping_stack<T>(work: impl FnOnce() -> T) -> T {
+    // Neither function may be inlined, so that both stack frames start at the same address.
     #[inline(never)]
     fn call<T>(work: impl FnOnce() -> T) -> T {
         work()
@@ -100,7 +119,7 @@ pub fn wiping_stack<T>(work: impl FnOnce() -> T) -> T {
 
     #[inline(never)]
     fn wipe() {
-        strongroom_model::wipe(&mut [0; 128 * 1024]);
+        strongroom_model::wipe(&mut [0; WIPED_STACK_SIZE]);
     }
 
     let result = call(work);
@@ -108,67 +127,90 @@ pub fn wiping_stack<T>(work: impl FnOnce() -> T) -> T {
     result
 }
 
-/// Derives the two keys that encrypt all images.
+/// Derives the two keys that encrypt archives from a pair of root keys.
 pub(super) fn backup_roots(keys: &RootKeys) -> BackupRoots {
-    roots_of(&keys.root, &keys.maker)
+    derive_backup_roots(&keys.root, &keys.maker)
 }
 
-fn roots_of(root: &SealingKey, maker: &SealingKey) -> BackupRoots {
+fn derive_backup_roots(root: &SealingKey, maker: &SealingKey) -> BackupRoots {
     BackupRoots::new(&maker.to_bytes(), &root.derive("backup service root").to_bytes())
 }
 
+/// Decrypts and verifies an archive with the key pair that its header names: a pair in `ring`, or
+/// `user_keys`.
 pub(super) fn open(
-    image: ImageFile,
-    own: Option<&KeyRing>,
-    given: Option<&Arc<RootKeys>>,
+    file: ArchiveFile,
+    ring: Option<&KeyRing>,
+    user_keys: Option<&Arc<RootKeys>>,
 ) -> Result<OpenedImage, BackupError> {
-    let bytes = image.len().unwrap_or_default();
-    let sealed = SealedImage::parse(image)?;
-    let mut candidates = own.into_iter().flat_map(KeyRing::pairs).chain(given);
+    let bytes = file.len().unwrap_or_default();
+    let sealed = SealedImage::parse(file)?;
+
+    let mut candidates = ring.into_iter().flat_map(KeyRing::pairs).chain(user_keys);
     let Some(pair) = candidates.find(|pair| sealed.is_under(&backup_roots(pair))) else {
-        return Err(given.map_or_else(|| unknown_keys(&sealed, own), |keys| wrong_keys(&sealed, keys)));
+        return Err(match user_keys {
+            Some(keys) => wrong_keys_error(&sealed, keys),
+            None => unknown_keys_error(&sealed, ring),
+        });
     };
-    let image = wiping_stack(|| sealed.open(&backup_roots(pair)))?;
-    Ok(OpenedImage { keys: KeyRing::new(Arc::clone(pair), &image.installation.key_ring), image, bytes })
+
+    let archive = wiping_stack(|| sealed.open(&backup_roots(pair)))?;
+    let keys = KeyRing::new(Arc::clone(pair), &archive.installation.key_ring);
+    Ok(OpenedImage { image: archive, keys, bytes })
 }
 
-/// Returns the error for an image whose header names none of the installation's keys.
-fn unknown_keys(image: &SealedImage<impl Read + Seek>, own: Option<&KeyRing>) -> BackupError {
-    let mut pairs = own.into_iter().flat_map(KeyRing::pairs);
-    let named = pairs.find(|pair| image.matching_keys(&backup_roots(pair)) == Some([true, true]));
-    named.map_or(ClusterError::OtherBackupKeys.into(), |pair| wrong_keys(image, pair))
+/// Returns the error for an archive that no pair in `ring` opens.
+fn unknown_keys_error(archive: &SealedImage<impl Read + Seek>, ring: Option<&KeyRing>) -> BackupError {
+    // If the header has the IDs of both keys of a pair, and the pair still doesn't fit, the header was
+    // modified.
+    let mut pairs = ring.into_iter().flat_map(KeyRing::pairs);
+    match pairs.find(|pair| archive.matching_keys(&backup_roots(pair)) == Some([true, true])) {
+        Some(pair) => wrong_keys_error(archive, pair),
+        None => ClusterError::OtherBackupKeys.into(),
+    }
 }
 
-fn wrong_keys(image: &SealedImage<impl Read + Seek>, keys: &RootKeys) -> BackupError {
-    BackupError::WrongKeys(match image.matching_keys(&backup_roots(keys)) {
-        _ if image.is_under(&roots_of(&keys.maker, &keys.root)) => "root.key and maker.key are swapped",
+/// Returns an error that explains why `keys` don't open an archive.
+fn wrong_keys_error(archive: &SealedImage<impl Read + Seek>, keys: &RootKeys) -> BackupError {
+    if archive.is_under(&derive_backup_roots(&keys.maker, &keys.root)) {
+        return BackupError::WrongKeys("root.key and maker.key are swapped");
+    }
+
+    // The array says whether `maker.key` and `root.key` match, in that order.
+    match archive.matching_keys(&backup_roots(keys)) {
         Some([true, true]) => {
-            return ClusterError::Backup("its header was modified: use another copy".to_owned()).into();
+            ClusterError::Backup("its header was modified: use another copy".to_owned()).into()
         }
-        Some([true, false]) => "it was made with another root.key",
-        Some([false, true]) => "it was made with another maker.key",
-        Some([false, false]) => "it was made with another root.key and another maker.key",
-        None => "it was made with another root.key or maker.key",
-    })
+        Some([true, false]) => BackupError::WrongKeys("it was made with another root.key"),
+        Some([false, true]) => BackupError::WrongKeys("it was made with another maker.key"),
+        Some([false, false]) => {
+            BackupError::WrongKeys("it was made with another root.key and another maker.key")
+        }
+        // The headers of formats 1 and 2 don't identify the individual keys.
+        None => BackupError::WrongKeys("it was made with another root.key or maker.key"),
+    }
 }
 
-fn describe(Image { header, clusters, installation, .. }: Image) -> VerifiedBackup {
-    let first = clusters.iter().find(|cluster| cluster.lineage().serial == header.serial);
-    let first = first.map(|cluster| cluster.summary).unwrap_or_default();
+fn summarize(archive: Image) -> VerifiedBackup {
+    let Image { header, clusters, installation, .. } = archive;
+    let primary = clusters.iter().find(|cluster| cluster.lineage().serial == header.serial);
+    let primary_summary = primary.map(|cluster| cluster.summary).unwrap_or_default();
+
     let clusters = clusters
         .into_iter()
         .map(|cluster| (cluster.layout.name, cluster.summary.users, cluster.summary.objects));
-    let authorities = installation.authorities.iter().map(|ca| format!("authorities/{}.key", ca.name));
+    let ca_key_files = installation.authorities.iter().map(|ca| format!("authorities/{}.key", ca.name));
+
     VerifiedBackup {
         id: header.id,
         serial: header.serial,
         created: header.created,
-        users: first.users,
-        objects: first.objects,
+        users: primary_summary.users,
+        objects: primary_summary.objects,
         is_installation: installation.is_whole,
         clusters: clusters.collect(),
         apis: installation.apis.into_iter().map(|api| (api.name, api.inventory)).collect(),
-        files: installation.files.into_iter().map(|file| file.name).chain(authorities).collect(),
+        files: installation.files.into_iter().map(|file| file.name).chain(ca_key_files).collect(),
         missing: installation.missing,
     }
 }

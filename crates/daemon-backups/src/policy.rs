@@ -1,4 +1,4 @@
-//! The schedule and the retention of backups.
+//! Decides when backups are created and when they expire.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,23 +9,25 @@ use strongroom_model::SECONDS_PER_DAY;
 
 use super::BucketConfig;
 
-/// How long the deletion of a backup can be cancelled, in seconds.
+/// The time between scheduling a backup's deletion and deleting it, in seconds. Until then, a user can cancel
+/// the deletion.
 pub(super) const DELETION_WINDOW: u64 = 7 * SECONDS_PER_DAY;
 
-/// The schedule and the retention of backups: `[backups]` of the daemon's configuration.
+/// The schedule and the retention of backups: the section `[backups]` of the daemon's configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct BackupPolicy {
-    /// The hours between backups of a cluster. 0 turns them off, also the one after the activation.
+    /// The number of hours between scheduled backups of a cluster. 0 disables scheduled backups, including
+    /// the backup after a cluster's activation.
     pub every_hours: u32,
-    /// The days after which a backup expires: 7 to 379. The last backup of a cluster, copies and those that
-    /// are marked don't expire.
+    /// The number of days after which a backup expires, from 7 to 379. A cluster's last backup, copies, and
+    /// backups that a user has marked to keep don't expire.
     pub retention_days: u32,
-    /// The bucket for images; `None` for the home directory.
+    /// The bucket that stores the archives. With `None`, they stay in the home directory.
     pub bucket: Option<BucketConfig>,
 }
 
-/// The retention is out of the range that CloudHSM allows.
+/// The configured number of retention days is outside the range that CloudHSM allows.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("backups.retention_days is 7 to 379, not {0}")]
 pub struct RetentionError(pub u32);
@@ -37,42 +39,46 @@ impl Default for BackupPolicy {
 }
 
 impl BackupPolicy {
-    /// Checks the section.
+    /// Checks that `retention_days` is in the range that CloudHSM allows.
     pub fn validate(&self) -> Result<(), RetentionError> {
         let days = self.retention_days;
         if (7..=379).contains(&days) { Ok(()) } else { Err(RetentionError(days)) }
     }
 
-    /// Returns the reason for a backup of a cluster, if one is due.
-    pub(super) fn due(
+    /// Returns the reason to back up the cluster with this serial number, or `None` if it needs no backup.
+    pub(super) fn reason_to_back_up(
         &self,
-        all: &[Arc<BackupInfo>],
+        backups: &[Arc<BackupInfo>],
         serial: &str,
-        initialized: bool,
+        is_initialized: bool,
         now: u64,
     ) -> Option<BackupReason> {
-        if !initialized || self.every_hours == 0 {
+        if !is_initialized || self.every_hours == 0 {
             return None;
         }
-        let own = || all.iter().filter(|info| info.serial == serial && info.source.is_none());
-        if own().next().is_none() {
+
+        let mut own_backups =
+            backups.iter().filter(|info| info.serial == serial && info.source.is_none()).peekable();
+        if own_backups.peek().is_none() {
             return Some(BackupReason::Activated);
         }
-        if own().any(|info| self.is_recent(info, now)) { None } else { Some(BackupReason::Scheduled) }
+        if own_backups.any(|info| self.is_recent(info, now)) { None } else { Some(BackupReason::Scheduled) }
     }
 
-    pub(super) fn is_installation_due(&self, all: &[Arc<BackupInfo>], now: u64) -> bool {
-        let mut whole = all.iter().filter(|info| info.parts.is_installation && info.source.is_none());
-        self.every_hours > 0 && !whole.any(|info| self.is_recent(info, now))
+    /// Returns whether scheduled backups are enabled, and the installation has no recent backup.
+    pub(super) fn is_installation_due(&self, backups: &[Arc<BackupInfo>], now: u64) -> bool {
+        let mut installation_backups =
+            backups.iter().filter(|info| info.parts.is_installation && info.source.is_none());
+        self.every_hours > 0 && !installation_backups.any(|info| self.is_recent(info, now))
     }
 
-    /// Returns the time between backups of a cluster, in seconds.
+    /// Returns the time between scheduled backups of a cluster, in seconds.
     pub(super) fn interval(&self) -> u64 {
         u64::from(self.every_hours) * 3600
     }
 
     fn is_recent(&self, info: &BackupInfo, now: u64) -> bool {
-        // A backup from the future was made with a wrong clock, so it doesn't count as recent.
+        // A backup from far in the future was created with a wrong clock, and must not suspend the schedule.
         info.state != BackupState::Damaged && now.abs_diff(info.created) < self.interval()
     }
 
@@ -80,32 +86,45 @@ impl BackupPolicy {
         now.saturating_sub(info.created) >= u64::from(self.retention_days) * SECONDS_PER_DAY
     }
 
-    /// Returns the backups that have expired, or whose deletion is due. Those that are `needed` don't expire,
-    /// nor does the last complete one of the installation. `all` has the oldest first.
+    /// Returns the IDs of the backups that have expired, or whose deletion time has passed. The backups in
+    /// `needed` don't expire, nor do the [`last_backups`]. `backups` must be sorted oldest first.
     pub(super) fn expired(
         &self,
-        all: &[Arc<BackupInfo>],
+        backups: &[Arc<BackupInfo>],
         now: u64,
         needed: &BTreeSet<String>,
     ) -> Vec<String> {
-        let mut last_complete = None;
-        let mut last_of_cluster = BTreeMap::new();
-        for info in all.iter().filter(|info| info.is_ready_original()) {
-            last_of_cluster.insert(&info.serial, info);
-            if info.parts.is_installation && info.parts.missing.is_empty() {
-                last_complete = Some(info);
+        let last_backups = last_backups(backups);
+
+        let expired = backups.iter().filter(|info| {
+            if info.state == BackupState::PendingDeletion {
+                return info.delete_at.is_some_and(|at| now >= at);
             }
-        }
 
-        // Absence from the inventory isn't proof enough: that may have been rebuilt.
-        let undeleted = last_of_cluster.into_values().filter(|info| !info.parts.is_final);
-        let kept: BTreeSet<_> = undeleted.chain(last_complete).map(|info| &info.id).chain(needed).collect();
-
-        let expired = all.iter().filter(|info| match info.state {
-            BackupState::PendingDeletion => info.delete_at.is_some_and(|at| now >= at),
-            _ if info.never_expires || info.source.is_some() || kept.contains(&info.id) => false,
-            _ => self.is_past_retention(info, now),
+            let is_exempt = info.never_expires
+                || info.source.is_some()
+                || needed.contains(&info.id)
+                || last_backups.contains(&info.id);
+            !is_exempt && self.is_past_retention(info, now)
         });
         expired.map(|info| info.id.clone()).collect()
     }
+}
+
+/// Returns the IDs of the last complete backup of the installation, and of the last backup of each cluster
+/// that wasn't deleted.
+fn last_backups(backups: &[Arc<BackupInfo>]) -> BTreeSet<&String> {
+    let mut last_complete = None;
+    let mut last_by_serial = BTreeMap::new();
+    for info in backups.iter().filter(|info| info.is_ready_original()) {
+        last_by_serial.insert(&info.serial, info);
+        if info.parts.is_installation && info.parts.missing.is_empty() {
+            last_complete = Some(info);
+        }
+    }
+
+    // Only a final backup proves that a cluster was deleted. A cluster's absence from the inventory doesn't,
+    // because the inventory may have been rebuilt.
+    let of_existing_clusters = last_by_serial.into_values().filter(|info| !info.parts.is_final);
+    of_existing_clusters.chain(last_complete).map(|info| &info.id).collect()
 }

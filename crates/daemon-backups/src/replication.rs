@@ -1,4 +1,4 @@
-//! Copies the images that other machines have made, so that a backup outlives its machine.
+//! Copies the archives that other machines have created, so that a backup survives the loss of its machine.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,81 +9,97 @@ use strongroom_store::etcd::DaemonId;
 
 use super::{BackupError, Backups};
 
-/// The size of the largest images that machines copy from each other through etcd, in bytes.
-const MAX_COPIED: u64 = 64 * 1024 * 1024;
-/// The delay before the same machines are asked for an image again.
-const REQUEST_AGAIN: Duration = Duration::from_secs(60);
-/// The delay before they are asked again whether they still have a large image.
-const PROBE_AGAIN: Duration = Duration::from_secs(3600);
+/// The maximum size of an archive that machines copy from each other through etcd, in bytes.
+const MAX_COPIED_SIZE: u64 = 64 * 1024 * 1024;
+/// The delay before a failed request for an archive is retried with the same set of machines.
+const RETRY_DELAY: Duration = Duration::from_secs(60);
+/// The delay between checks that another machine still has an archive that is too large to copy.
+const PROBE_DELAY: Duration = Duration::from_secs(3600);
 
-/// The last request for an image that is still not here.
-pub(super) struct Request {
-    at: Instant,
+/// The most recent request for an archive that this machine doesn't have.
+pub(super) struct LastRequest {
+    finished_at: Instant,
+    /// The delay until the next request.
     delay: Duration,
-    /// The other daemons that ran at that time.
-    asked: BTreeSet<DaemonId>,
-    /// Whether none of them had the image.
-    is_unanswered: bool,
+    /// The other daemons that were running at the time of the request.
+    daemons: BTreeSet<DaemonId>,
+    /// True if none of those daemons provided the archive.
+    is_unavailable: bool,
 }
 
-impl Request {
-    fn is_due(&self, running: &BTreeSet<DaemonId>) -> bool {
-        self.at.elapsed() >= self.delay || self.asked != *running
+impl LastRequest {
+    /// Returns whether the delay has passed, or the set of running daemons has changed.
+    fn should_retry(&self, running: &BTreeSet<DaemonId>) -> bool {
+        self.finished_at.elapsed() >= self.delay || self.daemons != *running
     }
 }
 
 impl Backups {
-    /// Copies one image that only other machines have. For a large one, this only checks that they do.
+    /// Copies at most one archive that only other machines have. If that archive is too large to copy, only
+    /// checks that another machine has it.
     pub fn copy_from_others(&self) {
-        let Some(others) = self.catalogue.images().others() else { return };
-        let asked = others.running();
-        let Some(BackupInfo { id, bytes, .. }) = self.next_to_request(&asked).map(Arc::unwrap_or_clone)
-        else {
-            return;
-        };
+        let Some(others) = self.catalog.archives().other_machines() else { return };
+        let daemons = others.running();
+        let Some(info) = self.next_to_request(&daemons) else { return };
+        let id = &info.id;
 
-        let outcome = if bytes > MAX_COPIED { others.probe(&id) } else { self.copy_image(&id) };
-        if let Err(problem) = &outcome {
-            tracing::info!("{id} isn't on this machine yet: {problem}");
+        let result = if info.bytes > MAX_COPIED_SIZE { others.probe(id) } else { self.replicate(id) };
+        if let Err(error) = &result {
+            tracing::info!("{id} isn't on this machine yet: {error}");
         }
 
-        let delay = if outcome.is_ok() { PROBE_AGAIN } else { REQUEST_AGAIN };
-        let is_unanswered = matches!(outcome, Err(BackupError::MachineUnreachable { .. }));
-        self.requests.lock().insert(id, Request { at: Instant::now(), delay, asked, is_unanswered });
+        let request = LastRequest {
+            finished_at: Instant::now(),
+            delay: if result.is_ok() { PROBE_DELAY } else { RETRY_DELAY },
+            daemons,
+            is_unavailable: matches!(result, Err(BackupError::MachineUnreachable { .. })),
+        };
+        self.last_requests.lock().insert(id.clone(), request);
     }
 
-    /// Returns the IDs of the backups whose images no running machine has, the oldest first.
+    /// Returns the IDs of the backups whose archives no running machine has, oldest first.
     pub fn unavailable(&self) -> Vec<String> {
-        let Some(others) = self.catalogue.images().others() else { return Vec::new() };
-        // Without etcd, this machine doesn't know which others run.
-        if !self.catalogue.is_current() {
+        let Some(others) = self.catalog.archives().other_machines() else { return Vec::new() };
+        // While etcd is unreachable, this machine can't know which other machines are running.
+        if !self.catalog.is_current() {
             return Vec::new();
         }
 
         let is_alone = others.running().is_empty();
-        let mut missing = self.catalogue.without_image();
+        let candidates = self.catalog.only_on_other_machines();
+        let requests = self.last_requests.lock();
 
-        let requests = self.requests.lock();
-        missing
-            .retain(|info| is_alone || requests.get(&info.id).is_some_and(|request| request.is_unanswered));
-        missing.iter().filter(|info| info.state == BackupState::Ready).map(|info| info.id.clone()).collect()
+        candidates
+            .iter()
+            .filter(|info| info.state == BackupState::Ready)
+            .filter(|info| is_alone || requests.get(&info.id).is_some_and(|request| request.is_unavailable))
+            .map(|info| info.id.clone())
+            .collect()
     }
 
-    /// Returns the due backup that has waited longest, so that lost images don't delay the others for ever.
+    /// Chooses the backup whose archive to request next: the newest that was never requested, or else the one
+    /// that has waited longest for a retry. This order keeps lost archives from starving the others.
     fn next_to_request(&self, running: &BTreeSet<DaemonId>) -> Option<Arc<BackupInfo>> {
-        let mut missing = self.catalogue.without_image();
-        let ids = BTreeSet::from_iter(missing.iter().map(|info| info.id.clone()));
-        let mut requests = self.requests.lock();
-        requests.retain(|id, _| ids.contains(id));
+        let mut candidates = self.catalog.only_on_other_machines();
+        let candidate_ids = BTreeSet::from_iter(candidates.iter().map(|info| info.id.clone()));
 
-        missing.retain(|info| requests.get(&info.id).is_none_or(|request| request.is_due(running)));
-        missing.into_iter().rev().min_by_key(|info| requests.get(&info.id).map(|request| request.at))
+        // Evict the requests for archives that have arrived, or whose backups were deleted.
+        let mut requests = self.last_requests.lock();
+        requests.retain(|id, _| candidate_ids.contains(id));
+
+        candidates.retain(|info| requests.get(&info.id).is_none_or(|request| request.should_retry(running)));
+        candidates
+            .into_iter()
+            .rev()
+            .min_by_key(|info| requests.get(&info.id).map(|request| request.finished_at))
     }
 
-    fn copy_image(&self, id: &str) -> Result<(), BackupError> {
-        let mut image = self.catalogue.image(id)?;
-        self.authenticate(&mut image)?;
-        self.catalogue.add_copy(id, image)?;
+    /// Fetches an archive from another machine, verifies it, and stores it.
+    fn replicate(&self, id: &str) -> Result<(), BackupError> {
+        let mut archive = self.catalog.open_archive(id)?;
+        self.authenticate(&mut archive)?;
+        self.catalog.add_replica(id, archive)?;
+
         tracing::info!("copied {id} from another machine");
         Ok(())
     }

@@ -1,8 +1,8 @@
 //! The list of backups in etcd, which all machines share.
 //!
-//! Each machine also has the whole list in its home directory, so that it can read its backups while etcd is
-//! unreachable. Deleted backups stay in etcd's list without properties. Otherwise a machine that missed the
-//! deletion would add them again.
+//! Each machine also keeps the whole list in its home directory, so that it can read its backups while etcd
+//! is unreachable. A deleted backup stays in etcd as a tombstone: a record with an empty value. Otherwise a
+//! machine that missed the deletion would publish the backup again.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,28 +14,30 @@ use super::BackupError;
 use super::entry::Entry;
 use super::local_list::LocalList;
 
-/// What this machine knows of the list in etcd. It passes all changes on to the list in the home directory.
+/// This machine's view of the list in etcd. It applies each change to the list in the home directory.
 pub(super) struct SharedList {
     local: Arc<LocalList>,
-    /// The ids that etcd has, also those of deleted backups.
-    known: BTreeSet<String>,
+    /// The IDs of all records in etcd, including tombstones.
+    published_ids: BTreeSet<String>,
 }
 
-/// A change of the list.
+/// A change to the list of backups.
 pub(super) enum Change {
+    /// Adds or replaces an entry.
     Put(Box<BackupInfo>),
+    /// Removes the entry with this ID.
     Deleted(String),
 }
 
 impl SharedList {
     pub(super) fn new(local: &Arc<LocalList>) -> Self {
-        Self { local: Arc::clone(local), known: BTreeSet::new() }
+        Self { local: Arc::clone(local), published_ids: BTreeSet::new() }
     }
 
-    /// Returns the backups of this machine that etcd never had.
-    pub(super) fn lacking(&self) -> Vec<BackupInfo> {
-        let all = self.local.list().into_iter();
-        all.filter(|info| !self.known.contains(&info.id)).map(Arc::unwrap_or_clone).collect()
+    /// Returns this machine's backups for which etcd has neither an entry nor a tombstone.
+    pub(super) fn unpublished(&self) -> Vec<BackupInfo> {
+        let backups = self.local.list().into_iter();
+        backups.filter(|info| !self.published_ids.contains(&info.id)).map(Arc::unwrap_or_clone).collect()
     }
 }
 
@@ -58,15 +60,15 @@ impl RecordSet for SharedList {
     fn apply(&mut self, change: Change) -> Result<(), BackupError> {
         match change {
             Change::Put(info) => {
-                self.known.insert(info.id.clone());
-                if !self.local.has(&info) {
+                self.published_ids.insert(info.id.clone());
+                if !self.local.contains(&info) {
                     self.local.put(*info)?;
                 }
             }
-            // The machine that deletes a backup removes its files later, without a lock.
+            // The machine that deletes a backup removes the files later, outside the lock.
             Change::Deleted(id) => {
-                self.local.forget(&id);
-                self.known.insert(id);
+                self.local.unlist(&id);
+                self.published_ids.insert(id);
             }
         }
         Ok(())
@@ -74,11 +76,15 @@ impl RecordSet for SharedList {
 
     fn receive(&mut self, write: Write) -> Result<(), BackupError> {
         let id = String::from_utf8_lossy(&write.key).into_owned();
-        let Some(value) = write.value.filter(|value| !value.is_empty()) else {
+        let value = write.value.unwrap_or_default();
+
+        // Another machine has deleted the backup, so this machine removes its own files, too.
+        if value.is_empty() {
             self.apply(Change::Deleted(id.clone()))?;
-            return self.local.remove_here(&id);
-        };
-        let info = Entry::read(&value).map_err(|error| BackupError::UnreadableEntry { id, error })?;
+            return self.local.remove_local(&id);
+        }
+
+        let info = Entry::decode(&value).map_err(|error| BackupError::UnreadableEntry { id, error })?;
         self.apply(Change::Put(Box::new(info)))
     }
 }

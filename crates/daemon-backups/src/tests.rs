@@ -10,9 +10,9 @@ use strongroom_daemon_home::{AwsApi, Home, Inventory, KeyRing, KeySource, Listed
 use strongroom_model::{Blob, Profile};
 use strongroom_store::MemoryStore;
 
-use super::catalog::{Catalogue, new_id};
-use super::inventory::of_list;
-use super::lineage::{backups_of, needed};
+use super::catalog::{Catalog, new_id};
+use super::inventory::inventory_from_entries;
+use super::lineage::{backups_with_cluster, needed};
 use super::policy::{BackupPolicy, DELETION_WINDOW};
 use super::{BackupError, Backups};
 
@@ -40,26 +40,29 @@ fn backup(serial: &str, created: u64) -> BackupInfo {
     }
 }
 
-fn add(catalogue: &Catalogue, info: &BackupInfo, image: &[u8]) -> Result<(), BackupError> {
-    let mut draft = catalogue.images().draft().unwrap();
+fn add(catalog: &Catalog, info: &BackupInfo, image: &[u8]) -> Result<(), BackupError> {
+    let mut draft = catalog.archives().draft().unwrap();
     std::io::Write::write_all(&mut draft, image).unwrap();
-    catalogue.add(info, draft)
+    catalog.add(info, draft)
 }
 
-fn content(catalogue: &Catalogue, id: &str) -> String {
-    std::io::read_to_string(catalogue.image(id).unwrap()).unwrap()
+fn content(catalog: &Catalog, id: &str) -> String {
+    std::io::read_to_string(catalog.open_archive(id).unwrap()).unwrap()
 }
 
 #[test]
 fn a_cluster_is_backed_up_when_it_has_users_and_once_a_day() {
     let policy = BackupPolicy::default();
     let all = [backup("other", 50 * DAY)].map(Arc::new);
-    assert_eq!(policy.due(&all, "mine", false, 50 * DAY), None);
-    assert_eq!(policy.due(&all, "mine", true, 50 * DAY), Some(BackupReason::Activated));
+    assert_eq!(policy.reason_to_back_up(&all, "mine", false, 50 * DAY), None);
+    assert_eq!(policy.reason_to_back_up(&all, "mine", true, 50 * DAY), Some(BackupReason::Activated));
     let all = [backup("mine", DAY), backup("mine", 50 * DAY)].map(Arc::new);
-    assert_eq!(policy.due(&all, "mine", true, 51 * DAY - 1), None);
-    assert_eq!(policy.due(&all, "mine", true, 51 * DAY), Some(BackupReason::Scheduled));
-    assert_eq!(BackupPolicy { every_hours: 0, ..policy.clone() }.due(&[], "mine", true, 9), None);
+    assert_eq!(policy.reason_to_back_up(&all, "mine", true, 51 * DAY - 1), None);
+    assert_eq!(policy.reason_to_back_up(&all, "mine", true, 51 * DAY), Some(BackupReason::Scheduled));
+    assert_eq!(
+        BackupPolicy { every_hours: 0, ..policy.clone() }.reason_to_back_up(&[], "mine", true, 9),
+        None
+    );
     assert!(policy.validate().is_ok());
     assert!(BackupPolicy { retention_days: 6, ..policy.clone() }.validate().is_err());
     assert!(BackupPolicy { retention_days: 380, ..policy.clone() }.validate().is_err());
@@ -93,15 +96,20 @@ fn backup_order_survives_clock_rollback() {
     let policy = BackupPolicy::default();
     let early = BackupInfo { number: 1, ..backup("mine", 900 * DAY) };
     let late = BackupInfo { number: 2, ..backup("mine", 50 * DAY) };
-    assert_eq!(policy.due(&[Arc::new(early.clone())], "mine", true, 50 * DAY), Some(BackupReason::Scheduled));
+    assert_eq!(
+        policy.reason_to_back_up(&[Arc::new(early.clone())], "mine", true, 50 * DAY),
+        Some(BackupReason::Scheduled)
+    );
     let all = [early.clone(), late.clone()].map(Arc::new);
-    assert_eq!(policy.due(&all, "mine", true, 50 * DAY + 1), None);
+    assert_eq!(policy.reason_to_back_up(&all, "mine", true, 50 * DAY + 1), None);
     assert_eq!(policy.expired(&all, 990 * DAY, &BTreeSet::new()), std::slice::from_ref(&early.id));
 
     let folder = tempfile::tempdir().unwrap();
-    let catalogue = Catalogue::open(folder.path(), None).unwrap();
-    all.iter().for_each(|info| add(&catalogue, info, b"image").unwrap());
-    assert_eq!(catalogue.list(), [early, late].map(Arc::new));
+    let catalog = Catalog::open(folder.path(), None).unwrap();
+    for info in &all {
+        add(&catalog, info, b"image").unwrap();
+    }
+    assert_eq!(catalog.list(), [early, late].map(Arc::new));
 }
 
 /// Or else a cluster without nodes would come back as it was when the copy's source was made.
@@ -138,17 +146,17 @@ fn a_copy_is_no_newer_than_its_source() {
 #[test]
 fn catalog_survives_restart() {
     let folder = tempfile::tempdir().unwrap();
-    let catalogue = Catalogue::open(folder.path(), None).unwrap();
+    let catalog = Catalog::open(folder.path(), None).unwrap();
     let (first, second) = (backup("mine", 2), backup("mine", 1));
-    add(&catalogue, &first, b"image one").unwrap();
-    add(&catalogue, &second, b"image two").unwrap();
-    catalogue.delete(&first.id, 5 + DELETION_WINDOW).unwrap();
-    catalogue.keep(&second.id, true).unwrap();
+    add(&catalog, &first, b"image one").unwrap();
+    add(&catalog, &second, b"image two").unwrap();
+    catalog.delete(&first.id, 5 + DELETION_WINDOW).unwrap();
+    catalog.keep(&second.id, true).unwrap();
     std::fs::write(folder.path().join("backup-x.new"), b"half").unwrap();
     std::fs::write(folder.path().join("backup-y.json"), b"{}").unwrap();
 
-    let again = Catalogue::open(folder.path(), None).unwrap();
-    assert_eq!(again.list(), catalogue.list());
+    let again = Catalog::open(folder.path(), None).unwrap();
+    assert_eq!(again.list(), catalog.list());
     assert_eq!(again.list()[0].id, second.id);
     assert_eq!(content(&again, &second.id), "image two");
     assert!(!folder.path().join("backup-x.new").exists());
@@ -161,21 +169,21 @@ fn catalog_survives_restart() {
     again.undelete(&first.id, |_| false).unwrap();
     assert_eq!(again.ready(&first.id).unwrap(), first);
     assert!(again.purge(&first).unwrap());
-    assert!(again.image(&first.id).is_err());
-    assert_eq!(Catalogue::open(folder.path(), None).unwrap().list().len(), 1);
+    assert!(again.open_archive(&first.id).is_err());
+    assert_eq!(Catalog::open(folder.path(), None).unwrap().list().len(), 1);
 }
 
 /// Its time may come just when somebody has it back.
 #[test]
 fn restored_backup_is_not_deleted() {
     let folder = tempfile::tempdir().unwrap();
-    let catalogue = Catalogue::open(folder.path(), None).unwrap();
+    let catalog = Catalog::open(folder.path(), None).unwrap();
     let made = backup("mine", 1);
-    add(&catalogue, &made, b"image").unwrap();
-    let deleted = catalogue.delete(&made.id, 2).unwrap();
-    catalogue.undelete(&made.id, |_| false).unwrap();
-    assert!(!catalogue.purge(&deleted).unwrap());
-    assert_eq!(content(&catalogue, &made.id), "image");
+    add(&catalog, &made, b"image").unwrap();
+    let deleted = catalog.delete(&made.id, 2).unwrap();
+    catalog.undelete(&made.id, |_| false).unwrap();
+    assert!(!catalog.purge(&deleted).unwrap());
+    assert_eq!(content(&catalog, &made.id), "image");
 }
 
 #[test]
@@ -220,7 +228,7 @@ fn backup_of_a_namesake_is_not_the_clusters() {
     let all = [whole(None), whole(Some("deleted")), last, whole(None), backup("new", 0), whole(Some("new"))]
         .map(Arc::new);
     let found = |serial| -> Vec<_> {
-        backups_of(&all, "default", serial)
+        backups_with_cluster(&all, "default", serial)
             .map(|info| all.iter().position(|other| other == info).unwrap())
             .collect()
     };
@@ -275,7 +283,9 @@ fn newest_backup_with_a_lost_part_does_not_expire() {
 #[test]
 fn inventory_from_the_list_has_missing_parts_but_no_paths() {
     let missing = ["cluster pay", "cluster ../x", "the records of KMS"];
-    let inventory = of_list(&[installation(&["given-up"], &[]), installation(&[], &missing)].map(Arc::new));
+    let inventory = inventory_from_entries(
+        &[installation(&["given-up"], &[]), installation(&[], &missing)].map(Arc::new),
+    );
     assert_eq!(Vec::from_iter(inventory.clusters.keys()), ["default", "pay"]);
     assert_eq!(inventory.apis, [AwsApi::Kms].into());
 }

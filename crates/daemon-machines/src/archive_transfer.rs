@@ -112,7 +112,7 @@ impl OtherMachines for SharedStores {
         others.filter(|other| other.is_reachable).map(|other| other.id).collect()
     }
 
-    fn have_replaced(&self, keys: &KeyRing) -> bool {
+    fn have_rotated(&self, keys: &KeyRing) -> bool {
         // A backup must work while etcd doesn't, so the last answer counts then.
         let _ = self.read_keys();
         self.are_outdated(keys)

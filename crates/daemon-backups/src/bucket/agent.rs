@@ -1,4 +1,4 @@
-//! The HTTP client for a bucket.
+//! Configures the HTTP client for requests to S3 and STS.
 
 use std::path::Path;
 use std::time::Duration;
@@ -6,27 +6,31 @@ use std::time::Duration;
 use strongroom_aws::https::{self, CaFileError};
 use ureq::Agent;
 
-/// How long connecting may take.
-const CONNECT: Duration = Duration::from_secs(10);
-/// How long a connection may be idle, as in botocore. A transfer that makes progress has no limit.
+/// The maximum time for establishing a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum time that a connection may be idle, as in botocore. A transfer that makes progress has no time
+/// limit.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Creates a client that trusts the authorities in a file, or else those that the system trusts.
+/// Creates a client that trusts the CAs in `ca_file`, or the system's CAs if no file is given.
 pub(super) fn new(ca_file: Option<&Path>) -> Result<Agent, CaFileError> {
     with_idle_timeout(ca_file, IDLE_TIMEOUT)
 }
 
-pub(super) fn with_idle_timeout(ca_file: Option<&Path>, idle: Duration) -> Result<Agent, CaFileError> {
+pub(super) fn with_idle_timeout(
+    ca_file: Option<&Path>,
+    idle_timeout: Duration,
+) -> Result<Agent, CaFileError> {
     let config = Agent::config_builder()
         .tls_config(https::tls(ca_file, "backups.bucket.ca_file")?)
         .http_status_as_error(false)
-        // A signature is for one address only.
+        // A presigned URL is valid for one address only, so following a redirect can't succeed.
         .max_redirects(0)
         .max_redirects_will_error(false)
-        .timeout_connect(Some(CONNECT))
-        .timeout_resolve(Some(idle))
-        .timeout_per_read(Some(idle))
-        .timeout_per_write(Some(idle))
+        .timeout_connect(Some(CONNECT_TIMEOUT))
+        .timeout_resolve(Some(idle_timeout))
+        .timeout_per_read(Some(idle_timeout))
+        .timeout_per_write(Some(idle_timeout))
         .build();
     Ok(config.into())
 }

@@ -1,4 +1,5 @@
-//! The credentials for a bucket: those in the configuration, or else those that Amazon's tools would use.
+//! Finds the credentials for a bucket, in the daemon's configuration or in the places that AWS's tools
+//! search.
 
 use std::error::Error as _;
 use std::io;
@@ -19,139 +20,174 @@ use strongroom_aws::presign::Credentials;
 use super::token_service::TokenService;
 use super::{BucketConfig, BucketError};
 
-/// What to do without credentials.
-const CURE: &str = "give access_key_id and secret_access_key, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AWS_PROFILE, or \
+/// The maximum size of a file with credentials or profiles, in MiB.
+const MAX_FILE_MIB: u64 = 16;
+
+/// The advice in errors about missing credentials.
+const HINT: &str = "give access_key_id and secret_access_key, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AWS_PROFILE, or \
                     AWS_ROLE_ARN and AWS_WEB_IDENTITY_TOKEN_FILE in the daemon's environment. EC2 instance \
                     roles, ECS task roles and EKS Pod Identity aren't supported";
 
-/// Where the credentials come from.
+/// The source of a bucket's credentials.
 pub(super) enum CredentialSource {
-    /// The configuration. The environment may add the missing half.
+    /// Fixed credentials from the configuration. If it has only the key ID or only the secret, the other half
+    /// comes from the environment.
     Configured(Credentials),
-    /// The sources of Amazon's tools.
-    Usual(UsualSources),
+    /// The credentials are looked up when a request needs them.
+    DefaultChain(DefaultChain),
 }
 
-/// The environment, a file with the token of a web identity, and profiles with credentials or a program that
-/// prints them.
-pub(super) struct UsualSources {
+/// The sources that AWS's tools search: environment variables, a web identity token, a profile's credentials,
+/// and a profile's `credential_process`.
+pub(super) struct DefaultChain {
     context: Context,
-    /// Temporary credentials, until shortly before they expire.
-    temporary: Mutex<Option<Credential>>,
+    /// The last temporary credentials, which are reused until shortly before they expire.
+    cached: Mutex<Option<Credential>>,
 }
 
-/// Why there are no credentials.
+/// The reasons why a bucket has no usable credentials.
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialsError {
-    #[error("backups.bucket has no credentials: {CURE}")]
+    #[error("backups.bucket has no credentials: {HINT}")]
     Missing,
-    #[error("backups.bucket has only half of its credentials: {CURE}")]
-    Half,
+    #[error("backups.bucket has only half of its credentials: {HINT}")]
+    Incomplete,
     #[error("the credentials for the bucket can't be read: {}", with_causes(.0))]
     Unreadable(Box<Error>),
-    /// The runtime in which the sources are asked can't start.
+    /// The async runtime that the credential providers need can't be started.
     #[error(transparent)]
     Runtime(#[from] io::Error),
 }
 
 impl CredentialSource {
-    /// Reads the configuration. Credentials that aren't in it are looked for at their first use.
+    /// Chooses the source. Credentials that aren't in the configuration are looked up only at their first
+    /// use.
     pub(super) fn new(config: &BucketConfig) -> Result<Self, BucketError> {
-        if config.access_key_id.is_none() && config.secret_access_key.is_none() {
-            let context = Context::new()
-                .with_env(OsEnv)
-                .with_file_read(Files)
-                .with_command_execute(Programs)
-                .with_http_send(TokenService::new(config.ca_file.as_deref())?);
-            return match has_source(&context) {
-                true => Ok(Self::Usual(UsualSources::new(context))),
-                false => Err(CredentialsError::Missing.into()),
-            };
+        if config.access_key_id.is_some() || config.secret_access_key.is_some() {
+            return Ok(Self::Configured(configured_credentials(config)?));
         }
-        let environment = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-        let key = config.access_key_id.clone().or_else(|| environment("AWS_ACCESS_KEY_ID"));
-        let secret = config.secret_access_key.clone();
-        let token =
-            environment("AWS_SESSION_TOKEN").filter(|_| config.access_key_id.is_none()).map(Into::into);
-        match (key, secret.or_else(|| environment("AWS_SECRET_ACCESS_KEY").map(Into::into))) {
-            (Some(key), Some(secret)) => Ok(Self::Configured(Credentials { key, secret, token })),
-            _ => Err(CredentialsError::Half.into()),
+
+        let context = Context::new()
+            .with_env(OsEnv)
+            .with_file_read(FileReader)
+            .with_command_execute(ProcessRunner)
+            .with_http_send(TokenService::new(config.ca_file.as_deref())?);
+        if !has_source(&context) {
+            return Err(CredentialsError::Missing.into());
         }
+        Ok(Self::DefaultChain(DefaultChain::new(context)))
     }
 
     pub(super) fn get(&self) -> Result<Credentials, CredentialsError> {
         match self {
             Self::Configured(credentials) => Ok(credentials.clone()),
-            Self::Usual(sources) => sources.get(),
+            Self::DefaultChain(chain) => chain.get(),
         }
     }
 
-    /// Has the next call look for other credentials.
-    pub(super) fn forget(&self) {
-        if let Self::Usual(sources) = self {
-            sources.forget();
+    /// Discards any cached credentials, so that the next [`Self::get`] looks them up again.
+    pub(super) fn invalidate(&self) {
+        if let Self::DefaultChain(chain) = self {
+            chain.invalidate();
         }
     }
 }
 
-impl UsualSources {
+impl DefaultChain {
     fn new(context: Context) -> Self {
-        Self { context, temporary: Mutex::default() }
+        Self { context, cached: Mutex::default() }
     }
 
     fn get(&self) -> Result<Credentials, CredentialsError> {
-        let mut temporary = self.temporary.lock();
-        let credential = match temporary.as_ref().filter(|known| known.is_valid()) {
-            Some(known) => known.clone(),
-            None => self.find()?,
+        let mut cached = self.cached.lock();
+        let credential = match &*cached {
+            Some(credential) if credential.is_valid() => credential.clone(),
+            _ => self.look_up()?,
         };
-        // Others may be replaced at any time, as in a profile that a program rewrites.
-        *temporary = credential.expires_in.is_some().then(|| credential.clone());
-        Ok(convert(credential))
+
+        // Credentials without an expiration time aren't cached, because they can be replaced at any time, for
+        // example by a program that rewrites the profile.
+        *cached = if credential.expires_in.is_some() { Some(credential.clone()) } else { None };
+        Ok(into_credentials(credential))
     }
 
-    fn forget(&self) {
-        *self.temporary.lock() = None;
+    fn invalidate(&self) {
+        *self.cached.lock() = None;
     }
 
-    fn find(&self) -> Result<Credential, CredentialsError> {
+    fn look_up(&self) -> Result<Credential, CredentialsError> {
         let runtime = tokio::runtime::Builder::new_current_thread().build()?;
-        let found = runtime.block_on(find(&self.context));
-        found.map_err(|error| CredentialsError::Unreadable(Box::new(error)))?.ok_or(CredentialsError::Missing)
+        match runtime.block_on(query_providers(&self.context)) {
+            Ok(Some(credential)) => Ok(credential),
+            Ok(None) => Err(CredentialsError::Missing),
+            Err(error) => Err(CredentialsError::Unreadable(Box::new(error))),
+        }
     }
 }
 
-/// Returns whether there is a source. It may get its credentials later.
-fn has_source(context: &Context) -> bool {
-    let variable = |name: &str| context.env_var(name).filter(|value| !value.is_empty());
-    let is_file = |name: &str, usual: &str| {
-        let path = variable(name).unwrap_or_else(|| usual.to_owned());
-        context.expand_home_dir(&path).is_some_and(|path| Path::new(&path).exists())
+/// Returns the credentials in the configuration, completed from the environment.
+fn configured_credentials(config: &BucketConfig) -> Result<Credentials, CredentialsError> {
+    let key = config.access_key_id.clone().or_else(|| process_variable("AWS_ACCESS_KEY_ID"));
+    let secret = config
+        .secret_access_key
+        .clone()
+        .or_else(|| process_variable("AWS_SECRET_ACCESS_KEY").map(Into::into));
+    let (Some(key), Some(secret)) = (key, secret) else { return Err(CredentialsError::Incomplete) };
+
+    // The environment's session token belongs to the environment's key ID, not to a configured key ID.
+    let token = match config.access_key_id {
+        Some(_) => None,
+        None => process_variable("AWS_SESSION_TOKEN").map(Into::into),
     };
-    variable("AWS_ACCESS_KEY_ID").is_some()
-        || variable("AWS_WEB_IDENTITY_TOKEN_FILE").is_some()
-        || is_file("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials")
-        || is_file("AWS_CONFIG_FILE", "~/.aws/config")
+    Ok(Credentials { key, secret, token })
 }
 
-/// Returns the credentials of the first source that has some, in the order of Amazon's tools.
-async fn find(context: &Context) -> Result<Option<Credential>, Error> {
-    let is_set = |found: &Credential| !found.access_key_id.is_empty();
-    if let Some(found) = EnvCredentialProvider::new().provide_credential(context).await?.filter(is_set) {
-        return Ok(Some(found));
+/// Returns an environment variable of this process, unless it's unset or empty.
+fn process_variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// Returns a variable of the context's environment, unless it's unset or empty.
+fn context_variable(context: &Context, name: &str) -> Option<String> {
+    context.env_var(name).filter(|value| !value.is_empty())
+}
+
+/// Returns whether any source of the default chain exists. That source needn't contain credentials yet.
+fn has_source(context: &Context) -> bool {
+    context_variable(context, "AWS_ACCESS_KEY_ID").is_some()
+        || context_variable(context, "AWS_WEB_IDENTITY_TOKEN_FILE").is_some()
+        || file_exists(context, "AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials")
+        || file_exists(context, "AWS_CONFIG_FILE", "~/.aws/config")
+}
+
+/// Returns whether the file that `variable` names exists. Checks `default_path` if the variable is unset.
+fn file_exists(context: &Context, variable: &str, default_path: &str) -> bool {
+    let path = context_variable(context, variable).unwrap_or_else(|| default_path.to_owned());
+    context.expand_home_dir(&path).is_some_and(|path| Path::new(&path).exists())
+}
+
+/// Returns the credentials of the first provider that has any, in the order that AWS's tools use.
+async fn query_providers(context: &Context) -> Result<Option<Credential>, Error> {
+    if let Some(credential) = EnvCredentialProvider::new().provide_credential(context).await?
+        && !credential.access_key_id.is_empty()
+    {
+        return Ok(Some(credential));
     }
+
     let web_identity = AssumeRoleWithWebIdentityCredentialProvider::new();
-    if let Some(found) = web_identity.provide_credential(context).await? {
-        return Ok(Some(found));
+    if let Some(credential) = web_identity.provide_credential(context).await? {
+        return Ok(Some(credential));
     }
-    if let Some(found) = ProfileCredentialProvider::new().provide_credential(context).await? {
-        return Ok(Some(found));
+
+    if let Some(credential) = ProfileCredentialProvider::new().provide_credential(context).await? {
+        return Ok(Some(credential));
     }
+
     ProcessCredentialProvider::new().provide_credential(context).await
 }
 
-fn convert(mut credential: Credential) -> Credentials {
-    // Taken and not copied, since only the result wipes its secret.
+fn into_credentials(mut credential: Credential) -> Credentials {
+    // Move the strings instead of copying them, because only `Credentials` wipes its secrets on drop.
     Credentials {
         key: take(&mut credential.access_key_id),
         secret: take(&mut credential.secret_access_key).into(),
@@ -159,6 +195,7 @@ fn convert(mut credential: Credential) -> Credentials {
     }
 }
 
+/// Formats an error followed by its chain of causes, separated by colons.
 fn with_causes(error: &Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
@@ -169,34 +206,30 @@ fn with_causes(error: &Error) -> String {
     text
 }
 
-/// The largest file with credentials or profiles, in MiB.
-const MAX_FILE_MIB: u64 = 16;
-
-/// Reads files for the sources.
+/// Reads files for the credential providers, up to [`MAX_FILE_MIB`].
 #[derive(Debug)]
-struct Files;
+struct FileReader;
 
-impl FileRead for Files {
+impl FileRead for FileReader {
     async fn file_read(&self, path: &str) -> Result<Vec<u8>, Error> {
         Ok(strongroom_os::files::read_at_most(path.as_ref(), MAX_FILE_MIB)?)
     }
 }
 
-/// Runs the program of a profile's `credential_process`.
+/// Runs the program in a profile's `credential_process`.
 #[derive(Debug)]
-struct Programs;
+struct ProcessRunner;
 
-impl CommandExecute for Programs {
+impl CommandExecute for ProcessRunner {
     async fn command_execute(&self, program: &str, arguments: &[&str]) -> Result<CommandOutput, Error> {
         let output = Command::new(program).args(arguments).stdin(Stdio::null()).output()?;
+
+        // The provider would report only the exit status, but the program's stderr says how to fix the
+        // failure.
         if !output.status.success() {
-            // The caller would report only the status, but the program's message says what to do.
-            let message = String::from_utf8_lossy(&output.stderr);
-            return Err(Error::unexpected(format!(
-                "credential_process failed ({}): {}",
-                output.status,
-                message.trim()
-            )));
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            let message = format!("credential_process failed ({}): {}", output.status, stderr.trim());
+            return Err(Error::unexpected(message));
         }
         Ok(CommandOutput { status: 0, stdout: output.stdout, stderr: output.stderr })
     }
@@ -211,8 +244,8 @@ mod tests {
     use super::super::tests::{CannedResponse, listen};
     use super::*;
 
-    /// The sources with these variables, and the files `credentials` and `config` in a folder.
-    fn sources(folder: &Path, variables: &[(&str, &str)]) -> UsualSources {
+    /// Returns a chain with these variables, and with the files `credentials` and `config` in a directory.
+    fn sources(folder: &Path, variables: &[(&str, &str)]) -> DefaultChain {
         let file = |name: &str| folder.join(name).display().to_string();
         let mut envs: std::collections::HashMap<_, _> =
             variables.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
@@ -220,13 +253,13 @@ mod tests {
         envs.insert("AWS_CONFIG_FILE".to_owned(), file("config"));
         let context = Context::new()
             .with_env(StaticEnv { home_dir: None, envs })
-            .with_file_read(Files)
-            .with_command_execute(Programs)
+            .with_file_read(FileReader)
+            .with_command_execute(ProcessRunner)
             .with_http_send(TokenService::new(None).unwrap());
-        UsualSources::new(context)
+        DefaultChain::new(context)
     }
 
-    fn key(sources: &UsualSources) -> String {
+    fn key(sources: &DefaultChain) -> String {
         sources.get().unwrap().key
     }
 
@@ -276,7 +309,7 @@ mod tests {
         assert_eq!(key(&sources), "new");
         write("newer", "2999-01-01T00:00:00Z");
         assert_eq!(key(&sources), "new");
-        sources.forget();
+        sources.invalidate();
         assert_eq!(key(&sources), "newer");
     }
 
@@ -302,7 +335,7 @@ mod tests {
         ];
         let sources = sources(dir.path(), &variables.each_ref().map(|(name, value)| (*name, value.as_str())));
         assert_eq!((key(&sources), key(&sources)), ("first".to_owned(), "first".to_owned()));
-        sources.forget();
+        sources.invalidate();
         assert_eq!(key(&sources), "second");
         let asked = String::from_utf8(serving.join().unwrap().remove(0).body).unwrap();
         assert!(asked.contains("WebIdentityToken=the-token"), "{asked}");

@@ -1,43 +1,46 @@
-//! The errors of a bucket.
+//! The errors of S3 requests, and the rules that decide which of them are retried.
+
+use std::fmt;
 
 use strongroom_aws::https::{CaFileError, HandshakeFailure, handshake_failure};
 use ureq::http::StatusCode;
 
-use super::MAX_PREFIX;
+use super::MAX_PREFIX_LEN;
 use super::credentials::CredentialsError;
 use super::location::EndpointError;
 
-/// The codes of S3 that are transient although their status is below 500.
+/// S3's error codes that are transient, even with an HTTP status that usually means a permanent error.
 const TRANSIENT_CODES: [&str; 5] =
     ["RequestTimeout", "SlowDown", "Throttling", "PriorRequestNotComplete", "OperationAborted"];
-/// The codes for credentials that have expired or were replaced. The next request looks for new ones.
+/// S3's error codes for credentials that have expired or were replaced. The next request looks up new
+/// credentials, so it may succeed.
 const STALE_CREDENTIALS_CODES: [&str; 4] =
     ["ExpiredToken", "TokenRefreshRequired", "InvalidToken", "InvalidAccessKeyId"];
 
-/// Why a bucket can't be used.
+/// The reasons why a bucket can't be used.
 #[derive(Debug, thiserror::Error)]
 pub enum BucketError {
     /// The configured prefix is too long.
-    #[error("backups.bucket.prefix can have at most {MAX_PREFIX} bytes")]
+    #[error("backups.bucket.prefix can have at most {MAX_PREFIX_LEN} bytes")]
     LongPrefix,
     /// The configured endpoint is invalid.
     #[error("backups.bucket.endpoint {endpoint}: {error}")]
     Endpoint {
         /// The configured endpoint.
         endpoint: String,
-        /// The cause.
+        /// What is wrong with the endpoint.
         error: EndpointError,
     },
-    /// A request failed.
-    #[error("the bucket {bucket} doesn't {action} {key}: {error}; {}", error.remedy(action))]
+    /// A request to the bucket failed.
+    #[error("the bucket {bucket} doesn't {action} {key}: {error}; {}", error.hint(*action))]
     Request {
-        /// The bucket's name.
+        /// The bucket's endpoint and name.
         bucket: String,
-        /// What the request does: `take`, `give` or `delete`.
-        action: &'static str,
-        /// The image's key in the bucket.
+        /// The purpose of the request.
+        action: Action,
+        /// The object key of the archive.
         key: String,
-        /// The cause.
+        /// The cause of the failure.
         error: Box<RequestError>,
     },
     /// The configured CA file can't be used.
@@ -49,13 +52,13 @@ pub enum BucketError {
 }
 
 impl BucketError {
-    /// Returns whether the bucket has answered that it has no such object.
+    /// Returns whether the service responded that the object doesn't exist.
     pub(crate) fn is_not_found(&self) -> bool {
         let Self::Request { error, .. } = self else { return false };
-        matches!(&**error, RequestError::Refused { reason, .. } if reason.contains("NoSuchKey"))
+        matches!(&**error, RequestError::Rejected { reason, .. } if reason.contains("NoSuchKey"))
     }
 
-    /// Returns whether the same request may succeed in a moment.
+    /// Returns whether an immediate retry of the request may succeed.
     pub(super) fn is_transient(&self) -> bool {
         match self {
             Self::Request { error, .. } => error.is_transient(),
@@ -64,19 +67,40 @@ impl BucketError {
         }
     }
 
-    /// Returns whether the bucket has refused a request, and would do so again.
-    pub(super) fn is_final_refusal(&self) -> bool {
+    /// Returns whether the service rejected the request, and would also reject it later with fresh
+    /// credentials.
+    pub(super) fn is_permanent_rejection(&self) -> bool {
         let Self::Request { error, .. } = self else { return false };
         !error.is_transient() && error.code().is_some_and(|code| !STALE_CREDENTIALS_CODES.contains(&code))
     }
 }
 
-/// Why a request to a bucket failed.
+/// The purpose of a request to a bucket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    Upload,
+    Download,
+    Delete,
+}
+
+impl fmt::Display for Action {
+    /// Writes the verb that completes "the bucket doesn't …" in [`BucketError::Request`].
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Upload => "take",
+            Self::Download => "give",
+            Self::Delete => "delete",
+        })
+    }
+}
+
+/// The ways in which a single request can fail.
 #[derive(Debug, thiserror::Error)]
 pub enum RequestError {
-    /// `reason` is the service's code and message after a space, or empty.
+    /// The service responded with an error status. `reason` is `" CODE: MESSAGE"` or `" CODE"`, and is empty
+    /// if the response had no error code.
     #[error("{status}{reason}")]
-    Refused { status: StatusCode, reason: String },
+    Rejected { status: StatusCode, reason: String },
     #[error("it has too many versions, and the rest will be deleted later")]
     TooManyVersions,
     #[error("the file on this machine can't be used: {0}")]
@@ -86,16 +110,17 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    /// Returns the code of a refusal, which is empty if the answer had none.
+    /// Returns S3's error code if the service rejected the request. The code is empty if the response had
+    /// none.
     fn code(&self) -> Option<&str> {
-        let Self::Refused { reason, .. } = self else { return None };
+        let Self::Rejected { reason, .. } = self else { return None };
         reason.trim_start().split(':').next()
     }
 
     fn is_transient(&self) -> bool {
         use ureq::Error::{ConnectionFailed, HostNotFound, Io, Timeout};
         match self {
-            Self::Refused { status, .. } => {
+            Self::Rejected { status, .. } => {
                 matches!(status.as_u16(), 408 | 429 | 500 | 502 | 503 | 504)
                     || self.code().is_some_and(|code| TRANSIENT_CODES.contains(&code))
             }
@@ -106,18 +131,20 @@ impl RequestError {
         }
     }
 
-    fn remedy(&self, action: &str) -> &'static str {
+    /// Returns the advice that ends the error message.
+    fn hint(&self, action: Action) -> &'static str {
         match self {
-            Self::Refused { .. } if self.is_transient() => {
+            Self::Rejected { .. } if self.is_transient() => {
                 "the service is busy or failing, so try again later"
             }
-            // Amazon S3 API, "GetObject". The image doesn't count as damaged: with credentials that may only
-            // write, the schedule would replace each new backup at once.
-            Self::Refused { .. } if action == "give" && self.code() == Some("AccessDenied") => {
+            // S3 also returns `AccessDenied` for a missing object (Amazon S3 API, "GetObject"). The archive
+            // is still not marked as corrupt: with write-only credentials, the scheduler would otherwise
+            // replace each new backup immediately.
+            Self::Rejected { .. } if action == Action::Download && self.code() == Some("AccessDenied") => {
                 "the image may be lost, because without s3:ListBucket that is also the answer for a missing object: \
                  allow s3:GetObject and s3:ListBucket to the credentials of [backups.bucket]"
             }
-            Self::Connection(error) if is_untrusted(error) => {
+            Self::Connection(error) if is_untrusted_certificate(error) => {
                 "install the system's CA certificates (ca-certificates), or set ca_file in [backups.bucket] of the \
                  configuration, and restart the daemon"
             }
@@ -129,8 +156,8 @@ impl RequestError {
     }
 }
 
-fn is_untrusted(error: &ureq::Error) -> bool {
-    // Only its text tells the error of an empty trust store from others.
+fn is_untrusted_certificate(error: &ureq::Error) -> bool {
+    // The error for an empty trust store has no variant of its own, so it's recognized by its message.
     matches!(handshake_failure(error), Some(HandshakeFailure::Trust))
         || error.to_string().contains("No CA certificates")
 }

@@ -1,21 +1,21 @@
-//! The URLs of a bucket's objects.
+//! Builds the URLs of a bucket's objects from the configured endpoint.
 
 use strongroom_aws::percent_encoded;
 use ureq::http::Uri;
-use ureq::http::uri::InvalidUri;
+use ureq::http::uri::{Authority, InvalidUri};
 
-/// The parts that the URLs of all objects share.
+/// The parts that the URLs of all objects in a bucket share.
 #[derive(Debug)]
 pub(super) struct Location {
     pub(super) scheme: &'static str,
-    /// The host, with the port unless it's the scheme's default. The HTTP client sends it so, and the
-    /// signature covers it.
+    /// The host, followed by the port unless that is the scheme's default. This must equal the `Host` header
+    /// that the HTTP client sends, because the signature covers that header.
     pub(super) host: String,
-    /// Ends with a slash.
-    path: String,
+    /// The path before the object key. It ends with a slash.
+    base_path: String,
 }
 
-/// Why an endpoint and a bucket's name make no URL.
+/// The reasons why an endpoint and a bucket name don't form a valid URL.
 #[derive(Debug, thiserror::Error)]
 pub enum EndpointError {
     #[error(
@@ -33,7 +33,8 @@ pub enum EndpointError {
 }
 
 impl Location {
-    /// Ignores the credentials, the query and the fragment of the endpoint.
+    /// Parses an endpoint, ignoring its user information, query and fragment. The bucket's name becomes part
+    /// of the host if `virtual_host` is true, and part of the path otherwise.
     pub(super) fn new(endpoint: &str, bucket: &str, virtual_host: bool) -> Result<Self, EndpointError> {
         let uri: Uri = endpoint.trim().parse()?;
         let (scheme, default_port) = match uri.scheme_str() {
@@ -41,40 +42,54 @@ impl Location {
             Some("http") => ("http", 80),
             _ => return Err(EndpointError::Scheme),
         };
-        let authority = uri.authority().filter(|authority| !authority.host().is_empty());
-        let authority = authority.ok_or(EndpointError::Scheme)?;
-        let mut host = authority.host().to_ascii_lowercase();
-        match authority.port_u16() {
-            Some(port) if port != default_port => host = format!("{host}:{port}"),
-            None if !authority.as_str().trim_end_matches(':').ends_with(authority.host()) => {
-                return Err(EndpointError::Port);
-            }
-            _ => {}
-        }
+
+        let Some(authority) = uri.authority().filter(|authority| !authority.host().is_empty()) else {
+            return Err(EndpointError::Scheme);
+        };
+        let host = host_header(authority, default_port)?;
         let path = uri.path().strip_suffix('/').unwrap_or(uri.path());
+
         if !virtual_host {
-            return Ok(Self { scheme, host, path: format!("{path}/{}/", percent_encoded(bucket)) });
+            return Ok(Self { scheme, host, base_path: format!("{path}/{}/", percent_encoded(bucket)) });
         }
-        // Any other character could name another host, or another bucket.
+
+        // With any other character in the name, the URL could refer to another host or another bucket.
         if !bucket.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-' | b'_')) {
             return Err(EndpointError::BucketName);
         }
-        Ok(Self { scheme, host: format!("{bucket}.{host}"), path: format!("{path}/") })
+        Ok(Self { scheme, host: format!("{bucket}.{host}"), base_path: format!("{path}/") })
     }
 
-    /// Returns the percent-encoded path of an object. It has no dot segments (RFC 3986 section 5.2.4), since
-    /// a proxy may remove them, which would break the signature.
-    pub(super) fn path_of(&self, key: &str) -> String {
-        let encoded: Vec<String> = key.split('/').map(percent_encoded).collect();
+    /// Returns the percent-encoded path of an object. Dot segments are resolved here (RFC 3986 section
+    /// 5.2.4), because a proxy that resolved them later would invalidate the signature.
+    pub(super) fn object_path(&self, key: &str) -> String {
+        let base_segments = self.base_path.split_terminator('/').skip(1);
+        let key_segments: Vec<String> = key.split('/').map(percent_encoded).collect();
+
         let mut segments = Vec::new();
-        for segment in self.path.split_terminator('/').skip(1).chain(encoded.iter().map(String::as_str)) {
+        for segment in base_segments.chain(key_segments.iter().map(String::as_str)) {
             match segment {
                 "." => {}
-                ".." => drop(segments.pop()),
+                ".." => {
+                    segments.pop();
+                }
                 _ => segments.push(segment),
             }
         }
         format!("/{}", segments.join("/"))
+    }
+}
+
+/// Returns the host in lowercase, followed by the port unless that is `default_port`.
+fn host_header(authority: &Authority, default_port: u16) -> Result<String, EndpointError> {
+    let host = authority.host().to_ascii_lowercase();
+    let ends_with_host = authority.as_str().trim_end_matches(':').ends_with(authority.host());
+
+    match authority.port_u16() {
+        Some(port) if port != default_port => Ok(format!("{host}:{port}")),
+        // `port_u16` returns `None` for an invalid port, too.
+        None if !ends_with_host => Err(EndpointError::Port),
+        _ => Ok(host),
     }
 }
 
@@ -84,7 +99,7 @@ mod tests {
 
     fn url(endpoint: &str, bucket: &str, virtual_host: bool, key: &str) -> Result<String, EndpointError> {
         let location = Location::new(endpoint, bucket, virtual_host)?;
-        Ok(format!("{}://{}{}", location.scheme, location.host, location.path_of(key)))
+        Ok(format!("{}://{}{}", location.scheme, location.host, location.object_path(key)))
     }
 
     #[test]

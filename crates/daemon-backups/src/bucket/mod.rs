@@ -1,4 +1,4 @@
-//! Images in a bucket of a service that speaks Amazon's S3.
+//! Uploads, downloads and deletes backup archives in a bucket of an S3-compatible service.
 
 mod agent;
 mod credentials;
@@ -23,184 +23,200 @@ use ureq::http::{Response, StatusCode};
 use ureq::{Agent, Body};
 
 use credentials::CredentialSource;
-use error::RequestError;
+use error::{Action, RequestError};
 use location::Location;
 use retries::with_retries;
 
-use super::ImageFile;
+use super::ArchiveFile;
 
 pub use error::BucketError;
 
-/// How many bytes of an image are read at once.
-const BUFFER: usize = 256 * 1024;
-/// How long a signed request may be used.
-const SIGNED_FOR: Duration = Duration::from_secs(300);
-/// How much of an answer that tells of a problem is read, in bytes.
-const MAX_TROUBLE: u64 = 64 * 1024;
-/// How much of a service's code or message is shown, in characters.
-const MAX_SHOWN: usize = 300;
-/// How many versions of an image are removed at once. It has more than one if the daemon was killed just
-/// after an upload.
+/// The size of the buffer for reading an archive, in bytes.
+const BUFFER_SIZE: usize = 256 * 1024;
+/// The time for which a presigned URL is valid.
+const SIGNATURE_LIFETIME: Duration = Duration::from_secs(300);
+/// The maximum number of bytes that are read from the body of an error response.
+const MAX_ERROR_BODY_LEN: u64 = 64 * 1024;
+/// The maximum number of characters of the service's error code, and of its message, in an error.
+const MAX_ERROR_TEXT_CHARS: usize = 300;
+/// The maximum number of versions that one call of [`Bucket::remove`] deletes. An archive has several
+/// versions if the daemon was killed just after an upload, and uploaded the archive again.
 const MAX_VERSIONS: usize = 100;
-/// Longest prefix: S3's keys have 1,024 bytes at most, and ours end in a backup's name.
-const MAX_PREFIX: usize = 900;
+/// The maximum length of the configured prefix, in bytes. S3 limits object keys to 1,024 bytes, and the
+/// archive's file name must fit after the prefix.
+const MAX_PREFIX_LEN: usize = 900;
 
-/// A bucket to keep images in: `[backups.bucket]` of the daemon's configuration.
+/// The bucket that stores backup archives: the section `[backups.bucket]` of the daemon's configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BucketConfig {
-    /// The service: `https://s3.eu-central-1.amazonaws.com`. Over plain `http://` who listens sees no more
-    /// than the bucket's readers do: images are encrypted and authenticated.
+    /// The URL of the service, such as `https://s3.eu-central-1.amazonaws.com`. Archives are encrypted and
+    /// authenticated, so with plain `http://`, an eavesdropper learns no more than a reader of the bucket.
     pub endpoint: String,
-    /// The bucket's name. It must be there.
+    /// The name of the bucket, which must already exist.
     pub name: String,
-    /// The region that requests are signed for.
+    /// The region for which requests are signed.
     pub region: String,
-    /// What the names of images start with, such as `strongroom/`.
+    /// The prefix of the archives' object keys, such as `strongroom/`.
     #[serde(default)]
     pub prefix: String,
-    /// Who asks; else the credentials are found as Amazon's tools do it.
+    /// The access key ID. By default, the credentials are looked up in the same way as by AWS's tools.
     pub access_key_id: Option<String>,
-    /// What requests are signed with; else the environment's `AWS_SECRET_ACCESS_KEY`.
+    /// The secret with which requests are signed. The default is `$AWS_SECRET_ACCESS_KEY`.
     pub secret_access_key: Option<Secret>,
-    /// The bucket's name is part of the host's name instead of the path.
+    /// Whether the bucket's name is part of the host name instead of the path.
     #[serde(default)]
     pub virtual_host: bool,
-    /// PEM file of the authorities that vouch for the service; else those that the system trusts.
+    /// A PEM file with the CAs that are trusted for the service. The default is the system's trust store.
     pub ca_file: Option<std::path::PathBuf>,
 }
 
-/// A bucket, ready to be asked.
+/// A client for one bucket.
 pub(super) struct Bucket {
     location: Location,
     region: String,
     credentials: CredentialSource,
     prefix: String,
     agent: Agent,
-    /// For messages: the service and the bucket.
-    name: String,
+    /// The endpoint and the bucket's name, for error messages.
+    display_name: String,
 }
 
-/// The latest version of an image.
-enum Latest {
+/// The result of looking up an object's latest version.
+enum LatestVersion {
+    /// The object doesn't exist.
     Missing,
-    /// The bucket keeps no versions, or doesn't tell.
-    Unversioned,
-    Version(String),
+    /// The response had no version ID, because the bucket isn't versioned or access was denied.
+    Unknown,
+    Id(String),
 }
 
 impl Bucket {
-    /// Checks the configuration; the service isn't asked yet.
+    /// Validates the configuration, without contacting the service.
     pub(super) fn new(config: &BucketConfig) -> Result<Self, BucketError> {
-        if config.prefix.len() > MAX_PREFIX {
+        if config.prefix.len() > MAX_PREFIX_LEN {
             return Err(BucketError::LongPrefix);
         }
         let location = Location::new(&config.endpoint, &config.name, config.virtual_host)
             .map_err(|error| BucketError::Endpoint { endpoint: config.endpoint.clone(), error })?;
+
         Ok(Self {
             location,
             region: config.region.clone(),
             credentials: CredentialSource::new(config)?,
             prefix: config.prefix.clone(),
             agent: agent::new(config.ca_file.as_deref())?,
-            name: format!("{}/{}", config.endpoint.trim_end_matches('/'), config.name),
+            display_name: format!("{}/{}", config.endpoint.trim_end_matches('/'), config.name),
         })
     }
 
-    pub(super) fn put(&self, id: &str, image: &ImageFile) -> Result<(), BucketError> {
-        let key = self.key(id);
-        let failed = |error| self.trouble("take", &key, RequestError::File(error));
-        // A bucket with Object Lock refuses an upload without a checksum (Amazon S3 API, "PutObject"). All
-        // services know this one.
-        let checksum = Base64::encode_string(&image.rewound().and_then(md5).map_err(failed)?);
+    /// Uploads the archive of the backup `id`.
+    pub(super) fn put(&self, id: &str, archive: &ArchiveFile) -> Result<(), BucketError> {
+        let key = self.object_key(id);
+        let file_error = |error| self.request_error(Action::Upload, &key, RequestError::File(error));
+
+        // A bucket with Object Lock rejects an upload without a checksum (Amazon S3 API, "PutObject"). MD5 is
+        // the checksum that all S3-compatible services support.
+        let digest = archive.rewound().and_then(md5).map_err(file_error)?;
+        let checksum = Base64::encode_string(&digest);
+
         with_retries(|| {
-            let url = self.url("PUT", &key, &[], &[("content-md5", &checksum)])?;
-            let request = self.agent.put(url.as_str()).header("content-md5", &checksum);
-            // Without this, a service that refuses the upload at once breaks the connection, and its reason is
-            // lost.
-            let sent = request.header("expect", "100-continue").send(image.rewound().map_err(failed)?);
-            self.answered("take", &key, sent, StatusCode::is_success).map(drop)
+            let url = self.presigned_url("PUT", &key, &[], &[("content-md5", &checksum)])?;
+            let result = self
+                .agent
+                .put(url.as_str())
+                .header("content-md5", &checksum)
+                // Without this header, a service that rejects the upload early closes the connection while
+                // the body is being sent, and its error response is lost.
+                .header("expect", "100-continue")
+                .send(archive.rewound().map_err(file_error)?);
+            self.check_response(Action::Upload, &key, result, &[])?;
+            Ok(())
         })
     }
 
-    pub(super) fn get(&self, id: &str, to: &mut ImageFile) -> Result<(), BucketError> {
-        let key = self.key(id);
-        let failed = |error| self.trouble("give", &key, error);
+    /// Downloads the archive of the backup `id`, replacing the content of `target`.
+    pub(super) fn get(&self, id: &str, target: &mut ArchiveFile) -> Result<(), BucketError> {
+        let key = self.object_key(id);
+
         with_retries(|| {
-            let url = self.url("GET", &key, &[], &[])?;
-            let mut response =
-                self.answered("give", &key, self.agent.get(url.as_str()).call(), StatusCode::is_success)?;
-            let mut body = response.body_mut().with_config().limit(MAX_IMAGE as u64 + 1).reader();
-            to.clear().map_err(|error| failed(RequestError::File(error)))?;
-            let mut buffer = vec![0; BUFFER];
-            loop {
-                match body.read(&mut buffer).map_err(|error| failed(ureq::Error::from(error).into()))? {
-                    0 => return Ok(()),
-                    len => to.write_all(&buffer[..len]).map_err(|error| failed(RequestError::File(error)))?,
-                }
-            }
+            let url = self.presigned_url("GET", &key, &[], &[])?;
+            let result = self.agent.get(url.as_str()).call();
+            let mut response = self.check_response(Action::Download, &key, result, &[])?;
+            save_body(response.body_mut(), target)
+                .map_err(|error| self.request_error(Action::Download, &key, error))
         })
     }
 
-    /// Removes an image that may be there. In a versioned bucket it removes all versions, since a deletion
-    /// without a version only hides them (Amazon S3 User Guide, "Working with delete markers":
-    /// <https://docs.aws.amazon.com/AmazonS3/latest/userguide/DeleteMarker.html>). It logs if the bucket
-    /// keeps one.
+    /// Deletes the archive of the backup `id`, if the bucket has it.
+    ///
+    /// In a versioned bucket, this deletes each version, because a deletion without a version ID only hides
+    /// the object (Amazon S3 User Guide, "Working with delete markers":
+    /// <https://docs.aws.amazon.com/AmazonS3/latest/userguide/DeleteMarker.html>). If the service refuses to
+    /// delete a version, the object is hidden instead, and a warning is logged.
     pub(crate) fn remove(&self, id: &str) -> Result<(), BucketError> {
-        let key = self.key(id);
-        for removed in 0..MAX_VERSIONS {
-            let version = match self.latest(&key)? {
-                Latest::Missing => return Ok(()),
-                // S3 forbids to ask for a missing object, unless the caller may list the bucket.
-                Latest::Unversioned if removed > 0 => return Ok(()),
-                Latest::Unversioned => return self.delete(&key, None),
-                Latest::Version(version) => version,
+        let key = self.object_key(id);
+
+        for deleted_versions in 0..MAX_VERSIONS {
+            let version = match self.latest_version(&key)? {
+                LatestVersion::Missing => return Ok(()),
+                // The last version is gone. For a missing object, S3 responds with 403 instead of 404 unless
+                // the caller may list the bucket.
+                LatestVersion::Unknown if deleted_versions > 0 => return Ok(()),
+                LatestVersion::Unknown => return self.delete(&key, None),
+                LatestVersion::Id(version) => version,
             };
-            if let Err(problem) = self.delete(&key, Some(&version)) {
-                // A hidden version can't be found again, so it stays visible for the next attempt.
-                if !problem.is_final_refusal() {
-                    return Err(problem);
-                }
-                // This hides it at least.
-                self.delete(&key, None)?;
-                tracing::warn!(
-                    "the bucket keeps a version of {key}: allow s3:DeleteObjectVersion, or have a lifecycle rule delete it \
-                     ({problem})"
-                );
-                return Ok(());
+
+            match self.delete(&key, Some(&version)) {
+                Ok(()) => {}
+                Err(error) if error.is_permanent_rejection() => return self.hide(&key, &error),
+                // Don't hide the object, because a later attempt couldn't find a hidden version.
+                Err(error) => return Err(error),
             }
         }
-        Err(self.trouble("delete", &key, RequestError::TooManyVersions))
+        Err(self.request_error(Action::Delete, &key, RequestError::TooManyVersions))
     }
 
-    /// Asks for the latest version of an image.
-    fn latest(&self, key: &str) -> Result<Latest, BucketError> {
-        let known = |status: &StatusCode| {
-            status.is_success() || [StatusCode::NOT_FOUND, StatusCode::FORBIDDEN].contains(status)
-        };
+    /// Hides an object behind a delete marker, after the service has refused to delete its latest version.
+    fn hide(&self, key: &str, rejection: &BucketError) -> Result<(), BucketError> {
+        self.delete(key, None)?;
+        tracing::warn!(
+            "the bucket keeps a version of {key}: allow s3:DeleteObjectVersion, or have a lifecycle rule delete it \
+             ({rejection})"
+        );
+        Ok(())
+    }
+
+    fn latest_version(&self, key: &str) -> Result<LatestVersion, BucketError> {
         let response = with_retries(|| {
-            let url = self.url("HEAD", key, &[], &[])?;
-            self.answered("delete", key, self.agent.head(url.as_str()).call(), known)
+            let url = self.presigned_url("HEAD", key, &[], &[])?;
+            let result = self.agent.head(url.as_str()).call();
+            self.check_response(Action::Delete, key, result, &[StatusCode::NOT_FOUND, StatusCode::FORBIDDEN])
         })?;
-        let version = response.headers().get("x-amz-version-id").and_then(|version| version.to_str().ok());
-        Ok(match (response.status(), version) {
-            (StatusCode::NOT_FOUND, _) => Latest::Missing,
-            (_, Some(version)) => Latest::Version(version.to_owned()),
-            (_, None) => Latest::Unversioned,
-        })
+        if response.status() == StatusCode::NOT_FOUND {
+            return Ok(LatestVersion::Missing);
+        }
+
+        match response.headers().get("x-amz-version-id").and_then(|version| version.to_str().ok()) {
+            Some(version) => Ok(LatestVersion::Id(version.to_owned())),
+            None => Ok(LatestVersion::Unknown),
+        }
     }
 
+    /// Sends a `DELETE` request for an object, or for one of its versions. A missing object isn't an error.
     fn delete(&self, key: &str, version: Option<&str>) -> Result<(), BucketError> {
-        let version = version.map(|version| ("versionId", version));
-        let gone = |status: &StatusCode| status.is_success() || *status == StatusCode::NOT_FOUND;
+        let query = version.map(|version| ("versionId", version));
+
         with_retries(|| {
-            let url = self.url("DELETE", key, version.as_slice(), &[])?;
-            self.answered("delete", key, self.agent.delete(url.as_str()).call(), gone).map(drop)
+            let url = self.presigned_url("DELETE", key, query.as_slice(), &[])?;
+            let result = self.agent.delete(url.as_str()).call();
+            self.check_response(Action::Delete, key, result, &[StatusCode::NOT_FOUND])?;
+            Ok(())
         })
     }
 
-    /// Returns the presigned URL of a request for an object.
-    fn url(
+    /// Returns the URL of a request for an object, with a signature that also covers `query` and `headers`.
+    fn presigned_url(
         &self,
         method: &str,
         key: &str,
@@ -208,45 +224,55 @@ impl Bucket {
         headers: &[(&str, &str)],
     ) -> Result<String, BucketError> {
         let Location { scheme, host, .. } = &self.location;
-        let path = &self.location.path_of(key);
-        let request =
-            Presign { method, host, path, query, headers, region: &self.region, lifetime: SIGNED_FOR };
-        Ok(format!(
-            "{scheme}://{host}{path}?{}",
-            request.signed_query(&self.credentials.get()?, Timestamp::now())
-        ))
+        let path = &self.location.object_path(key);
+
+        let request = Presign {
+            method,
+            host,
+            path,
+            query,
+            headers,
+            region: &self.region,
+            lifetime: SIGNATURE_LIFETIME,
+        };
+        let signed_query = request.signed_query(&self.credentials.get()?, Timestamp::now());
+        Ok(format!("{scheme}://{host}{path}?{signed_query}"))
     }
 
-    fn key(&self, id: &str) -> String {
+    fn object_key(&self, id: &str) -> String {
         format!("{}{id}.image", self.prefix)
     }
 
-    fn answered(
+    /// Returns the response if its status is a success or is in `also_accepted`. Converts any other outcome
+    /// to an error.
+    fn check_response(
         &self,
-        action: &'static str,
+        action: Action,
         key: &str,
-        answer: Result<Response<Body>, ureq::Error>,
-        good: impl Fn(&StatusCode) -> bool,
+        result: Result<Response<Body>, ureq::Error>,
+        also_accepted: &[StatusCode],
     ) -> Result<Response<Body>, BucketError> {
-        let mut response = answer.map_err(|error| self.trouble(action, key, error.into()))?;
+        let mut response = result.map_err(|error| self.request_error(action, key, error.into()))?;
         let status = response.status();
-        if good(&status) {
+        if status.is_success() || also_accepted.contains(&status) {
             return Ok(response);
         }
+
+        // The credentials may have been revoked, so the next request looks them up again.
         if status.is_client_error() {
-            // They may have been revoked.
-            self.credentials.forget();
+            self.credentials.invalidate();
         }
-        let mut text = Vec::new();
-        // What came before an error is enough.
-        let _ = response.body_mut().as_reader().take(MAX_TROUBLE).read_to_end(&mut text);
-        let reason = reason_in(&String::from_utf8_lossy(&text));
-        Err(self.trouble(action, key, RequestError::Refused { status, reason }))
+
+        // If reading the body fails, the part that has arrived may still contain the error code.
+        let mut body = Vec::new();
+        let _ = response.body_mut().as_reader().take(MAX_ERROR_BODY_LEN).read_to_end(&mut body);
+        let reason = rejection_reason(&String::from_utf8_lossy(&body));
+        Err(self.request_error(action, key, RequestError::Rejected { status, reason }))
     }
 
-    fn trouble(&self, action: &'static str, key: &str, error: RequestError) -> BucketError {
+    fn request_error(&self, action: Action, key: &str, error: RequestError) -> BucketError {
         BucketError::Request {
-            bucket: self.name.clone(),
+            bucket: self.display_name.clone(),
             action,
             key: key.to_owned(),
             error: Box::new(error),
@@ -254,9 +280,24 @@ impl Bucket {
     }
 }
 
+/// Replaces the content of `target` with a response's body. Doesn't use `io::copy`, because errors of the
+/// connection are retried, and errors of the file aren't.
+fn save_body(body: &mut Body, target: &mut ArchiveFile) -> Result<(), RequestError> {
+    let mut reader = body.with_config().limit(MAX_IMAGE as u64 + 1).reader();
+    target.clear().map_err(RequestError::File)?;
+
+    let mut buffer = vec![0; BUFFER_SIZE];
+    loop {
+        match reader.read(&mut buffer).map_err(ureq::Error::from)? {
+            0 => return Ok(()),
+            len => target.write_all(&buffer[..len]).map_err(RequestError::File)?,
+        }
+    }
+}
+
 fn md5(mut file: impl Read) -> io::Result<Vec<u8>> {
     let mut digest = DigestStream::open(Hash::Md5);
-    let mut buffer = vec![0; BUFFER];
+    let mut buffer = vec![0; BUFFER_SIZE];
     loop {
         match file.read(&mut buffer)? {
             0 => return Ok(digest.finish()),
@@ -265,17 +306,27 @@ fn md5(mut file: impl Read) -> io::Result<Vec<u8>> {
     }
 }
 
-/// Returns S3's code and message for an error, such as ` NoSuchBucket: The specified bucket does not exist`.
-fn reason_in(text: &str) -> String {
-    let element = |name: &str| {
-        let (_, rest) = text.split_once(&format!("<{name}>"))?;
-        let (content, _) = rest.split_once(&format!("</{name}>"))?;
-        let shown = content.trim().chars().filter(|letter| !letter.is_control()).take(MAX_SHOWN);
-        Some(shown.collect::<String>()).filter(|shown| !shown.is_empty())
-    };
-    match (element("Code"), element("Message")) {
-        (Some(code), Some(message)) => format!(" {code}: {message}"),
-        (Some(code), None) => format!(" {code}"),
-        (None, _) => String::new(),
+/// Extracts the code and the message from an S3 error response, with a leading space:
+/// `" NoSuchBucket: The specified bucket does not exist"`. Returns an empty string if there is no code.
+fn rejection_reason(body: &str) -> String {
+    let Some(code) = element_text(body, "Code") else { return String::new() };
+    match element_text(body, "Message") {
+        Some(message) => format!(" {code}: {message}"),
+        None => format!(" {code}"),
     }
+}
+
+/// Returns the text of the first XML element with this name, shortened and without control characters, so
+/// that it's safe to print. Returns `None` if the element is missing or empty.
+fn element_text(xml: &str, name: &str) -> Option<String> {
+    let (_, rest) = xml.split_once(&format!("<{name}>"))?;
+    let (content, _) = rest.split_once(&format!("</{name}>"))?;
+
+    let text: String = content
+        .trim()
+        .chars()
+        .filter(|character| !character.is_control())
+        .take(MAX_ERROR_TEXT_CHARS)
+        .collect();
+    if text.is_empty() { None } else { Some(text) }
 }

@@ -92,7 +92,7 @@ fn error(code: &str, rest: &str) -> String {
 #[test]
 fn an_upload_has_a_signed_checksum() {
     let (bucket, serving) = serve(vec![("200 OK", "", String::new())]);
-    bucket.put("backup-a", &ImageFile::with(b"abc")).unwrap();
+    bucket.put("backup-a", &ArchiveFile::with(b"abc")).unwrap();
     let asked = serving.join().unwrap().remove(0);
     assert_eq!(asked.body, b"abc");
     // RFC 1321, appendix A.5, in base64.
@@ -108,12 +108,12 @@ fn an_upload_has_a_signed_checksum() {
 fn s3_error_code_is_shown_for_early_and_long_responses() {
     let long = error("InvalidRequest", &format!("<HostId>{}</HostId>", "x".repeat(100_000)));
     let (bucket, serving) = serve(vec![("400 Bad Request", "", long)]);
-    let refused = bucket.put("backup-a", &ImageFile::with(&vec![7; 20_000_000])).unwrap_err().to_string();
+    let refused = bucket.put("backup-a", &ArchiveFile::with(&vec![7; 20_000_000])).unwrap_err().to_string();
     assert!(refused.contains("400 Bad Request InvalidRequest: Because."), "{refused}");
     assert!(serving.join().unwrap()[0].body.is_empty());
 
     let (bucket, serving) = serve(vec![("503 Slow Down", "", "<html>busy</html>".to_owned()); 3]);
-    let refused = bucket.get("backup-a", &mut ImageFile::with(b"")).unwrap_err().to_string();
+    let refused = bucket.get("backup-a", &mut ArchiveFile::with(b"")).unwrap_err().to_string();
     assert!(refused.contains(": 503 Service Unavailable; the service is busy"), "{refused}");
     serving.join().unwrap();
 }
@@ -123,13 +123,13 @@ fn transient_answers_are_retried_and_others_are_not() {
     let busy = ("500 Internal Server Error", "", error("InternalError", ""));
     let late = ("400 Bad Request", "", error("RequestTimeout", ""));
     let (bucket, serving) = serve(vec![busy.clone(), late, ("200 OK", "", String::new())]);
-    bucket.put("backup-a", &ImageFile::with(b"abc")).unwrap();
+    bucket.put("backup-a", &ArchiveFile::with(b"abc")).unwrap();
     assert_eq!(serving.join().unwrap()[2].body, b"abc");
 
     // The second answer ends before its announced length.
     let cut = ("200 OK", "transfer-encoding: chunked\r\n", "9\r\nhalf".to_owned());
     let (bucket, serving) = serve(vec![busy, cut, ("200 OK", "", "image".to_owned())]);
-    let mut image = ImageFile::with(b"");
+    let mut image = ArchiveFile::with(b"");
     bucket.get("backup-a", &mut image).unwrap();
     assert_eq!(io::read_to_string(image.rewound().unwrap()).unwrap(), "image");
     serving.join().unwrap();
@@ -203,9 +203,9 @@ fn version_is_not_hidden_after_an_error_that_passes() {
 #[test]
 fn denied_download_warns_that_the_image_may_be_lost() {
     let (bucket, serving) = serve(vec![("403 Forbidden", "", error("AccessDenied", "")); 2]);
-    let refused = bucket.get("backup-a", &mut ImageFile::with(b"")).unwrap_err();
+    let refused = bucket.get("backup-a", &mut ArchiveFile::with(b"")).unwrap_err();
     assert!(refused.to_string().contains("s3:ListBucket") && !refused.is_not_found(), "{refused}");
-    let refused = bucket.put("backup-a", &ImageFile::with(b"abc")).unwrap_err();
+    let refused = bucket.put("backup-a", &ArchiveFile::with(b"abc")).unwrap_err();
     assert!(!refused.to_string().contains("s3:ListBucket"), "{refused}");
     serving.join().unwrap();
 }
@@ -244,7 +244,7 @@ fn stalled_upload_is_retried_and_slow_one_completes() {
         client.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").unwrap();
     });
 
-    bucket.put("backup-a", &ImageFile::with(&vec![0; CHUNKS * CHUNK])).unwrap();
+    bucket.put("backup-a", &ArchiveFile::with(&vec![0; CHUNKS * CHUNK])).unwrap();
     serving.join().unwrap();
 }
 
@@ -262,7 +262,7 @@ fn silent_request_is_retried_and_slow_download_completes() {
         }
     });
 
-    let mut image = ImageFile::with(b"");
+    let mut image = ArchiveFile::with(b"");
     bucket.get("backup-a", &mut image).unwrap();
     assert_eq!(image.len().unwrap(), 40);
     serving.join().unwrap();

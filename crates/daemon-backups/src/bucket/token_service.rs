@@ -1,4 +1,4 @@
-//! The client for AWS STS, which gives credentials for a web identity.
+//! The HTTP client for AWS STS, which exchanges a web identity token for temporary credentials.
 
 use std::path::Path;
 
@@ -10,36 +10,42 @@ use ureq::http::{Request, Response};
 
 use super::agent;
 
-/// The longest answer, in bytes.
-const MAX_ANSWER: u64 = 64 * 1024;
+/// The maximum length of a response body, in bytes.
+const MAX_RESPONSE_LEN: u64 = 64 * 1024;
 
-/// A client that trusts the bucket's `ca_file`, and also the system: a bucket behind a private CA can still
-/// take credentials from the public STS.
+/// A client that trusts both the bucket's `ca_file` and the system's CAs. A bucket behind a private CA can
+/// still accept credentials from the public STS.
 #[derive(Debug)]
 pub(super) struct TokenService {
     agent: Agent,
-    /// The client with the system's trust store, if `agent` has another one.
+    /// A client with the system's trust store. It exists only if `agent` uses a `ca_file`.
     fallback: Option<Agent>,
 }
 
 impl TokenService {
     pub(super) fn new(ca_file: Option<&Path>) -> Result<Self, CaFileError> {
-        Ok(Self { agent: agent::new(ca_file)?, fallback: ca_file.and_then(|_| agent::new(None).ok()) })
+        let agent = agent::new(ca_file)?;
+        let fallback = if ca_file.is_some() { agent::new(None).ok() } else { None };
+        Ok(Self { agent, fallback })
+    }
+
+    fn send(&self, request: Request<Vec<u8>>) -> Result<Response<Bytes>, ureq::Error> {
+        let mut result = self.agent.run(request.clone());
+        if let Err(error) = &result
+            && let Some(fallback) = &self.fallback
+            && matches!(handshake_failure(error), Some(HandshakeFailure::Trust))
+        {
+            result = fallback.run(request);
+        }
+
+        let (head, mut body) = result?.into_parts();
+        let body = body.with_config().limit(MAX_RESPONSE_LEN).read_to_vec()?;
+        Ok(Response::from_parts(head, body.into()))
     }
 }
 
 impl HttpSend for TokenService {
     async fn http_send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, Error> {
-        let failed = |error: ureq::Error| Error::unexpected(error.to_string());
-        let request = request.map(|body| body.to_vec());
-        let mut answer = self.agent.run(request.clone());
-        if let (Err(error), Some(fallback)) = (&answer, &self.fallback)
-            && matches!(handshake_failure(error), Some(HandshakeFailure::Trust))
-        {
-            answer = fallback.run(request);
-        }
-        let (head, mut body) = answer.map_err(failed)?.into_parts();
-        let body = body.with_config().limit(MAX_ANSWER).read_to_vec().map_err(failed)?;
-        Ok(Response::from_parts(head, body.into()))
+        self.send(request.map(|body| body.to_vec())).map_err(|error| Error::unexpected(error.to_string()))
     }
 }

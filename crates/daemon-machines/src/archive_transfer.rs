@@ -1,6 +1,7 @@
-//! How machines copy images of backups from each other: in parts, through etcd. The images are encrypted.
+//! Copies encrypted backup archives between machines, in parts that pass through etcd.
 //!
-//! A machine writes a request, and any other that has the image answers with the next part.
+//! The receiving machine writes a request for one part. Any other machine that has the archive replaces that
+//! request with the part.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -13,86 +14,95 @@ use strongroom_formats::v2::{ImagePart, ImageRequest};
 use strongroom_store::SharedStore;
 use strongroom_store::etcd::{DaemonId, EtcdRecord, Operation, Transaction};
 
-use super::invitation::{decode, encode};
+use super::message::{decode, encode};
+use super::stores::keys;
 use super::{BACKUPS, MachinesError, SharedStores};
 
-/// The length of a part, in bytes. It fits into a transaction of etcd.
-const PART: u64 = 1024 * 1024;
-/// How long the other machines may take for a part.
-const PATIENCE: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_millis(50);
+/// The maximum size of a part in bytes, which must fit into an etcd transaction.
+const MAX_PART_SIZE: u64 = 1024 * 1024;
+/// The maximum time that a machine waits for one part.
+const PART_TIMEOUT: Duration = Duration::from_secs(10);
+/// The delay between checks whether a requested part has arrived.
+const POLL_DELAY: Duration = Duration::from_millis(50);
 
 impl SharedStores {
-    /// Sends the part of an image that another machine requests, if this one has the image. Returns whether
-    /// it did.
-    pub fn send_part(&self, backups: &Backups, request: &EtcdRecord) -> Result<bool, MachinesError> {
-        let daemon = &request.key[self.key("w/", &[]).len()..];
-        let wanted: ImageRequest = decode(&request.value)?;
-        if daemon == self.daemon.0 {
+    /// Responds to another machine's request for a part of an archive. Returns false if the request is this
+    /// machine's own, if this machine doesn't have the archive, or if the request is no longer pending.
+    pub fn send_part(&self, backups: &Backups, record: &EtcdRecord) -> Result<bool, MachinesError> {
+        let requester = &record.key[self.key(keys::ARCHIVE_REQUESTS, &[]).len()..];
+        let request: ImageRequest = decode(&record.value)?;
+        if requester == self.daemon.0 {
             return Ok(false);
         }
-        let read = || {
-            let mut image = backups.image_here(&wanted.id)?;
-            let len = image.seek(SeekFrom::End(0)).ok()?;
-            image.seek(SeekFrom::Start(wanted.from.min(len))).ok()?;
-            let mut content = Vec::new();
-            image.take(PART).read_to_end(&mut content).ok().map(|_| (len, content))
-        };
-        let Some((len, content)) = read() else { return Ok(false) };
 
-        let part = ImagePart { request: wanted, len, content };
-        let transaction = Transaction {
-            when: vec![(request.key.clone(), request.changed)],
+        let Some(part) = read_part(backups, request) else { return Ok(false) };
+
+        // The condition ensures that only one machine responds.
+        let response = self.transact(Transaction {
+            when: vec![(record.key.clone(), record.changed)],
             then: vec![
-                Operation::Delete(request.key.clone()),
-                Operation::Put(self.key("p/", daemon), encode(&part)),
+                Operation::Delete(record.key.clone()),
+                Operation::Put(self.key(keys::ARCHIVE_PARTS, requester), encode(&part)),
             ],
             ..Transaction::default()
-        };
-        Ok(self.transact(transaction)?.succeeded)
+        })?;
+        Ok(response.succeeded)
     }
 
-    /// Returns the part of an image that begins at `from`.
-    fn part(&self, id: &str, from: u64) -> Result<ImagePart, BackupError> {
-        let part = self.request(&ImageRequest { id: id.to_owned(), from });
-        let part = part.map_err(|error| BackupError::OtherMachines(error.into()))?;
-        part.ok_or_else(|| BackupError::MachineUnreachable { id: id.to_owned() })
+    /// Fetches the part of an archive that starts at the byte `offset`.
+    fn fetch_part(&self, id: &str, offset: u64) -> Result<ImagePart, BackupError> {
+        match self.request_part(&ImageRequest { id: id.to_owned(), from: offset }) {
+            Ok(Some(part)) => Ok(part),
+            Ok(None) => Err(BackupError::MachineUnreachable { id: id.to_owned() }),
+            Err(error) => Err(BackupError::OtherMachines(error.into())),
+        }
     }
 
-    /// Requests a part of an image, and waits for it. Returns `None` if no machine sends it.
-    fn request(&self, request: &ImageRequest) -> Result<Option<ImagePart>, MachinesError> {
-        let (wish, part) = (self.key("w/", &self.daemon.0), self.key("p/", &self.daemon.0));
-        let then = vec![Operation::Delete(part.clone()), Operation::Put(wish.clone(), encode(request))];
-        self.transact(Transaction { then, ..Transaction::default() })?;
-        let deadline = Instant::now() + PATIENCE;
+    /// Publishes a request, and waits for the part. Returns `None` if no machine sends that part in time.
+    fn request_part(&self, request: &ImageRequest) -> Result<Option<ImagePart>, MachinesError> {
+        let request_key = self.key(keys::ARCHIVE_REQUESTS, &self.daemon.0);
+        let part_key = self.key(keys::ARCHIVE_PARTS, &self.daemon.0);
+        self.execute(vec![
+            Operation::Delete(part_key.clone()),
+            Operation::Put(request_key.clone(), encode(request)),
+        ])?;
+
+        let part = self.wait_for_part(&part_key)?;
+
+        self.execute(vec![Operation::Delete(request_key), Operation::Delete(part_key)])?;
+        Ok(part.filter(|part| part.request == *request))
+    }
+
+    /// Polls `key` until it has a part. Returns `None` after [`PART_TIMEOUT`], or if no other daemon is
+    /// running.
+    fn wait_for_part(&self, key: &[u8]) -> Result<Option<ImagePart>, MachinesError> {
+        let deadline = Instant::now() + PART_TIMEOUT;
         loop {
-            let then = vec![Operation::Get(part.clone())];
-            let answer = self.transact(Transaction { then, ..Transaction::default() })?;
-            let found =
-                answer.records.first().map(|record| decode::<ImagePart>(&record.value)).transpose()?;
-            let is_over = Instant::now() >= deadline || self.running().is_empty();
-            if found.is_some() || is_over {
-                let then = vec![Operation::Delete(wish), Operation::Delete(part)];
-                self.transact(Transaction { then, ..Transaction::default() })?;
-                return Ok(found.filter(|part| part.request == *request));
+            if let Some(record) = self.get(key.to_vec())? {
+                return Ok(Some(decode(&record.value)?));
             }
-            std::thread::sleep(PAUSE);
+            if Instant::now() >= deadline || self.running().is_empty() {
+                return Ok(None);
+            }
+            std::thread::sleep(POLL_DELAY);
         }
     }
 }
 
 impl OtherMachines for SharedStores {
-    fn fetch(&self, id: &str, to: &mut dyn Write) -> Result<(), BackupError> {
-        // A machine has one request at a time.
-        let _requesting = self.requesting.lock();
-        let mut from = 0;
+    fn fetch(&self, id: &str, target: &mut dyn Write) -> Result<(), BackupError> {
+        let _guard = self.transfer_lock.lock();
+
+        let mut offset = 0;
         loop {
-            let part = self.part(id, from)?;
-            to.write_all(&part.content).map_err(|error| BackupError::OtherMachines(error.into()))?;
-            from += part.content.len() as u64;
-            if from >= part.len {
+            let part = self.fetch_part(id, offset)?;
+            target.write_all(&part.content).map_err(|error| BackupError::OtherMachines(error.into()))?;
+            offset += part.content.len() as u64;
+            if offset >= part.len {
                 return Ok(());
             }
+
+            // Stop if the transfer makes no progress, or would exceed the maximum size of an archive.
             if part.content.is_empty() || part.len > MAX_IMAGE as u64 {
                 return Err(BackupError::ChangedWhileCopied { id: id.to_owned() });
             }
@@ -100,21 +110,38 @@ impl OtherMachines for SharedStores {
     }
 
     fn probe(&self, id: &str) -> Result<(), BackupError> {
-        let _requesting = self.requesting.lock();
-        // The part after the end is empty.
-        self.part(id, u64::MAX).map(drop)
+        let _guard = self.transfer_lock.lock();
+
+        // A part beyond the end of the archive is empty, so the response transfers no content.
+        self.fetch_part(id, u64::MAX)?;
+        Ok(())
     }
 
     fn running(&self) -> BTreeSet<DaemonId> {
-        // Every daemon opens the list of backups.
-        let lists = self.open_records().into_iter().filter(|(name, _)| *name == BACKUPS);
-        let others = lists.flat_map(|(_, store)| store.others());
-        others.filter(|other| other.is_reachable).map(|other| other.id).collect()
+        // Every daemon opens the list of backups, so the members of that store are all daemons.
+        self.record_stores_in_use()
+            .into_iter()
+            .filter(|(name, _)| *name == BACKUPS)
+            .flat_map(|(_, store)| store.others())
+            .filter(|daemon| daemon.is_reachable)
+            .map(|daemon| daemon.id)
+            .collect()
     }
 
     fn have_rotated(&self, keys: &KeyRing) -> bool {
-        // A backup must work while etcd doesn't, so the last answer counts then.
+        // Backups must work while etcd is unreachable, so after an error, the last known key ring is used.
         let _ = self.read_keys();
         self.are_outdated(keys)
     }
+}
+
+/// Reads the requested part of a local archive. Returns `None` if the archive is missing or unreadable.
+fn read_part(backups: &Backups, request: ImageRequest) -> Option<ImagePart> {
+    let mut archive = backups.image_here(&request.id)?;
+    let len = archive.seek(SeekFrom::End(0)).ok()?;
+    archive.seek(SeekFrom::Start(request.from.min(len))).ok()?;
+
+    let mut content = Vec::new();
+    archive.take(MAX_PART_SIZE).read_to_end(&mut content).ok()?;
+    Some(ImagePart { request, len, content })
 }

@@ -1,7 +1,8 @@
-//! The clusters in etcd: their stores, and the records of their creation and deletion.
+//! Opens and deletes the stores of clusters in etcd, and determines what happened to a missing cluster.
 //!
-//! A cluster that etcd lacks wasn't necessarily deleted, because etcd may have been restored from a snapshot.
-//! So a deletion leaves a record, which counts only in a history that this daemon has verified.
+//! A cluster that is missing from etcd wasn't necessarily deleted, because etcd may have been restored from a
+//! snapshot. A deletion therefore leaves a deletion record. The daemon trusts that record only after
+//! verifying that etcd still has everything that this machine has acknowledged.
 
 use std::sync::Arc;
 
@@ -11,200 +12,223 @@ use strongroom_store::etcd::{
 };
 use strongroom_store::{Store, StoreError};
 
+use super::stores::keys;
 use super::{MachinesError, SharedStores, accepted_marker};
 
-/// The length of a tag.
-const TAG: usize = 25;
+/// The number of bytes of a cluster's encrypted name that form its tag, which is part of each of its keys.
+const TAG_LEN: usize = 25;
 
-/// What has become of a cluster that this machine had.
+/// What has happened in etcd to a cluster that this machine has served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// etcd has it.
+    /// The cluster still exists in etcd.
     Present,
-    /// Somebody has deleted it, or moved it into a home directory.
+    /// A user has deleted the cluster, or moved it into a home directory.
     Deleted,
-    /// Somebody has deleted it, and created another cluster with its name.
+    /// A user has deleted the cluster, and created another cluster with the same name.
     Replaced,
-    /// etcd had lost it, and somebody has given it up.
+    /// etcd has lost the cluster, and a user has accepted the loss.
     GivenUp,
     /// etcd has neither the cluster nor a record of its deletion.
     Missing,
-    /// etcd lacks changes that this machine has acknowledged, so its records prove nothing.
+    /// etcd is missing changes that this machine has acknowledged, so its records prove nothing.
     RolledBack,
 }
 
-/// The record of a name at the time when this daemon opened its cluster.
+/// Identifies the cluster that this daemon opened under a name, as opposed to later clusters with that name.
 #[derive(Clone, Copy)]
 pub(super) struct Creation {
-    /// The revision of etcd that wrote the record.
+    /// The etcd revision that wrote the cluster's name record.
     pub(super) revision: EtcdRevision,
-    /// Whether this process wrote it.
+    /// Whether this process wrote the name record.
     pub(super) is_own: bool,
 }
 
 impl SharedStores {
-    /// Opens the store of a cluster. `is_new` also adds its name.
+    /// Opens the store of a cluster. If `is_new` is true, first registers the cluster's name, unless that
+    /// name exists already.
     pub fn store(&self, name: &str, is_new: bool) -> Result<Arc<dyn Store>, StoreError> {
-        let key = self.name_key(name);
-        let mut then = vec![Operation::Get(key.clone())];
-        if is_new {
-            then.insert(0, Operation::Put(key.clone(), vec![1]));
-            then.push(Operation::Delete(self.deletion_key(name)));
-        }
-        let answer = self.transact(Transaction {
-            when: vec![(key.clone(), 0)],
-            then,
-            otherwise: vec![Operation::Get(key.clone())],
+        let name_key = self.name_key(name);
+        let read_name = Operation::Get(name_key.clone());
+        let if_absent = if is_new {
+            let register = Operation::Put(name_key.clone(), vec![1]);
+            vec![register, read_name.clone(), Operation::Delete(self.deletion_key(name))]
+        } else {
+            vec![read_name.clone()]
+        };
+        let response = self.transact(Transaction {
+            when: vec![(name_key.clone(), 0)],
+            then: if_absent,
+            otherwise: vec![read_name],
             ..Transaction::default()
         })?;
 
-        let is_created = is_new && answer.succeeded;
+        // A new cluster has lost nothing. Any recorded loss concerns an earlier cluster with the same name.
+        let is_created = is_new && response.succeeded;
         if is_created {
-            // A loss can only be that of an earlier cluster with this name.
             EtcdStore::accept_history(self.cluster_parts(name))?;
         }
-        self.forget_if_deleted(name, &answer)?;
+        self.remove_marker_if_deleted(name, &response)?;
 
-        if let Some(record) = answer.record(&key) {
-            let mut opened = self.opened.lock();
-            if opened.get(name).is_none_or(|known| known.revision != record.changed) {
+        if let Some(record) = response.record(&name_key) {
+            let mut opened = self.opened_clusters.lock();
+            if opened.get(name).is_none_or(|creation| creation.revision != record.changed) {
                 opened.insert(name.to_owned(), Creation { revision: record.changed, is_own: is_created });
             }
         }
+
         Ok(Arc::new(self.store_of(name)?))
     }
 
-    /// Opens the store of a cluster that etcd has.
+    /// Opens the store of an existing cluster. Unlike [`Self::store`], this doesn't look at the name record.
     pub fn store_of(&self, name: &str) -> Result<EtcdStore, StoreError> {
         EtcdStore::open(self.cluster_parts(name))
     }
 
-    /// Deletes a cluster with all of its records, and records the deletion.
+    /// Deletes a cluster with all of its records, and leaves a deletion record.
     pub fn remove(&self, name: &str) -> Result<(), MachinesError> {
-        let then = vec![
-            Operation::DeleteAll(self.cluster_key("c/", name)),
+        self.execute(vec![
+            Operation::DeleteAll(self.cluster_prefix(keys::CLUSTER_STORES, name)),
             Operation::Delete(self.name_key(name)),
             Operation::Put(self.deletion_key(name), Vec::new()),
-        ];
-        self.transact(Transaction { then, ..Transaction::default() })?;
+        ])?;
 
-        self.names.lock().retain(|other| other != name);
+        self.cluster_names.lock().retain(|other| other != name);
         self.forget(name);
         Ok(())
     }
 
-    /// Tells all machines that nobody misses the lost cluster with this serial number any more.
+    /// Records for all machines that a user has accepted the loss of the cluster with this serial number.
+    /// Writes nothing to etcd if a cluster with the name exists.
     pub fn give_up(&self, name: &str, serial: &str) -> Result<(), MachinesError> {
         self.transact(Transaction {
             when: vec![(self.name_key(name), 0)],
             then: vec![Operation::Put(self.deletion_key(name), self.cipher.encrypt(serial.as_bytes()))],
             ..Transaction::default()
         })?;
+
         self.forget(name);
         Ok(())
     }
 
-    /// Forgets what this daemon has acknowledged and accepted of a cluster that is gone.
+    /// Removes this machine's state for a cluster that no longer exists: its commit marker, and the marker of
+    /// `strongroom store accept`.
     pub fn forget(&self, name: &str) {
-        self.opened.lock().remove(name);
-        if let Err(error) = self.memo(name).write(None) {
+        self.opened_clusters.lock().remove(name);
+        if let Err(error) = self.commit_marker(name).write(None) {
             tracing::warn!("{error}");
         }
-        // If the file stays, a later cluster with this name only skips some handles.
+
+        // A leftover marker is harmless: a later cluster with this name would only skip some handles.
         let _ = std::fs::remove_file(accepted_marker(&self.home, name));
     }
 
-    /// Asks etcd what has become of the cluster with this name and serial number.
+    /// Queries etcd for what has happened to the cluster with this name and serial number.
     pub fn fate(&self, name: &str, serial: Option<&str>) -> Result<Fate, MachinesError> {
-        let answer = self.read_name(name)?;
+        let response = self.read_name_records(name)?;
         if !self.has_checkpoint(name)? {
             return Ok(Fate::RolledBack);
         }
 
-        if let Some(record) = answer.record(&self.name_key(name)) {
+        if let Some(record) = response.record(&self.name_key(name)) {
             return Ok(if self.is_replaced(name, record.changed) { Fate::Replaced } else { Fate::Present });
         }
-        let Some(deletion) = answer.record(&self.deletion_key(name)) else { return Ok(Fate::Missing) };
+
+        // `remove` writes an empty deletion record, and `give_up` writes the encrypted serial number.
+        let Some(deletion) = response.record(&self.deletion_key(name)) else { return Ok(Fate::Missing) };
         if deletion.value.is_empty() {
             return Ok(Fate::Deleted);
         }
-
-        let is_meant = serial.is_some_and(|serial| deletion.value == self.cipher.encrypt(serial.as_bytes()));
-        Ok(if is_meant { Fate::GivenUp } else { Fate::Missing })
+        let is_same_cluster =
+            serial.is_some_and(|serial| deletion.value == self.cipher.encrypt(serial.as_bytes()));
+        Ok(if is_same_cluster { Fate::GivenUp } else { Fate::Missing })
     }
 
-    /// Returns whether etcd had a cluster with this name when it last answered. A name that this process has
-    /// added doesn't count, because a move to etcd adds it first.
+    /// Returns whether etcd's most recent list of clusters contains this name. A name that this process has
+    /// registered doesn't count, because moving a local cluster to etcd registers its name first.
     pub fn has_foreign_cluster(&self, name: &str) -> bool {
-        let is_own = self.opened.lock().get(name).is_some_and(|creation| creation.is_own);
-        !is_own && self.names.lock().iter().any(|other| other == name)
+        let is_own = self.opened_clusters.lock().get(name).is_some_and(|creation| creation.is_own);
+        !is_own && self.cluster_names.lock().iter().any(|other| other == name)
     }
 
-    /// Returns whether etcd has everything that this machine has acknowledged of a cluster.
+    /// Returns whether etcd has all changes of a cluster that this machine has acknowledged.
     pub fn has_checkpoint(&self, name: &str) -> Result<bool, StoreError> {
         EtcdStore::has_checkpoint(self.cluster_parts(name))
     }
 
-    /// Gives up the changes of a cluster that etcd lacks.
+    /// Accepts etcd's state of a cluster, even if acknowledged changes or the whole cluster are missing.
     pub fn accept_history(&self, name: &str) -> Result<(), StoreError> {
-        if self.read_name(name)?.record(&self.name_key(name)).is_none() {
+        if self.read_name_records(name)?.record(&self.name_key(name)).is_none() {
             self.forget(name);
             return Ok(());
         }
         EtcdStore::accept_history(self.cluster_parts(name))
     }
 
-    /// Checks the history of a cluster, even if etcd lacks the cluster, and publishes a loss.
+    /// Checks that etcd hasn't lost acknowledged changes of a cluster, and publishes any loss to the other
+    /// machines. This also works if the whole cluster is missing from etcd.
     pub(super) fn check_cluster(&self, name: &str) -> Result<(), StoreError> {
-        let answer = self.read_name(name)?;
-        self.forget_if_deleted(name, &answer)?;
+        let response = self.read_name_records(name)?;
+        self.remove_marker_if_deleted(name, &response)?;
 
-        if answer.record(&self.name_key(name)).is_none() && self.memo(name).read()?.is_none() {
+        let exists = response.record(&self.name_key(name)).is_some();
+        if !exists && self.commit_marker(name).read()?.is_none() {
             return Ok(());
         }
         EtcdStore::check_history(self.cluster_parts(name))
     }
 
-    /// Returns whether this daemon has opened another cluster than the one whose name has this revision.
+    /// Returns whether the cluster that this daemon opened as `name` differs from the cluster whose name
+    /// record was written at the revision `created`.
     pub(super) fn is_replaced(&self, name: &str, created: EtcdRevision) -> bool {
-        self.opened.lock().get(name).is_some_and(|opened| opened.revision != created)
+        self.opened_clusters.lock().get(name).is_some_and(|creation| creation.revision != created)
     }
 
-    /// Deletes the memo if its cluster has gone from an intact history. `answer` has the name's record.
-    fn forget_if_deleted(&self, name: &str, answer: &TxnResponse) -> Result<(), StoreError> {
-        let mut memo = self.memo(name);
-        let Some(acknowledged) = memo.read()? else { return Ok(()) };
+    /// Removes this machine's commit marker if its cluster was deleted or replaced, and etcd has lost
+    /// nothing. `response` must come from a transaction that read the cluster's name record.
+    fn remove_marker_if_deleted(&self, name: &str, response: &TxnResponse) -> Result<(), StoreError> {
+        let mut marker = self.commit_marker(name);
+        let Some(acknowledged) = marker.read()? else { return Ok(()) };
 
+        // A name record that is newer than the last acknowledged change belongs to another cluster.
         let is_gone =
-            answer.record(&self.name_key(name)).is_none_or(|record| record.changed > acknowledged.etcd);
+            response.record(&self.name_key(name)).is_none_or(|record| record.changed > acknowledged.etcd);
         if is_gone && self.has_checkpoint(name)? {
-            memo.write(None)?;
+            marker.write(None)?;
         }
         Ok(())
     }
 
-    fn read_name(&self, name: &str) -> Result<TxnResponse, StoreError> {
-        let then = vec![Operation::Get(self.name_key(name)), Operation::Get(self.deletion_key(name))];
-        self.transact(Transaction { then, ..Transaction::default() })
+    /// Reads a cluster's name record and its deletion record in one transaction.
+    fn read_name_records(&self, name: &str) -> Result<TxnResponse, StoreError> {
+        self.execute(vec![Operation::Get(self.name_key(name)), Operation::Get(self.deletion_key(name))])
     }
 
     fn cluster_parts(&self, name: &str) -> EtcdParts {
-        self.parts(self.cluster_key("c/", name), self.cluster_key("a/c/", name), self.memo(name))
+        self.store_parts(
+            self.cluster_prefix(keys::CLUSTER_STORES, name),
+            self.cluster_prefix(keys::CLUSTER_CHECKPOINTS, name),
+            self.commit_marker(name),
+        )
     }
 
-    fn memo(&self, name: &str) -> AcknowledgedFile {
+    fn commit_marker(&self, name: &str) -> AcknowledgedFile {
         AcknowledgedFile::new(&self.home.shared_commit_marker(name))
     }
 
     fn name_key(&self, name: &str) -> Vec<u8> {
-        self.key("n/", &self.cipher.encrypt(name.as_bytes()))
+        self.key(keys::CLUSTER_NAMES, &self.cipher.encrypt(name.as_bytes()))
     }
 
     fn deletion_key(&self, name: &str) -> Vec<u8> {
-        self.key("d/", &self.cipher.encrypt(name.as_bytes()))
+        self.key(keys::CLUSTER_DELETIONS, &self.cipher.encrypt(name.as_bytes()))
     }
 
-    fn cluster_key(&self, kind: &str, name: &str) -> Vec<u8> {
-        [self.key(kind, &self.cipher.encrypt(name.as_bytes())[..TAG]), b"/".to_vec()].concat()
+    /// Returns the common prefix of a cluster's keys of one kind.
+    fn cluster_prefix(&self, kind: &str, name: &str) -> Vec<u8> {
+        let encrypted_name = self.cipher.encrypt(name.as_bytes());
+        let mut prefix = self.key(kind, &encrypted_name[..TAG_LEN]);
+        prefix.push(b'/');
+        prefix
     }
 }

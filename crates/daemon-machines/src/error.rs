@@ -1,4 +1,4 @@
-//! The errors of a daemon whose clusters are in etcd.
+//! The error types for installations whose stores are in etcd.
 
 use std::io;
 use std::path::PathBuf;
@@ -9,21 +9,21 @@ use strongroom_daemon_home::HomeError;
 use strongroom_daemon_home::files::FileError;
 use strongroom_store::StoreError;
 
-use super::invitation::OtherVersion;
+use super::message::OtherVersionError;
 use super::settings::ConnectError;
 
-/// Why this machine can't use what it shares with others.
+/// The reasons why this machine can't use the state that it shares with other machines.
 #[derive(Debug, thiserror::Error)]
 pub enum MachinesError {
-    /// The home directory uses another etcd.
+    /// The home directory is already set up for a different etcd.
     #[error("the clusters of {} are at {etcd}: choose another --home, or omit --store", home.display())]
     OtherEtcd {
-        /// The home directory.
+        /// The path of the home directory.
         home: PathBuf,
-        /// The address of etcd.
+        /// The address of the etcd that the home directory uses.
         etcd: String,
     },
-    /// The keys in etcd belong to another installation.
+    /// Another installation already uses this key prefix in etcd.
     #[error(
         "{etcd} has the clusters of another installation: add this machine to it with `strongroom join`, or choose another \
          key prefix, such as {etcd}/mine"
@@ -38,45 +38,45 @@ pub enum MachinesError {
         /// The cluster's name.
         cluster: String,
     },
-    /// Stores lack acknowledged changes. Each text names some, and says what to do.
+    /// etcd has lost acknowledged changes. Each string names the affected stores, the reason, and the advice.
     #[error("{}", .0.join(". Also "))]
     Stopped(Vec<String>),
     /// A cluster in etcd can't be opened.
     #[error("cluster {name} at {etcd}: {error}")]
     Cluster {
-        /// Its name.
+        /// The cluster's name.
         name: String,
         /// The address of etcd.
         etcd: String,
-        /// The cause.
+        /// The error from opening the cluster.
         error: Box<ClusterError>,
     },
-    /// The records of an AWS API can't move into the home directory.
+    /// The records of an AWS API can't be moved from etcd into the home directory.
     #[error("the records of {name}: {error}")]
     Records {
-        /// Its name.
+        /// The API's name.
         name: &'static str,
-        /// The cause.
+        /// The error of either store.
         error: StoreError,
     },
     /// The list of backups can't be shared.
     #[error(transparent)]
     Backups(Box<BackupError>),
-    /// The thread that follows other machines can't start.
+    /// The thread that applies other machines' changes can't be started.
     #[error(transparent)]
     Follower(io::Error),
-    /// An invitation can't be decrypted, or its answer can't be encrypted.
+    /// An invitation can't be decrypted, or the response to a join request can't be encrypted.
     #[error(transparent)]
     Sealing(strongroom_model::Error),
     /// The home directory can't be used.
     #[error(transparent)]
     Home(#[from] HomeError),
-    /// There is no connection to etcd.
+    /// The daemon can't connect to etcd.
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    /// A message of another machine has an unknown format.
+    /// A message from another machine has an unknown format.
     #[error(transparent)]
-    OtherVersion(#[from] OtherVersion),
+    OtherVersion(#[from] OtherVersionError),
     /// A request to etcd failed.
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -85,8 +85,8 @@ pub enum MachinesError {
     File(#[from] FileError),
 }
 
-/// Why a home directory can't begin or end its use of etcd. The command reports the two causes with different
-/// codes.
+/// The reasons why a home directory can't start or stop using etcd. The `strongroom` command reports the two
+/// variants with different error codes.
 #[derive(Debug, thiserror::Error)]
 pub enum SetupError {
     /// The home directory can't be used.

@@ -1,5 +1,7 @@
-//! Checks all stores in etcd when the daemon starts. A snapshot sets them back together, and other machines
-//! must learn of every loss before this daemon refuses to start.
+//! Checks at the daemon's start that etcd hasn't lost acknowledged changes of any store.
+//!
+//! Restoring an etcd snapshot rolls back all stores together. The check therefore continues after the first
+//! loss, so that the other machines learn of every loss before this daemon aborts its start.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,77 +14,98 @@ use super::offline::accepted_records_marker;
 use super::records::BACKUPS;
 use super::{MachinesError, SharedStores, acknowledged_clusters};
 
-/// The stores that this daemon can't use until somebody intervenes, by the reason.
+/// The stores that this daemon can't use until an operator intervenes. Maps each reason to the display names
+/// of the stores that it affects.
 #[derive(Debug, Default)]
 pub struct StoppedStores(BTreeMap<String, Vec<String>>);
 
 impl StoppedStores {
-    /// Adds a cluster.
-    pub fn add_cluster(&mut self, name: &str, why: String) {
-        self.0.entry(why).or_default().push(Part::Cluster(name.to_owned()).to_string());
+    /// Adds the store of a cluster.
+    pub fn add_cluster(&mut self, name: &str, reason: String) {
+        self.0.entry(reason).or_default().push(Part::Cluster(name.to_owned()).to_string());
     }
 
-    /// Returns each reason, after the list of its stores.
+    /// Returns one pair for each reason: the comma-separated names of the affected stores, and the reason.
     pub fn into_groups(self) -> impl Iterator<Item = (String, String)> {
-        self.0.into_iter().map(|(why, stores)| (stores.join(", "), why))
+        self.0.into_iter().map(|(reason, stores)| (stores.join(", "), reason))
     }
 
-    fn add_records(&mut self, name: &str, why: String) {
-        let api = AwsApi::ALL.into_iter().find(|api| api.name() == name);
-        let title = api.map_or_else(|| "the list of backups".to_owned(), |api| Part::Api(api).to_string());
-        self.0.entry(why).or_default().push(title);
+    /// Adds the store of an AWS API, or the list of backups.
+    fn add_records(&mut self, name: &str, reason: String) {
+        let display_name = match AwsApi::ALL.into_iter().find(|api| api.name() == name) {
+            Some(api) => Part::Api(api).to_string(),
+            None => "the list of backups".to_owned(),
+        };
+        self.0.entry(reason).or_default().push(display_name);
     }
 }
 
 impl SharedStores {
-    /// Checks that etcd has everything that any machine is known to have acknowledged.
+    /// Checks that etcd has all changes that any machine is known to have acknowledged.
     ///
     /// # Errors
     ///
-    /// [`MachinesError::Stopped`] names the stores that lack changes.
+    /// [`MachinesError::Stopped`] names the stores that have lost changes.
     pub fn check_histories(&self) -> Result<(), MachinesError> {
-        let records = AwsApi::ALL.map(AwsApi::name).into_iter().chain([BACKUPS]);
-        let marker = accepted_records_marker(&self.home);
-        if marker.exists() {
-            for name in records.clone() {
-                EtcdStore::accept_history(self.records_parts(name))?;
-            }
-            files::remove(&marker).map_err(|error| HomeError::io("remove", &marker, error))?;
-        }
+        self.apply_accepted_records()?;
+
+        let mut clusters = BTreeSet::from_iter(self.look()?.clusters);
+        clusters.extend(acknowledged_clusters(&self.home));
 
         let mut stopped = StoppedStores::default();
-        let clusters = self.look()?.clusters.into_iter().chain(acknowledged_clusters(&self.home));
-        for name in BTreeSet::from_iter(clusters) {
-            if let Some(why) = reason_to_stop(self.check_cluster(&name))? {
-                stopped.add_cluster(&name, why);
+        for name in clusters {
+            if let Some(reason) = reason_to_stop(self.check_cluster(&name))? {
+                stopped.add_cluster(&name, reason);
             }
         }
-        for name in records {
-            if let Some(why) = reason_to_stop(EtcdStore::check_history(self.records_parts(name)))? {
-                stopped.add_records(name, why);
+        for name in record_store_names() {
+            if let Some(reason) = reason_to_stop(EtcdStore::check_history(self.records_parts(name)))? {
+                stopped.add_records(name, reason);
             }
         }
 
-        let groups = Vec::from_iter(stopped.into_groups().map(|(stores, why)| format!("{stores}: {why}")));
-        if groups.is_empty() { Ok(()) } else { Err(MachinesError::Stopped(groups)) }
+        let messages: Vec<_> =
+            stopped.into_groups().map(|(stores, reason)| format!("{stores}: {reason}")).collect();
+        if messages.is_empty() { Ok(()) } else { Err(MachinesError::Stopped(messages)) }
     }
 
-    /// Returns the records that this daemon has stopped using.
+    /// Accepts etcd's state of the APIs' records and the list of backups, if `strongroom store accept` has
+    /// requested that.
+    fn apply_accepted_records(&self) -> Result<(), MachinesError> {
+        let marker = accepted_records_marker(&self.home);
+        if !marker.exists() {
+            return Ok(());
+        }
+
+        for name in record_store_names() {
+            EtcdStore::accept_history(self.records_parts(name))?;
+        }
+        files::remove(&marker).map_err(|error| HomeError::io("remove", &marker, error))?;
+        Ok(())
+    }
+
+    /// Returns the stores of APIs and of the list of backups that this daemon has stopped using.
     pub fn stopped_records(&self) -> StoppedStores {
         let mut stopped = StoppedStores::default();
-        for (name, store) in self.open_records() {
-            if let Some(StoreError::Stopped(why)) = store.stopped() {
-                stopped.add_records(name, why);
+        for (name, store) in self.record_stores_in_use() {
+            if let Some(StoreError::Stopped(reason)) = store.stopped() {
+                stopped.add_records(name, reason);
             }
         }
         stopped
     }
 }
 
-fn reason_to_stop(checked: Result<(), StoreError>) -> Result<Option<String>, StoreError> {
-    match checked {
-        Err(StoreError::Stopped(why)) => Ok(Some(why)),
-        // Opening the store reports a damaged memo, if this daemon needs the store.
+/// Returns the names of all stores in etcd other than those of clusters.
+fn record_store_names() -> impl Iterator<Item = &'static str> {
+    AwsApi::ALL.map(AwsApi::name).into_iter().chain([BACKUPS])
+}
+
+/// Extracts the reason from a history check that found a loss. Returns any unexpected error.
+fn reason_to_stop(check_result: Result<(), StoreError>) -> Result<Option<String>, StoreError> {
+    match check_result {
+        Err(StoreError::Stopped(reason)) => Ok(Some(reason)),
+        // A corrupt commit marker matters only if this daemon opens the store, which then reports the error.
         Ok(()) | Err(StoreError::Damaged { .. }) => Ok(None),
         Err(error) => Err(error),
     }

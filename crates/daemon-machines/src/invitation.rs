@@ -1,37 +1,49 @@
-//! Invitations of machines. Each is valid once, for an hour.
+//! Creates invitations for new machines, and responds to their join requests. `joining` is the other side.
 //!
-//! The invitation that the user copies has a secret. The new machine proves that it knows it, and sends a
-//! public key. Any daemon of the installation answers with the root keys, encrypted for that key. All
-//! messages go through etcd, which learns none of them.
+//! An invitation is valid once, for an hour. It contains a secret, which a user copies to the new machine.
+//! That machine sends a public key, with proof that it knows the secret. Any daemon of the installation
+//! responds with the root keys, encrypted for that public key. All messages pass through etcd, which learns
+//! neither the secret nor the root keys.
 
 use std::fs;
+use std::io;
+use std::path::Path;
 
 use base64ct::{Base64UrlUnpadded, Encoding};
 use strongroom_crypto::{mac, random, sealed_box};
 use strongroom_daemon_control::{Invited, StoreSettings};
 use strongroom_daemon_home::files::FileError;
 use strongroom_daemon_home::{Home, KeyRing};
-use strongroom_formats::{NEWEST, Stored, read, v2, write};
+use strongroom_formats::v2;
 use strongroom_model::{Blob, Hash};
 use strongroom_store::etcd::{EtcdRecord, Operation, Transaction};
 
+use super::message::{decode, encode};
+use super::stores::keys;
 use super::{MachinesError, SharedStores};
 
-/// How long an invitation is valid, in seconds.
-const VALID: u64 = 3600;
-/// How long the reason for a refusal can be read, in seconds.
-const KEPT: u64 = 24 * 3600;
-/// The beginning of an invitation, so that people and programs recognise it.
-const MARK: &str = "strongroom-invitation-";
+/// The time for which an invitation is valid, in seconds.
+const VALID_SECONDS: u64 = 3600;
+/// The time for which an invitation stays in etcd after it expires, in seconds. Until then, a machine that
+/// tries the invitation learns why it's rejected.
+const RETENTION_SECONDS: u64 = 24 * 3600;
+/// The maximum number of old invitations that one transaction deletes.
+const MAX_DELETIONS: usize = 100;
+/// The start of an invitation's text, by which people and programs recognize it.
+const TEXT_PREFIX: &str = "strongroom-invitation-";
+const ID_LEN: usize = 16;
+const SECRET_LEN: usize = 32;
 
-/// The content of an invitation: the id, the secret, and the settings as JSON.
+/// The invitation that a user copies. Its text is [`TEXT_PREFIX`], followed by the URL-safe Base64 encoding
+/// of the ID, the secret, and the settings as JSON.
 pub(super) struct InvitationText {
     pub(super) store: StoreSettings,
-    pub(super) id: [u8; 16],
+    pub(super) id: [u8; ID_LEN],
     pub(super) secret: Blob,
 }
 
-/// The state of an invitation. It's the first byte of its record, which the new machine can read.
+/// The state of an invitation. It's the first byte of the invitation's record in etcd, and isn't encrypted,
+/// so that the new machine can read it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum State {
@@ -40,11 +52,11 @@ pub(super) enum State {
     Expired = 3,
 }
 
-/// Why a machine can't use an invitation.
+/// The reasons why a machine can't use an invitation.
 #[derive(Debug, thiserror::Error)]
 pub enum InvitationError {
     #[error(
-        "this isn't a complete invitation: copy all that `strongroom invite` has printed, from {MARK} on"
+        "this isn't a complete invitation: copy all that `strongroom invite` has printed, from {TEXT_PREFIX} on"
     )]
     Incomplete,
     #[error("the invitation was used, and each is valid once: create another with `strongroom invite`")]
@@ -60,143 +72,176 @@ pub enum InvitationError {
     )]
     InUse,
     #[error("the other machine refused the invitation: create another with `strongroom invite`")]
-    Refused,
+    Rejected,
 }
-
-/// A message of another machine that this version can't read.
-#[derive(Debug, thiserror::Error)]
-#[error("a message has another version: use one version on all machines")]
-pub struct OtherVersion;
 
 impl InvitationText {
-    /// Reads an invitation as people copy it.
-    pub(super) fn read(text: &str) -> Result<Self, InvitationError> {
+    /// Parses an invitation that a user has pasted. The text may be wrapped across lines, and may be
+    /// surrounded by other output of `strongroom invite`.
+    pub(super) fn parse(text: &str) -> Result<Self, InvitationError> {
         let text: String = text.chars().filter(|character| !character.is_whitespace()).collect();
-        let wrong = || InvitationError::Incomplete;
-        // It can still be in the output of the command.
-        let (_, coded) = text.split_once(MARK).ok_or_else(wrong)?;
-        let is_coded = |character: char| character.is_ascii_alphanumeric() || "-_".contains(character);
-        let end = coded.find(|character| !is_coded(character)).unwrap_or(coded.len());
-        let plain = Blob::from(Base64UrlUnpadded::decode_vec(&coded[..end]).map_err(|_| wrong())?);
-        let (id, rest) = plain.split_first_chunk::<16>().ok_or_else(wrong)?;
-        let (secret, settings) = rest.split_first_chunk::<32>().ok_or_else(wrong)?;
-        let store = serde_json::from_slice(settings).map_err(|_| wrong())?;
-        Ok(Self { store, id: *id, secret: Blob::from(*secret) })
+        let (_, rest) = text.split_once(TEXT_PREFIX).ok_or(InvitationError::Incomplete)?;
+
+        let end = rest.find(|character| !is_base64_url(character)).unwrap_or(rest.len());
+        Self::from_base64(&rest[..end]).ok_or(InvitationError::Incomplete)
     }
 
-    fn write(&self) -> Blob {
+    fn from_base64(encoded: &str) -> Option<Self> {
+        let bytes = Blob::from(Base64UrlUnpadded::decode_vec(encoded).ok()?);
+        let (id, rest) = bytes.split_first_chunk::<ID_LEN>()?;
+        let (secret, settings) = rest.split_first_chunk::<SECRET_LEN>()?;
+
+        let store = serde_json::from_slice(settings).ok()?;
+        Some(Self { store, id: *id, secret: Blob::from(*secret) })
+    }
+
+    fn to_text(&self) -> Blob {
         let settings = serde_json::to_vec(&self.store).expect("`store.json` has the same settings as JSON");
-        let plain = Blob::from([&self.id[..], &self.secret, &settings].concat());
-        Blob::from(format!("{MARK}{}", Base64UrlUnpadded::encode_string(&plain)).into_bytes())
+        let bytes = Blob::from([&self.id[..], &self.secret, &settings].concat());
+        Blob::from(format!("{TEXT_PREFIX}{}", Base64UrlUnpadded::encode_string(&bytes)).into_bytes())
     }
 }
 
-/// Proves that the owner of a public key knows the secret.
+impl SharedStores {
+    /// Creates an invitation, and stores its sealed secret in etcd.
+    pub fn invite(&self) -> Result<Invited, MachinesError> {
+        let id = random::bytes();
+        let secret = random::blob(SECRET_LEN);
+        let expires = self.now() + VALID_SECONDS;
+
+        let invitation = v2::Invitation { secret: secret.clone(), expires };
+        let sealed = self.invitation_key.seal(&id, &encode(&invitation));
+        self.execute(vec![self.put_invitation(&id, State::Open, &sealed)])?;
+
+        let text = InvitationText { store: self.settings().clone(), id, secret };
+        Ok(Invited { invitation: text.to_text(), expires })
+    }
+
+    /// Responds to a machine's join request. Sends the root keys if the request proves knowledge of an open,
+    /// unexpired invitation. In any case, deletes the request.
+    pub fn answer(&self, home: &Home, key_ring: &KeyRing, request: &EtcdRecord) -> Result<(), MachinesError> {
+        let id = &request.key[self.key(keys::JOIN_REQUESTS, &[]).len()..];
+
+        // The conditions ensure that only one daemon responds, and that an invitation is used only once.
+        let mut transaction = Transaction {
+            when: vec![(request.key.clone(), request.changed)],
+            then: vec![Operation::Delete(request.key.clone())],
+            ..Transaction::default()
+        };
+        if let Some(invitation) = self.get(self.key(keys::INVITATIONS, id))? {
+            transaction.then.extend(self.evaluate_join_request(home, key_ring, id, &invitation, request)?);
+            transaction.when.push((invitation.key, invitation.changed));
+        }
+
+        self.transact(transaction)?;
+        Ok(())
+    }
+
+    /// Returns the operations that update the invitation and send the response, if the request merits any.
+    fn evaluate_join_request(
+        &self,
+        home: &Home,
+        key_ring: &KeyRing,
+        id: &[u8],
+        invitation_record: &EtcdRecord,
+        request: &EtcdRecord,
+    ) -> Result<Vec<Operation>, MachinesError> {
+        let (state, sealed) = invitation_record.value.split_first().unwrap_or((&0, &[]));
+        let invitation = self.open_invitation(id, sealed)?;
+        let acceptance: v2::Acceptance = decode(&request.value)?;
+
+        let expected_proof = proof(&invitation.secret, &acceptance.public_key);
+        let has_valid_proof = mac::compare(&expected_proof, &acceptance.proof).is_ok();
+        if *state != State::Open as u8 || !has_valid_proof {
+            return Ok(Vec::new());
+        }
+        if self.now() >= invitation.expires {
+            return Ok(vec![self.put_invitation(id, State::Expired, sealed)]);
+        }
+
+        let files = Blob::from(encode(&v2::JoiningFiles { files: shared_files(home, key_ring)? }));
+        let response =
+            sealed_box::seal_for(&acceptance.public_key, &files).map_err(MachinesError::Sealing)?;
+        tracing::info!("a machine joins with an invitation");
+        Ok(vec![
+            self.put_invitation(id, State::Used, sealed),
+            Operation::Put(self.key(keys::JOIN_RESPONSES, id), response),
+        ])
+    }
+
+    /// Deletes invitations that expired more than a day ago, and invitations that can't be decrypted.
+    pub fn delete_old_invitations(&self) -> Result<(), MachinesError> {
+        let prefix = self.key(keys::INVITATIONS, &[]);
+        let records = self.execute(vec![Operation::GetAll(prefix.clone())])?.records;
+
+        let deletions: Vec<_> = records
+            .into_iter()
+            .filter(|record| self.is_obsolete(&record.key[prefix.len()..], &record.value))
+            .take(MAX_DELETIONS)
+            .map(|record| Operation::Delete(record.key))
+            .collect();
+
+        if !deletions.is_empty() {
+            self.execute(deletions)?;
+        }
+        Ok(())
+    }
+
+    fn is_obsolete(&self, id: &[u8], value: &[u8]) -> bool {
+        let sealed = value.get(1..).unwrap_or_default();
+        match self.open_invitation(id, sealed) {
+            Ok(invitation) => self.now() >= invitation.expires + RETENTION_SECONDS,
+            Err(_) => true,
+        }
+    }
+
+    /// Returns the operation that writes an invitation's record: its state, followed by its sealed content.
+    fn put_invitation(&self, id: &[u8], state: State, sealed: &[u8]) -> Operation {
+        Operation::Put(self.key(keys::INVITATIONS, id), [&[state as u8][..], sealed].concat())
+    }
+
+    fn open_invitation(&self, id: &[u8], sealed: &[u8]) -> Result<v2::Invitation, MachinesError> {
+        let plaintext = self.invitation_key.open(id, sealed).map_err(MachinesError::Sealing)?;
+        Ok(decode(&plaintext)?)
+    }
+}
+
+/// Computes the MAC with which the owner of `public_key` proves knowledge of an invitation's secret.
 pub(super) fn proof(secret: &Blob, public_key: &[u8]) -> Vec<u8> {
     mac::hmac(Hash::Sha256, secret, &[b"strongroom join 1", public_key]).to_vec()
 }
 
-pub(super) fn encode(content: &impl Stored) -> Vec<u8> {
-    [&[NEWEST][..], &write(content)].concat()
+const fn is_base64_url(character: char) -> bool {
+    character.is_ascii_alphanumeric() || matches!(character, '-' | '_')
 }
 
-pub(super) fn decode<T: Stored>(value: &[u8]) -> Result<T, OtherVersion> {
-    let (format, content) = value.split_first().unwrap_or((&0, &[]));
-    read(*format, content).map_err(|_| OtherVersion)
-}
-
-impl SharedStores {
-    /// Creates an invitation.
-    pub fn invite(&self) -> Result<Invited, MachinesError> {
-        let (id, secret, expires) = (random::bytes(), random::blob(32), self.clock() + VALID);
-        let invitation = v2::Invitation { secret: secret.clone(), expires };
-        let sealed = self.invitations.seal(&id, &encode(&invitation));
-        let value = [&[State::Open as u8][..], &sealed].concat();
-        let then = vec![Operation::Put(self.key("i/", &id), value)];
-        self.transact(Transaction { then, ..Transaction::default() })?;
-        let text = InvitationText { store: self.settings().clone(), id, secret };
-        Ok(Invited { invitation: text.write(), expires })
-    }
-
-    /// Answers the message of a machine that wants to join.
-    pub fn answer(&self, home: &Home, keys: &KeyRing, message: &EtcdRecord) -> Result<(), MachinesError> {
-        let id = message.key[self.key("j/", &[]).len()..].to_vec();
-        let invitation_key = self.key("i/", &id);
-        let then = vec![Operation::Get(invitation_key.clone())];
-        let answer = self.transact(Transaction { then, ..Transaction::default() })?;
-        let delete = Operation::Delete(message.key.clone());
-        let when = vec![(message.key.clone(), message.changed)];
-        let Some(invitation) = answer.records.first() else {
-            self.transact(Transaction { when, then: vec![delete], ..Transaction::default() })?;
-            return Ok(());
-        };
-        let when = [when, vec![(invitation_key.clone(), invitation.changed)]].concat();
-        let (state, sealed) = invitation.value.split_first().unwrap_or((&0, &[]));
-        let known = self.invitations.open(&id, sealed).map_err(MachinesError::Sealing)?;
-        let known: v2::Invitation = decode(&known)?;
-        let wish: v2::Acceptance = decode(&message.value)?;
-        let mark =
-            |state: State| Operation::Put(invitation_key.clone(), [&[state as u8][..], sealed].concat());
-
-        let is_right = mac::compare(&proof(&known.secret, &wish.public_key), &wish.proof).is_ok();
-        let then = if *state != State::Open as u8 || !is_right {
-            vec![delete]
-        } else if self.clock() >= known.expires {
-            vec![delete, mark(State::Expired)]
-        } else {
-            let files = encode(&v2::JoiningFiles { files: files(home, keys)? });
-            let sealed = sealed_box::seal_for(&wish.public_key, &Blob::from(files));
-            let sealed = sealed.map_err(MachinesError::Sealing)?;
-            tracing::info!("a machine joins with an invitation");
-            vec![delete, mark(State::Used), Operation::Put(self.key("k/", &id), sealed)]
-        };
-        self.transact(Transaction { when, then, ..Transaction::default() })?;
-        Ok(())
-    }
-
-    /// Deletes old invitations.
-    pub fn delete_old_invitations(&self) -> Result<(), MachinesError> {
-        let prefix = self.key("i/", &[]);
-        let then = vec![Operation::GetAll(prefix.clone())];
-        let found = self.transact(Transaction { then, ..Transaction::default() })?.records;
-        let is_old = |record: &&EtcdRecord| {
-            let (id, sealed) = (&record.key[prefix.len()..], record.value.get(1..).unwrap_or_default());
-            let known = self.invitations.open(id, sealed).ok();
-            let known = known.and_then(|known| decode::<v2::Invitation>(&known).ok());
-            known.is_none_or(|known| self.clock() >= known.expires + KEPT)
-        };
-        let delete = |record: &EtcdRecord| Operation::Delete(record.key.clone());
-        let then: Vec<_> = found.iter().filter(is_old).map(delete).take(100).collect();
-        if then.is_empty() {
-            return Ok(());
-        }
-        self.transact(Transaction { then, ..Transaction::default() })?;
-        Ok(())
-    }
-}
-
-/// Returns the files that all machines of an installation have.
-fn files(home: &Home, keys: &KeyRing) -> Result<Vec<v2::JoiningFile>, FileError> {
-    let [key_ring, _] = home.key_ring();
-    let mut contents = vec![
-        (home.root_key(), keys.root.to_bytes()),
-        (home.maker_key(), keys.maker.to_bytes()),
-        (key_ring, keys.to_file().into()),
+/// Returns the files that all machines of an installation have: the root keys, the key ring, and the CAs.
+/// `root.key` must come first, because the new machine writes the files in reverse order.
+fn shared_files(home: &Home, key_ring: &KeyRing) -> Result<Vec<v2::JoiningFile>, FileError> {
+    let [key_ring_path, _] = home.key_ring();
+    let mut files = vec![
+        joining_file(home, &home.root_key(), key_ring.root.to_bytes()),
+        joining_file(home, &home.maker_key(), key_ring.maker.to_bytes()),
+        joining_file(home, &key_ring_path, key_ring.to_file().into()),
     ];
-    let folder = home.authorities();
-    let failed = |path: &std::path::Path, error| FileError::Read { path: path.to_owned(), error };
-    for entry in fs::read_dir(&folder).map_err(|error| failed(&folder, error))? {
-        let path = entry.map_err(|error| failed(&folder, error))?.path();
-        let content = fs::read(&path).map_err(|error| failed(&path, error))?;
-        contents.push((path, content.into()));
-    }
-    let mut files = Vec::new();
-    for (path, content) in contents {
-        let name = path.strip_prefix(home.path()).unwrap_or(&path).to_string_lossy().into_owned();
-        let is_public = path.extension().is_some_and(|extension| extension == "crt");
-        files.push(v2::JoiningFile { path: name, content, is_public });
+
+    let authorities = home.authorities();
+    for entry in fs::read_dir(&authorities).map_err(|error| read_error(&authorities, error))? {
+        let path = entry.map_err(|error| read_error(&authorities, error))?.path();
+        let content = fs::read(&path).map_err(|error| read_error(&path, error))?;
+        files.push(joining_file(home, &path, content.into()));
     }
     Ok(files)
+}
+
+fn joining_file(home: &Home, path: &Path, content: Blob) -> v2::JoiningFile {
+    let relative_path = path.strip_prefix(home.path()).unwrap_or(path);
+    let is_public = path.extension().is_some_and(|extension| extension == "crt");
+    v2::JoiningFile { path: relative_path.to_string_lossy().into_owned(), content, is_public }
+}
+
+fn read_error(path: &Path, error: io::Error) -> FileError {
+    FileError::Read { path: path.to_owned(), error }
 }
 
 #[cfg(test)]
@@ -207,17 +252,17 @@ mod tests {
     fn invitation_survives_wrapping_and_reports_truncation() {
         let store = StoreSettings { etcd: "etcd://a".to_owned(), ..StoreSettings::default() };
         let text = InvitationText { store: store.clone(), id: [7; 16], secret: random::blob(32) };
-        let written = String::from_utf8(text.write().to_vec()).unwrap();
+        let written = String::from_utf8(text.to_text().to_vec()).unwrap();
         let broken = format!("  \"{}\n {}\"\r\n", &written[..50], &written[50..]);
         let output = format!(
             "{{\"error_code\":0,\"data\":{{\"invitation\":\"{written}\",\"valid_seconds\":3600}}}}\n"
         );
         for copy in [&written, &broken, &output] {
-            let read = InvitationText::read(copy).unwrap();
+            let read = InvitationText::parse(copy).unwrap();
             assert_eq!((read.store, read.id, read.secret), (store.clone(), text.id, text.secret.clone()));
         }
         for copy in ["", &written[11..], &written[..written.len() - 9], "strongroom-invitation-"] {
-            assert!(matches!(InvitationText::read(copy), Err(InvitationError::Incomplete)));
+            assert!(matches!(InvitationText::parse(copy), Err(InvitationError::Incomplete)));
         }
     }
 }

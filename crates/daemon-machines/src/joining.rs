@@ -1,4 +1,5 @@
-//! Joining an installation on a new machine.
+//! Joins an installation from a new machine, by exchanging an invitation for the root keys. `invitation`
+//! describes the protocol.
 
 use std::fs;
 use std::path::{Component, Path, PathBuf};
@@ -9,156 +10,217 @@ use strongroom_daemon_control::StoreSettings;
 use strongroom_daemon_home::files::FileError;
 use strongroom_daemon_home::{Home, HomeError, KeySource, files};
 use strongroom_formats::v2;
-use strongroom_store::etcd::{EtcdClient, EtcdError, EtcdRevision, Operation, Transaction, TxnResponse};
+use strongroom_store::etcd::{EtcdClient, EtcdError, EtcdRecord, EtcdRevision, Operation, Transaction};
 
-use super::invitation::{InvitationError, InvitationText, OtherVersion, State, decode, encode, proof};
-use super::settings;
-use super::settings::ConnectError;
+use super::invitation::{InvitationError, InvitationText, State, proof};
+use super::message::{OtherVersionError, decode, encode};
+use super::settings::{self, ConnectError};
+use super::stores::{keys, unconditional};
 
-/// How long the other machines may take to answer.
-const PATIENCE: Duration = Duration::from_secs(30);
-const PAUSE: Duration = Duration::from_millis(200);
+/// The maximum time that the new machine waits for a response to its join request.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The delay between checks whether the response has arrived.
+const POLL_DELAY: Duration = Duration::from_millis(200);
 
-/// Why a machine can't join. The message says what to do.
+/// The reasons why a machine can't join an installation.
 #[derive(Debug, thiserror::Error)]
 pub enum JoinError {
-    /// The home directory belongs to an installation.
+    /// The home directory already belongs to an installation.
     #[error(
         "{} has keys of its own, and a machine joins with a new home directory: choose one with --home",
         .0.display()
     )]
     HasKeys(PathBuf),
-    /// No daemon answers.
+    /// No daemon of the installation responded in time.
     #[error(
         "no daemon of the installation has answered within {} seconds: check that one runs, and try again",
-        PATIENCE.as_secs()
+        RESPONSE_TIMEOUT.as_secs()
     )]
     NoDaemon,
-    /// The answer has a path that leaves the home directory.
+    /// The response contains a path that leads out of the home directory.
     #[error("the other machine has sent a file that doesn't belong in a home directory")]
     ForeignFile,
     /// A request to etcd failed.
     #[error("etcd doesn't answer: {0}")]
     Etcd(#[from] EtcdError),
-    /// The answer can't be decrypted.
+    /// The response can't be decrypted.
     #[error(transparent)]
     Sealing(strongroom_model::Error),
-    /// The answer has another format.
+    /// The response has an unknown format.
     #[error(transparent)]
-    OtherVersion(#[from] OtherVersion),
+    OtherVersion(#[from] OtherVersionError),
     /// The invitation isn't valid.
     #[error(transparent)]
     Invitation(#[from] InvitationError),
-    /// There is no connection to etcd.
+    /// This machine can't connect to etcd.
     #[error(transparent)]
     Connect(#[from] ConnectError),
     /// The home directory can't be used.
     #[error(transparent)]
     Home(#[from] HomeError),
-    /// A file of the answer can't be written.
+    /// A file from the response can't be written.
     #[error(transparent)]
     File(#[from] FileError),
 }
 
-/// Joins the installation that an invitation names: writes its keys into a new home directory. The daemon
-/// must not run yet. `certificates` replaces the files that the inviting machine uses for etcd, where it
-/// names some.
+/// Joins the installation that issued `invitation`, and writes its keys into a new home directory. No daemon
+/// may be running in that directory.
+///
+/// The invitation contains the inviting machine's settings for etcd. Each setting that `overrides` specifies
+/// replaces the invitation's value, because certificate files can have other paths on this machine.
 ///
 /// # Errors
 ///
-/// [`JoinError`]. Then the home directory has no keys.
+/// After any [`JoinError`], the home directory hasn't received a root key.
 pub fn join(
     home: &Home,
     source: &KeySource,
     invitation: &str,
-    certificates: &StoreSettings,
+    overrides: &StoreSettings,
 ) -> Result<(), JoinError> {
-    let text = InvitationText::read(invitation)?;
+    let invitation = InvitationText::parse(invitation)?;
+
     home.prepare()?;
     let _lock = home.take()?;
     if home.root_key().exists() || home.store_settings().exists() {
         return Err(JoinError::HasKeys(home.path().to_owned()));
     }
-    let StoreSettings { etcd, ca_file, cert_file, key_file } = certificates.clone();
-    let store = StoreSettings {
-        etcd: if etcd.is_empty() { text.store.etcd.clone() } else { etcd },
-        ca_file: ca_file.or(text.store.ca_file.clone()),
-        cert_file: cert_file.or(text.store.cert_file.clone()),
-        key_file: key_file.or(text.store.key_file.clone()),
-    };
+
+    let store = apply_overrides(invitation.store.clone(), overrides.clone());
     let client = settings::connect(&store)?;
-    let prefix = format!("/{}/", settings::prefix(&store)?);
-    let files = exchange(&*client, &prefix, &text)?;
-    // The root key comes last, because it marks a home directory that can be used.
-    for file in files.files.iter().rev() {
-        let path = Path::new(&file.path);
-        if !path.components().all(|part| matches!(part, Component::Normal(_))) {
+    let handshake = Handshake::new(&*client, &settings::key_prefix(&store)?, &invitation);
+    let received = handshake.run()?;
+
+    write_files(home, source, &received.files)?;
+    if let Err(error) = settings::save(&store, home) {
+        // Without the root key, the user can try to join again with the same directory.
+        let _ = fs::remove_file(home.root_key());
+        return Err(error.into());
+    }
+    Ok(())
+}
+
+fn apply_overrides(settings: StoreSettings, overrides: StoreSettings) -> StoreSettings {
+    StoreSettings {
+        etcd: if overrides.etcd.is_empty() { settings.etcd } else { overrides.etcd },
+        ca_file: overrides.ca_file.or(settings.ca_file),
+        cert_file: overrides.cert_file.or(settings.cert_file),
+        key_file: overrides.key_file.or(settings.key_file),
+    }
+}
+
+/// Writes the received files into the home directory. Skips the root keys if they have an external source.
+fn write_files(home: &Home, source: &KeySource, received: &[v2::JoiningFile]) -> Result<(), JoinError> {
+    // `root.key` is first in the list. It must be written last, because its presence marks the home directory
+    // as usable.
+    for file in received.iter().rev() {
+        let relative_path = Path::new(&file.path);
+        if !relative_path.components().all(|component| matches!(component, Component::Normal(_))) {
             return Err(JoinError::ForeignFile);
         }
-        let mode = if file.is_public { files::PUBLIC } else { files::PRIVATE };
-        let path = home.path().join(path);
+
+        let path = home.path().join(relative_path);
         if source.is_external() && [home.root_key(), home.maker_key()].contains(&path) {
             continue;
         }
+
+        let mode = if file.is_public { files::PUBLIC } else { files::PRIVATE };
         files::replace(&path, &file.content, mode).map_err(|error| FileError::Replace { path, error })?;
     }
-    settings::save(&store, home).map(drop).map_err(|error| {
-        let _ = fs::remove_file(home.root_key());
-        error.into()
-    })
+    Ok(())
 }
 
-/// Sends the acceptance, and waits for the keys.
-fn exchange(
-    client: &dyn EtcdClient,
-    prefix: &str,
-    text: &InvitationText,
-) -> Result<v2::JoiningFiles, JoinError> {
-    let transact = |transaction: Transaction| client.transact(&transaction);
-    let key = |kind: &str| [prefix.as_bytes(), kind.as_bytes(), &text.id].concat();
-    let (invitation, message, answer) = (key("i/"), key("j/"), key("k/"));
-    let recipient = RecipientKey::generate();
-    let public_key = recipient.public();
-    let acceptance = v2::Acceptance { proof: proof(&text.secret, &public_key), public_key };
-    let get =
-        |key: &Vec<u8>| Transaction { then: vec![Operation::Get(key.clone())], ..Transaction::default() };
-    let found = check_open(&transact(get(&invitation))?)?;
-    let sent = transact(Transaction {
-        when: vec![(invitation.clone(), found), (message.clone(), 0)],
-        then: vec![Operation::Put(message.clone(), encode(&acceptance))],
-        ..Transaction::default()
-    })?;
-    if !sent.succeeded {
-        return Err(InvitationError::InUse.into());
-    }
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        if let Some(found) = transact(get(&answer))?.records.first() {
-            let plain = recipient.open(&found.value).map_err(JoinError::Sealing)?;
-            let then = vec![Operation::Delete(answer)];
-            transact(Transaction { then, ..Transaction::default() })?;
-            return Ok(decode(&plain)?);
-        }
-        // The answer and the end of the message are one transaction, so the answer can have come since it was
-        // looked for.
-        if transact(get(&message))?.records.is_empty() && transact(get(&answer))?.records.is_empty() {
-            check_open(&transact(get(&invitation))?)?;
-            return Err(InvitationError::Refused.into());
-        }
-        if Instant::now() >= deadline {
-            transact(Transaction { then: vec![Operation::Delete(message)], ..Transaction::default() })?;
-            return Err(JoinError::NoDaemon);
-        }
-        std::thread::sleep(PAUSE);
-    }
+/// The new machine's side of the exchange for one invitation, with the etcd keys that the exchange uses.
+struct Handshake<'a> {
+    client: &'a dyn EtcdClient,
+    invitation: &'a InvitationText,
+    invitation_key: Vec<u8>,
+    request_key: Vec<u8>,
+    response_key: Vec<u8>,
 }
 
-/// Checks that etcd's record of an invitation is open, and returns its revision.
-fn check_open(found: &TxnResponse) -> Result<EtcdRevision, InvitationError> {
-    let record = found.records.first().ok_or(InvitationError::Unknown)?;
-    match record.value.first() {
-        Some(state) if *state == State::Open as u8 => Ok(record.changed),
-        Some(state) if *state == State::Used as u8 => Err(InvitationError::Used),
-        _ => Err(InvitationError::Expired),
+impl<'a> Handshake<'a> {
+    fn new(client: &'a dyn EtcdClient, prefix: &str, invitation: &'a InvitationText) -> Self {
+        Self {
+            client,
+            invitation,
+            invitation_key: keys::build(prefix, keys::INVITATIONS, &invitation.id),
+            request_key: keys::build(prefix, keys::JOIN_REQUESTS, &invitation.id),
+            response_key: keys::build(prefix, keys::JOIN_RESPONSES, &invitation.id),
+        }
+    }
+
+    /// Sends a join request with a new public key, and decrypts the files in the response.
+    fn run(&self) -> Result<v2::JoiningFiles, JoinError> {
+        let recipient = RecipientKey::generate();
+        let public_key = recipient.public();
+        self.send_request(&v2::Acceptance {
+            proof: proof(&self.invitation.secret, &public_key),
+            public_key,
+        })?;
+
+        let response = self.wait_for_response()?;
+        let plaintext = recipient.open(&response.value).map_err(JoinError::Sealing)?;
+        self.delete(&self.response_key)?;
+        Ok(decode(&plaintext)?)
+    }
+
+    /// Writes the join request, unless the invitation has changed or another machine's request is pending.
+    fn send_request(&self, acceptance: &v2::Acceptance) -> Result<(), JoinError> {
+        let invitation_revision = self.check_invitation_is_open()?;
+
+        let response = self.client.transact(&Transaction {
+            when: vec![(self.invitation_key.clone(), invitation_revision), (self.request_key.clone(), 0)],
+            then: vec![Operation::Put(self.request_key.clone(), encode(acceptance))],
+            ..Transaction::default()
+        })?;
+        if !response.succeeded {
+            return Err(InvitationError::InUse.into());
+        }
+        Ok(())
+    }
+
+    /// Polls until a daemon responds to the request or rejects it. Withdraws the request after
+    /// [`RESPONSE_TIMEOUT`].
+    fn wait_for_response(&self) -> Result<EtcdRecord, JoinError> {
+        let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        loop {
+            if let Some(response) = self.get(&self.response_key)? {
+                return Ok(response);
+            }
+
+            // A daemon deletes the request and writes the response in one transaction, which may have
+            // happened since the read above. Only a deleted request without a response is a rejection.
+            if self.get(&self.request_key)?.is_none() && self.get(&self.response_key)?.is_none() {
+                self.check_invitation_is_open()?;
+                return Err(InvitationError::Rejected.into());
+            }
+
+            if Instant::now() >= deadline {
+                self.delete(&self.request_key)?;
+                return Err(JoinError::NoDaemon);
+            }
+            std::thread::sleep(POLL_DELAY);
+        }
+    }
+
+    /// Checks that the invitation is neither used nor expired, and returns the revision of its record.
+    fn check_invitation_is_open(&self) -> Result<EtcdRevision, JoinError> {
+        let record = self.get(&self.invitation_key)?.ok_or(InvitationError::Unknown)?;
+        match record.value.first() {
+            Some(state) if *state == State::Open as u8 => Ok(record.changed),
+            Some(state) if *state == State::Used as u8 => Err(InvitationError::Used.into()),
+            _ => Err(InvitationError::Expired.into()),
+        }
+    }
+
+    fn get(&self, key: &[u8]) -> Result<Option<EtcdRecord>, EtcdError> {
+        let mut response = self.client.transact(&unconditional(vec![Operation::Get(key.to_vec())]))?;
+        Ok(response.records.pop())
+    }
+
+    fn delete(&self, key: &[u8]) -> Result<(), EtcdError> {
+        self.client.transact(&unconditional(vec![Operation::Delete(key.to_vec())]))?;
+        Ok(())
     }
 }

@@ -1,160 +1,188 @@
-//! The installation's layout: which cluster has which slot, and which names are taken in home directories.
+//! The installation's layout: the slot of each cluster, and the names of each machine's local clusters.
 //!
-//! etcd has one record of it. A new cluster gets its slot from there, so all machines agree. A machine's
-//! `client.toml` can still differ, after an upgrade or an edit, and no daemon reorders that file. So the
-//! record also has each machine's own order, and a slot moves only if no other machine relies on it.
+//! The layout is a single record in etcd. A new cluster gets its slot from that record, so all machines agree
+//! on the slot. A machine's `client.toml` can still have another order, after an upgrade or a manual edit,
+//! and no daemon reorders that file. The record therefore also has each machine's own slots, and a cluster's
+//! slot changes only if no other machine relies on the old assignment.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_formats::v2;
 use strongroom_store::StoreError;
-use strongroom_store::etcd::{DaemonId, EtcdRevision, Operation, Transaction, TxnResponse};
+use strongroom_store::etcd::{DaemonId, EtcdRecord, EtcdRevision, Operation, Transaction, TxnResponse};
 
 use super::SharedStores;
-use super::invitation::{decode, encode};
+use super::message::{decode, encode};
+use super::stores::keys;
 
-/// The key in etcd, after the installation's prefix.
-pub(super) const LAYOUT: &str = "s";
-/// How often a change is repeated because another machine was faster.
-const ATTEMPTS: usize = 20;
+/// The maximum number of attempts to change the layout while other machines keep changing it.
+const MAX_ATTEMPTS: usize = 20;
 
-/// The slots and names of all machines.
+/// The installation's slot assignments, and each machine's own slots and local clusters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Layout {
-    /// The name in each slot that has one, also those of deleted clusters.
+    /// The cluster name in each assigned slot, including the names of deleted clusters.
     slots: BTreeMap<usize, String>,
     machines: BTreeMap<DaemonId, MachineLayout>,
 }
 
-/// The slots and names of one machine.
+/// The slots and the local clusters of one machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MachineLayout {
-    /// Its host name.
+    /// The machine's host name.
     pub host: String,
-    /// The names in the slots of its `client.toml`.
+    /// The cluster name in each slot of the machine's `client.toml`.
     pub slots: BTreeMap<usize, String>,
-    /// The clusters in its home directory.
+    /// The names of the clusters that are stored in the machine's home directory.
     pub local_clusters: BTreeSet<String>,
 }
 
-/// The layout when etcd last answered, and the revision of its record.
+/// The layout in etcd's most recent response.
 #[derive(Clone, Default)]
-pub(super) struct KnownLayout {
+pub(super) struct CachedLayout {
     layout: Layout,
-    changed: EtcdRevision,
+    /// The etcd revision that last changed the record, or 0 if there is no record.
+    revision: EtcdRevision,
 }
 
 impl Layout {
-    /// Returns the slot of a cluster.
+    /// Returns the installation's slot for the named cluster.
     pub fn slot_of(&self, name: &str) -> Option<usize> {
-        self.slots.iter().find(|(_, other)| *other == name).map(|(slot, _)| *slot)
+        self.slots.iter().find(|(_, cluster)| *cluster == name).map(|(slot, _)| *slot)
     }
 
-    /// Returns a slot other than `here` that the installation or one of these machines gives a cluster.
-    pub fn other_slot(&self, name: &str, here: usize, machines: &BTreeSet<DaemonId>) -> Option<usize> {
-        let of_machines =
+    /// Finds a conflict with `own_slot`: returns a different slot in which the installation, or one of
+    /// `machines`, has the named cluster.
+    pub fn other_slot(&self, name: &str, own_slot: usize, machines: &BTreeSet<DaemonId>) -> Option<usize> {
+        let machine_slots =
             machines.iter().filter_map(|id| self.machines.get(id)).flat_map(|machine| &machine.slots);
-        let mut all = self.slots.iter().chain(of_machines);
-        all.find(|(slot, other)| *other == name && **slot != here).map(|(slot, _)| *slot)
+
+        self.slots
+            .iter()
+            .chain(machine_slots)
+            .find(|(slot, cluster)| *cluster == name && **slot != own_slot)
+            .map(|(slot, _)| *slot)
     }
 
-    /// Returns the first slot after all that have a name.
+    /// Returns the slot after the highest assigned slot.
     pub fn next_slot(&self) -> usize {
         self.slots.last_key_value().map_or(0, |(slot, _)| slot + 1)
     }
 
-    /// Gives a cluster the next slot from `first` on, unless the cluster has one.
-    pub fn allocate(&mut self, name: &str, first: usize) {
+    /// Assigns [`Self::next_slot`] to a cluster, or `min_slot` if that is higher. Does nothing if the cluster
+    /// already has a slot.
+    pub fn allocate(&mut self, name: &str, min_slot: usize) {
         if self.slot_of(name).is_none() {
-            self.slots.insert(self.next_slot().max(first), name.to_owned());
+            self.slots.insert(self.next_slot().max(min_slot), name.to_owned());
         }
     }
 
-    /// Returns those of these machines whose home directory has a cluster with this name.
+    /// Returns the layouts of those `machines` that have a local cluster with this name.
     pub fn with_local_cluster<'a>(
         &'a self,
         name: &str,
         machines: &BTreeSet<DaemonId>,
     ) -> Vec<&'a MachineLayout> {
-        let machines = machines.iter().filter_map(|id| self.machines.get(id));
-        machines.filter(|machine| machine.local_clusters.contains(name)).collect()
+        let layouts = machines.iter().filter_map(|id| self.machines.get(id));
+        layouts.filter(|machine| machine.local_clusters.contains(name)).collect()
     }
 
-    /// Records the layout of one machine. The slots follow it, except those on which `others` rely.
+    /// Records the layout of the machine `id`, and adopts that machine's slots for the installation.
+    /// Assignments that one of the machines in `others` relies on stay unchanged.
     pub fn update(&mut self, id: DaemonId, own: MachineLayout, others: &BTreeSet<DaemonId>) {
-        let before = self.machines.insert(id, own.clone()).unwrap_or_default();
+        let previous = self.machines.insert(id, own.clone()).unwrap_or_default();
         let others: Vec<_> = others.iter().filter_map(|other| self.machines.get(other)).collect();
-        let is_relied_on =
-            |slot: &usize, name: &String| others.iter().any(|other| other.slots.get(slot) == Some(name));
+        let is_relied_on = |slot: usize, name: &str| others.iter().any(|other| other.has_in_slot(slot, name));
 
-        // A user who removes a table frees its slot. A file without any table is lost instead.
+        // Removing a table from `client.toml` frees its slot. A file without any table counts as lost, and
+        // frees nothing.
         if !own.slots.is_empty() {
-            self.slots.retain(|slot, name| {
-                let is_removed = before.slots.get(slot) == Some(name) && own.slots.get(slot) != Some(name);
-                !is_removed || is_relied_on(slot, name)
+            self.slots.retain(|&slot, name| {
+                let was_removed = previous.has_in_slot(slot, name) && !own.has_in_slot(slot, name);
+                !was_removed || is_relied_on(slot, name)
             });
         }
 
-        for (slot, name) in &own.slots {
-            let is_affected = |other_slot: &usize, other: &String| other_slot == slot || other == name;
-            if self.slots.iter().any(|(slot, name)| is_affected(slot, name) && is_relied_on(slot, name)) {
+        for (&own_slot, own_name) in &own.slots {
+            // The new assignment displaces the slot's current cluster, and the cluster's current slot.
+            let displaced: Vec<usize> = self
+                .slots
+                .iter()
+                .filter(|(slot, name)| **slot == own_slot || *name == own_name)
+                .map(|(slot, _)| *slot)
+                .collect();
+            if displaced.iter().any(|slot| is_relied_on(*slot, &self.slots[slot])) {
                 continue;
             }
-            self.slots.retain(|slot, name| !is_affected(slot, name));
-            self.slots.insert(*slot, name.clone());
+
+            for slot in &displaced {
+                self.slots.remove(slot);
+            }
+            self.slots.insert(own_slot, own_name.clone());
         }
     }
 }
 
+impl MachineLayout {
+    fn has_in_slot(&self, slot: usize, name: &str) -> bool {
+        self.slots.get(&slot).is_some_and(|cluster| cluster == name)
+    }
+}
+
 impl SharedStores {
-    /// Returns the layout when etcd last answered.
+    /// Returns the layout in etcd's most recent response, without a new request.
     pub fn layout(&self) -> Layout {
-        self.layout.lock().layout.clone()
+        self.cached_layout.lock().layout.clone()
     }
 
-    /// Changes the layout, and returns the new one. This calls etcd only if the known layout changes.
+    /// Applies `change` to the layout in etcd, and returns the new layout. Calls `change` again if another
+    /// machine has changed the layout in between. Sends no request if `change` leaves the cached layout as it
+    /// is.
     ///
     /// # Errors
     ///
-    /// Those of etcd.
+    /// Fails if etcd is unreachable, or if other machines keep changing the layout.
     pub fn change_layout(&self, change: impl Fn(&mut Layout)) -> Result<Layout, StoreError> {
-        let key = self.key(LAYOUT, &[]);
-        let mut known = self.layout.lock().clone();
-        for _ in 0..ATTEMPTS {
-            let mut layout = known.layout.clone();
+        let key = self.key(keys::LAYOUT, &[]);
+        let mut cached = self.cached_layout.lock().clone();
+
+        for _ in 0..MAX_ATTEMPTS {
+            let mut layout = cached.layout.clone();
             change(&mut layout);
-            if layout == known.layout {
+            if layout == cached.layout {
                 return Ok(layout);
             }
 
-            let sealed = self.records.seal(LAYOUT.as_bytes(), &encode(&v2::Layout::from(&layout)));
-            let answer = self.transact(Transaction {
-                when: vec![(key.clone(), known.changed)],
+            let sealed = self.records_key.seal(keys::LAYOUT.as_bytes(), &encode(&v2::Layout::from(&layout)));
+            let response = self.transact(Transaction {
+                when: vec![(key.clone(), cached.revision)],
                 then: vec![Operation::Put(key.clone(), sealed), Operation::Get(key.clone())],
                 otherwise: vec![Operation::Get(key.clone())],
                 ..Transaction::default()
             })?;
-            known = self.note_layout(&answer);
-            if answer.succeeded {
+
+            cached = self.cache_layout(&response);
+            if response.succeeded {
                 return Ok(layout);
             }
         }
         Err(StoreError::Etcd("other machines keep changing the slots: try again".to_owned()))
     }
 
-    /// Reads the layout from a response. The machines replace a damaged one with what their files have.
-    pub(super) fn note_layout(&self, answer: &TxnResponse) -> KnownLayout {
-        let key = self.key(LAYOUT, &[]);
-        let opened =
-            answer.record(&key).and_then(|record| self.records.open(LAYOUT.as_bytes(), &record.value).ok());
-        let layout = opened.and_then(|plain| decode::<v2::Layout>(&plain).ok());
+    /// Caches and returns the layout in `response`. A corrupt record counts as an empty layout, which the
+    /// machines then refill from their own files.
+    pub(super) fn cache_layout(&self, response: &TxnResponse) -> CachedLayout {
+        let key = self.key(keys::LAYOUT, &[]);
+        let layout = response.record(&key).and_then(|record| self.open_layout(record)).unwrap_or_default();
 
-        let known = KnownLayout {
-            layout: layout.map(Layout::from).unwrap_or_default(),
-            changed: answer.changed(&key),
-        };
-        *self.layout.lock() = known.clone();
-        known
+        let cached = CachedLayout { layout, revision: response.changed(&key) };
+        *self.cached_layout.lock() = cached.clone();
+        cached
+    }
+
+    fn open_layout(&self, record: &EtcdRecord) -> Option<Layout> {
+        let plaintext = self.records_key.open(keys::LAYOUT.as_bytes(), &record.value).ok()?;
+        decode::<v2::Layout>(&plaintext).ok().map(Layout::from)
     }
 }
 
@@ -172,10 +200,10 @@ impl From<&Layout> for v2::Layout {
 
 impl From<v2::Layout> for Layout {
     fn from(layout: v2::Layout) -> Self {
-        let machines =
-            layout.machines.into_iter().map(|v2::MachineLayout { daemon, host, slots, local_clusters }| {
-                (DaemonId(daemon), MachineLayout { host, slots, local_clusters })
-            });
+        let machines = layout.machines.into_iter().map(|machine| {
+            let v2::MachineLayout { daemon, host, slots, local_clusters } = machine;
+            (DaemonId(daemon), MachineLayout { host, slots, local_clusters })
+        });
         Self { slots: layout.slots, machines: machines.collect() }
     }
 }

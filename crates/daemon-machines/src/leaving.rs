@@ -1,5 +1,5 @@
-//! Leaving etcd: after the last cluster has moved into the home directory, the next start takes the other
-//! records there, too.
+//! Ends an installation's use of etcd. After the last cluster has moved into the home directory, the daemon's
+//! next start also moves the records of the AWS APIs there, and deletes the installation from etcd.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,49 +7,68 @@ use std::path::PathBuf;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_daemon_home::files::FileError;
 use strongroom_daemon_home::{AwsApi, Home, HomeError};
-use strongroom_store::SledStore;
-use strongroom_store::etcd::{Operation, Transaction};
+use strongroom_store::etcd::Operation;
+use strongroom_store::{SledStore, StoreError};
 
-use super::records::{copy_missing, forget_acknowledged};
+use super::records::{copy_missing, remove_commit_markers};
 use super::{MachinesError, SetupError, SharedStores};
 
-/// Exists while the next start is to leave etcd.
-fn mark(home: &Home) -> PathBuf {
-    home.shared().join("leaving")
-}
-
-/// Makes the next start leave etcd.
+/// Creates the marker that makes the daemon's next start leave etcd.
 pub fn leave_at_next_start(home: &Home) -> Result<(), FileError> {
-    fs::write(mark(home), "").map_err(|error| FileError::Change { path: mark(home), error })
+    let marker = leaving_marker(home);
+    fs::write(&marker, "").map_err(|error| FileError::Change { path: marker, error })
 }
 
-/// Leaves etcd if [`leave_at_next_start`] was called and no cluster is there.
+/// Leaves etcd if [`leave_at_next_start`] was called. If etcd has a cluster again by now, only removes the
+/// marker.
 pub fn leave(home: &Home, root: &SealingKey) -> Result<(), SetupError> {
-    let mark = mark(home);
-    if !mark.exists() {
+    let marker = leaving_marker(home);
+    if !marker.exists() {
         return Ok(());
     }
+
     if let Some(stores) = SharedStores::open(home, root)?
         && stores.look()?.clusters.is_empty()
     {
-        for api in AwsApi::ALL {
-            let (name, path) = (api.name(), home.records_of(api));
-            let failed = |error| MachinesError::Records { name, error };
-            let store = stores.records(name).map_err(failed)?;
-            if !store.load().map_err(failed)?.records.is_empty() {
-                let local = SledStore::open(&path).map_err(failed)?;
-                copy_missing(&*store, &local).map_err(failed)?;
-            }
-        }
-        forget_acknowledged(home)?;
-        let settings = home.store_settings();
-        fs::remove_file(&settings).map_err(|error| HomeError::io("remove", &settings, error))?;
-        // Nobody needs what is left there.
-        let then = vec![Operation::DeleteAll(stores.key("", &[]))];
-        if let Err(problem) = stores.transact(Transaction { then, ..Transaction::default() }) {
-            tracing::warn!("the rest of this installation can't be deleted from etcd: {problem}");
-        }
-        tracing::info!("{} no longer uses etcd", home.path().display());
+        move_to_home(home, &stores)?;
     }
-    Ok(fs::remove_file(&mark).map_err(|error| HomeError::io("remove", &mark, error))?)
+
+    fs::remove_file(&marker).map_err(|error| HomeError::io("remove", &marker, error))?;
+    Ok(())
+}
+
+/// Copies the APIs' records into the home directory, and then detaches the home directory from etcd.
+fn move_to_home(home: &Home, stores: &SharedStores) -> Result<(), SetupError> {
+    for api in AwsApi::ALL {
+        copy_api_records(home, stores, api)
+            .map_err(|error| MachinesError::Records { name: api.name(), error })?;
+    }
+
+    remove_commit_markers(home)?;
+    let settings = home.store_settings();
+    fs::remove_file(&settings).map_err(|error| HomeError::io("remove", &settings, error))?;
+
+    // The keys that remain in etcd are no longer needed, so a failure to delete them is only logged.
+    if let Err(error) = stores.execute(vec![Operation::DeleteAll(stores.key("", &[]))]) {
+        tracing::warn!("the rest of this installation can't be deleted from etcd: {error}");
+    }
+
+    tracing::info!("{} no longer uses etcd", home.path().display());
+    Ok(())
+}
+
+/// Copies an API's records from etcd to a local store. An API without records gets no local store.
+fn copy_api_records(home: &Home, stores: &SharedStores, api: AwsApi) -> Result<(), StoreError> {
+    let shared = stores.records(api.name())?;
+    if shared.load()?.records.is_empty() {
+        return Ok(());
+    }
+
+    let local = SledStore::open(&home.records_of(api))?;
+    copy_missing(&*shared, &local)?;
+    Ok(())
+}
+
+fn leaving_marker(home: &Home) -> PathBuf {
+    home.shared().join("leaving")
 }

@@ -1,7 +1,8 @@
-//! Clusters that several machines serve. Their stores are in etcd.
+//! Installations that span several machines, with their stores in etcd.
 //!
-//! All machines have the same root keys, so each of them can read all clusters and backups. A new machine
-//! gets them with an invitation (`invitation`).
+//! [`SharedStores`] is a daemon's connection to etcd, and opens the stores of clusters and of other records.
+//! All machines have the same root keys, so each machine can read all clusters and backups. A new machine
+//! gets those keys by calling [`join`] with an invitation.
 
 #![forbid(unsafe_code)]
 
@@ -13,6 +14,7 @@ mod invitation;
 mod joining;
 mod layout;
 mod leaving;
+mod message;
 mod offline;
 mod records;
 mod root_keys;

@@ -1,7 +1,8 @@
-//! What the command changes in a home directory while no daemon runs.
+//! Changes to a home directory's use of etcd that the `strongroom` command makes while no daemon runs, and
+//! the marker files through which the command passes those changes to the daemon's next start.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use strongroom_daemon_control::StoreSettings;
 use strongroom_daemon_home::{Home, HomeError, KeyRing, KeySource, files};
@@ -10,69 +11,81 @@ use strongroom_store::etcd::{AcknowledgedFile, Memo};
 
 use super::{MachinesError, SetupError, SharedStores};
 
-/// Puts new clusters of a home directory into etcd. The daemon must not run.
+/// Sets up a home directory to store new clusters in etcd. No daemon may be running in that directory.
 ///
 /// # Errors
 ///
-/// [`SetupError`], if etcd can't be used. Then nothing has changed.
+/// [`SetupError::Etcd`] if etcd can't be used. The home directory's settings are unchanged in that case.
 pub fn use_etcd(home: &Home, source: &KeySource, settings: &StoreSettings) -> Result<(), SetupError> {
     let _lock = home.take()?;
     let keys = KeyRing::open(home, source)?;
-    SharedStores::begin(home, keys.first_root(), settings).map(drop).map_err(SetupError::Etcd)
+    SharedStores::begin(home, keys.first_root(), settings)?;
+    Ok(())
 }
 
-/// Returns the file that exists after somebody has accepted an older state of a cluster in etcd.
+/// Makes the daemon's next start accept etcd's state of `clusters`, of the APIs' records and of the list of
+/// backups, even if that state is older than what this machine has acknowledged. No daemon may be running in
+/// the home directory.
+///
+/// # Errors
+///
+/// Fails if the home directory can't be written, or if this machine has no commit marker for one of
+/// `clusters`.
+pub fn accept_older(home: &Home, clusters: &[String]) -> Result<(), SetupError> {
+    let _lock = home.take()?;
+
+    for cluster in clusters {
+        let commit_marker = home.shared_commit_marker(cluster);
+        if !commit_marker.exists() {
+            return Err(MachinesError::NothingAcknowledged { cluster: cluster.clone() }.into());
+        }
+        create_marker(&accepted_marker(home, cluster))?;
+
+        // Remove only a corrupt commit marker. The next start needs an intact marker to distinguish a lost
+        // cluster from a deleted cluster.
+        if matches!(AcknowledgedFile::new(&commit_marker).read(), Err(StoreError::Damaged { .. })) {
+            fs::remove_file(&commit_marker)
+                .map_err(|error| HomeError::io("remove", &commit_marker, error))?;
+        }
+    }
+
+    create_marker(&accepted_records_marker(home))?;
+    Ok(())
+}
+
+/// Returns the path of the marker that exists after a user has accepted an older state of a cluster in etcd.
 pub fn accepted_marker(home: &Home, name: &str) -> PathBuf {
     home.shared().join(format!("{name}.accepted"))
 }
 
-/// Returns the file that makes the next start accept an older state of the backup list and the APIs' records.
+/// Returns the path of the marker that makes the next start accept an older state of the APIs' records and of
+/// the list of backups.
 pub(super) fn accepted_records_marker(home: &Home) -> PathBuf {
     home.shared().join("accepted")
 }
 
-/// Returns the clusters in etcd whose older state the next start accepts.
+/// Returns the names of the clusters in etcd whose older state the next start will accept.
 pub fn accepted_clusters(home: &Home) -> Vec<String> {
-    names_with(home, ".accepted")
+    clusters_with_marker(home, ".accepted")
 }
 
-/// Returns the clusters in etcd of which this machine has acknowledged changes.
+/// Returns the names of the clusters in etcd for which this machine has a commit marker.
 pub fn acknowledged_clusters(home: &Home) -> Vec<String> {
-    names_with(home, ".witness")
+    clusters_with_marker(home, ".witness")
 }
 
-fn names_with(home: &Home, extension: &str) -> Vec<String> {
-    let files = fs::read_dir(home.shared()).into_iter().flatten().flatten();
-    let mut names: Vec<_> = files
-        .filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(extension)?.to_owned()))
+/// Returns the sorted names of the clusters that have a file `etcd/NAME` followed by `suffix`.
+fn clusters_with_marker(home: &Home, suffix: &str) -> Vec<String> {
+    let Ok(entries) = fs::read_dir(home.shared()) else { return Vec::new() };
+
+    let mut names: Vec<_> = entries
+        .flatten()
+        .filter_map(|entry| Some(entry.file_name().to_str()?.strip_suffix(suffix)?.to_owned()))
         .collect();
     names.sort();
     names
 }
 
-/// Makes the next start accept the state that etcd has of these clusters and of all other records, even if
-/// it's older than what this machine has acknowledged. The daemon must not run.
-///
-/// # Errors
-///
-/// [`SetupError`], also if this machine has acknowledged nothing of such a cluster.
-pub fn accept_older(home: &Home, clusters: &[String]) -> Result<(), SetupError> {
-    let _lock = home.take()?;
-    let mark = |path: PathBuf| {
-        files::replace(&path, b"", files::PRIVATE).map_err(|error| HomeError::io("write", &path, error))
-    };
-
-    for cluster in clusters {
-        let memo = home.shared_commit_marker(cluster);
-        if !memo.exists() {
-            return Err(MachinesError::NothingAcknowledged { cluster: cluster.clone() }.into());
-        }
-        mark(accepted_marker(home, cluster))?;
-
-        // An intact memo stays, so that the start can tell a lost cluster from a deleted one.
-        if matches!(AcknowledgedFile::new(&memo).read(), Err(StoreError::Damaged { .. })) {
-            fs::remove_file(&memo).map_err(|error| HomeError::io("remove", &memo, error))?;
-        }
-    }
-    Ok(mark(accepted_records_marker(home))?)
+fn create_marker(path: &Path) -> Result<(), HomeError> {
+    files::replace(path, b"", files::PRIVATE).map_err(|error| HomeError::io("write", path, error))
 }

@@ -1,9 +1,10 @@
-//! Records beside those of clusters: of the AWS APIs, and of backups. Every machine uses the same.
+//! The stores in etcd that don't belong to a cluster: the records of each AWS API, and the list of backups.
+//! All machines share these stores.
 
 use std::ffi::OsStr;
 use std::fs;
 use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use strongroom_cluster::SealedStore;
@@ -11,123 +12,154 @@ use strongroom_daemon_home::{AwsApi, Home, HomeError};
 use strongroom_store::etcd::{AcknowledgedFile, EtcdParts, EtcdRecord, EtcdStore};
 use strongroom_store::{SharedStore, SledStore, Snapshot, Store, StoreError, Write};
 
+use super::stores::keys;
 use super::{SetupError, SharedStores};
 
-/// The name of the list of backups.
+/// The name of the store with the list of backups.
 pub const BACKUPS: &str = "backups";
-/// The extension of the files that say what this daemon has acknowledged.
-const MEMO: &str = "records";
+/// The extension of this machine's commit markers for these stores.
+const COMMIT_MARKER_EXTENSION: &str = "records";
 
-/// Records in etcd that fail their checks.
+/// A store in etcd whose records fail their integrity checks.
 pub struct DamagedRecords {
-    /// What etcd has of them, as it's stored.
+    /// The store's keys and values, exactly as etcd has them.
     pub raw: Vec<EtcdRecord>,
     store: Arc<EtcdStore>,
     sealed: SealedStore,
 }
 
-impl DamagedRecords {
-    /// Replaces them, unless another machine has changed them since they were read.
-    pub fn replace(self, content: Snapshot) -> Result<(), StoreError> {
-        let replaced = self.store.discard(&self.raw).and_then(|()| self.sealed.refill(content));
-        self.store.leave();
-        replaced
-    }
-}
-
-impl SharedStores {
-    /// Opens the records with a name.
-    pub fn records(&self, name: &'static str) -> Result<Arc<dyn Store>, StoreError> {
-        Ok(Arc::new(SealedStore::new(self.raw_records(name)?, name, &self.records)))
-    }
-
-    /// Returns the records with a name if they are damaged. This daemon must not have them open.
-    pub fn damaged_records(&self, name: &'static str) -> Result<Option<DamagedRecords>, StoreError> {
-        let store = self.raw_records(name)?;
-        let (raw, sealed) = (store.read_raw()?, SealedStore::new(store.clone(), name, &self.records));
-        match sealed.load() {
-            Err(StoreError::Damaged { .. }) => Ok(Some(DamagedRecords { raw, store, sealed })),
-            loaded => loaded.map(|_| None),
-        }
-    }
-
-    /// Returns the records that are in use, with their names.
-    pub(super) fn open_records(&self) -> Vec<(&'static str, Arc<EtcdStore>)> {
-        let opened = self.opened_records.lock();
-        opened.iter().filter_map(|(name, store)| Some((*name, store.upgrade()?))).collect()
-    }
-
-    pub(super) fn records_parts(&self, name: &str) -> EtcdParts {
-        let key = |kind| self.key(kind, &[name.as_bytes(), b"/"].concat());
-        let memo = AcknowledgedFile::new(&self.home.shared().join(name).with_extension(MEMO));
-        self.parts(key("r/"), key("a/r/"), memo)
-    }
-
-    fn raw_records(&self, name: &'static str) -> Result<Arc<EtcdStore>, StoreError> {
-        let store = Arc::new(EtcdStore::open(self.records_parts(name))?);
-        self.opened_records.lock().insert(name, Arc::downgrade(&store));
-        Ok(store)
-    }
-
-    /// Opens the records of an AWS API. Those that are in the home directory move to etcd.
-    pub fn adopt_records(&self, api: AwsApi) -> Result<Arc<dyn Store>, AdoptError> {
-        let store = self.records(api.name()).map_err(|error| SetupError::Etcd(error.into()))?;
-        let local = self.home.records_of(api);
-        if local.exists() {
-            let moved = SledStore::open(&local).and_then(|local| copy_missing(&local, &*store));
-            let count = moved.map_err(AdoptError::Copy)?;
-            tracing::info!("moved {count} records from {} to etcd", local.display());
-        }
-        remove(&local).map_err(|error| SetupError::Home(HomeError::io("remove", &local, error)))?;
-        Ok(store)
-    }
-}
-
-/// Why the records of an AWS API can't move to etcd.
+/// The reasons why the records of an AWS API can't be moved to etcd.
 #[derive(Debug, thiserror::Error)]
 pub enum AdoptError {
-    /// They can't be copied.
+    /// The records can't be copied from the local store.
     #[error(transparent)]
     Copy(StoreError),
-    /// The store in etcd can't be opened, or that in the home directory can't be removed.
+    /// The store in etcd can't be opened, or the local store can't be removed.
     #[error(transparent)]
     Setup(#[from] SetupError),
 }
 
-/// Copies all records that a store lacks. So a copy that was interrupted can be repeated.
-pub(super) fn copy_missing(from: &dyn Store, to: &dyn Store) -> Result<usize, StoreError> {
-    let (from, present) = (from.load()?, to.load()?);
-    // All records have random ids, so equal keys mean the same.
-    let is_missing = |key: &Vec<u8>| present.records.binary_search_by(|(known, _)| known.cmp(key)).is_err();
-    let missing = from.records.into_iter().filter(|(key, _)| is_missing(key));
-    let (mut revision, mut count) = (present.revision, 0);
-    for writes in to.batch_limit().split(missing.map(|(key, value)| Write { key, value: Some(value) })) {
-        count += writes.len();
-        revision = to.commit(revision, &[writes])?;
+impl DamagedRecords {
+    /// Replaces the corrupt records with `content`. Fails if another machine has changed the store since the
+    /// records were read.
+    pub fn replace(self, content: Snapshot) -> Result<(), StoreError> {
+        let result = self.store.discard(&self.raw).and_then(|()| self.sealed.refill(content));
+        self.store.leave();
+        result
+    }
+}
+
+impl SharedStores {
+    /// Opens a store, which encrypts its records. `name` is [`BACKUPS`] or the [name of an
+    /// API](AwsApi::name).
+    pub fn records(&self, name: &'static str) -> Result<Arc<dyn Store>, StoreError> {
+        Ok(Arc::new(SealedStore::new(self.open_raw_store(name)?, name, &self.records_key)))
+    }
+
+    /// Checks the named store, and returns its records if they are corrupt. This daemon must not have that
+    /// store open.
+    pub fn damaged_records(&self, name: &'static str) -> Result<Option<DamagedRecords>, StoreError> {
+        let store = self.open_raw_store(name)?;
+        let raw = store.read_raw()?;
+        let sealed = SealedStore::new(store.clone(), name, &self.records_key);
+
+        match sealed.load() {
+            Ok(_) => Ok(None),
+            Err(StoreError::Damaged { .. }) => Ok(Some(DamagedRecords { raw, store, sealed })),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Opens the store of an AWS API in etcd. If the API also has a store in the home directory, moves its
+    /// records to etcd.
+    pub fn adopt_records(&self, api: AwsApi) -> Result<Arc<dyn Store>, AdoptError> {
+        let shared = self.records(api.name()).map_err(|error| SetupError::Etcd(error.into()))?;
+
+        let local_path = self.home.records_of(api);
+        if local_path.exists() {
+            let local = SledStore::open(&local_path).map_err(AdoptError::Copy)?;
+            let count = copy_missing(&local, &*shared).map_err(AdoptError::Copy)?;
+            tracing::info!("moved {count} records from {} to etcd", local_path.display());
+        }
+
+        // This also runs without a local store, to finish a removal that a crash has interrupted.
+        remove_local_store(&local_path)
+            .map_err(|error| SetupError::Home(HomeError::io("remove", &local_path, error)))?;
+        Ok(shared)
+    }
+
+    /// Returns the name and the store of each API, and of the list of backups, that this daemon has open.
+    pub(super) fn record_stores_in_use(&self) -> Vec<(&'static str, Arc<EtcdStore>)> {
+        let opened = self.opened_records.lock();
+        opened.iter().filter_map(|(name, store)| Some((*name, store.upgrade()?))).collect()
+    }
+
+    /// Returns the arguments for opening or checking the named store.
+    pub(super) fn records_parts(&self, name: &str) -> EtcdParts {
+        let suffix = format!("{name}/");
+        let marker_path = self.home.shared().join(name).with_extension(COMMIT_MARKER_EXTENSION);
+
+        self.store_parts(
+            self.key(keys::RECORD_STORES, suffix.as_bytes()),
+            self.key(keys::RECORD_CHECKPOINTS, suffix.as_bytes()),
+            AcknowledgedFile::new(&marker_path),
+        )
+    }
+
+    /// Opens the named store without decrypting its values, and registers it as being in use.
+    fn open_raw_store(&self, name: &'static str) -> Result<Arc<EtcdStore>, StoreError> {
+        let store = Arc::new(EtcdStore::open(self.records_parts(name))?);
+        self.opened_records.lock().insert(name, Arc::downgrade(&store));
+        Ok(store)
+    }
+}
+
+/// Copies the records of `source` that `target` doesn't have, and returns their number. Calling this again
+/// resumes an interrupted copy.
+pub(super) fn copy_missing(source: &dyn Store, target: &dyn Store) -> Result<usize, StoreError> {
+    let records = source.load()?.records;
+    let existing = target.load()?;
+
+    // All records have random IDs, so two records with the same key are the same record.
+    let writes = records
+        .into_iter()
+        .filter(|(key, _)| {
+            existing.records.binary_search_by(|(existing_key, _)| existing_key.cmp(key)).is_err()
+        })
+        .map(|(key, value)| Write { key, value: Some(value) });
+
+    let mut revision = existing.revision;
+    let mut count = 0;
+    for batch in target.batch_limit().split(writes) {
+        count += batch.len();
+        revision = target.commit(revision, &[batch])?;
     }
     Ok(count)
 }
 
-/// Removes a store from the home directory. If a crash interrupts this, the next start continues.
-fn remove(local: &Path) -> io::Result<()> {
-    let gone = |result: io::Result<()>| match result {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    };
-    let moved = local.with_extension("moved");
-    // Without its commit marker, the store couldn't be opened.
-    gone(strongroom_os::files::rename(local, &moved))?;
-    gone(fs::remove_file(local.with_extension("witness")))?;
-    gone(fs::remove_dir_all(&moved))
+/// Removes a store and its commit marker from the home directory. After a crash, calling this again finishes
+/// the removal.
+fn remove_local_store(path: &Path) -> io::Result<()> {
+    // Rename the store first. If a crash left it in place without its commit marker, it couldn't be opened.
+    let moved = path.with_extension("moved");
+    ignore_not_found(strongroom_os::files::rename(path, &moved))?;
+    ignore_not_found(fs::remove_file(path.with_extension("witness")))?;
+    ignore_not_found(fs::remove_dir_all(&moved))
 }
 
-/// Forgets what this daemon has acknowledged of all records.
-pub(crate) fn forget_acknowledged(home: &Home) -> Result<(), HomeError> {
-    let folder = home.shared();
-    let unreadable = |error| HomeError::io("read", &folder, error);
-    for entry in fs::read_dir(&folder).map_err(unreadable)? {
-        let path: PathBuf = entry.map_err(unreadable)?.path();
-        if path.extension() == Some(OsStr::new(MEMO)) {
+fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        result => result,
+    }
+}
+
+/// Removes this machine's commit markers for the APIs' records and for the list of backups.
+pub(crate) fn remove_commit_markers(home: &Home) -> Result<(), HomeError> {
+    let directory = home.shared();
+    for entry in fs::read_dir(&directory).map_err(|error| HomeError::io("read", &directory, error))? {
+        let path = entry.map_err(|error| HomeError::io("read", &directory, error))?.path();
+        if path.extension() == Some(OsStr::new(COMMIT_MARKER_EXTENSION)) {
             fs::remove_file(&path).map_err(|error| HomeError::io("remove", &path, error))?;
         }
     }
@@ -154,9 +186,9 @@ mod tests {
         assert_eq!(keys, [b"a", b"b", b"c"]);
 
         fs::rename(&local, local.with_extension("moved")).unwrap();
-        remove(&local).unwrap();
+        remove_local_store(&local).unwrap();
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
-        remove(&local).unwrap();
+        remove_local_store(&local).unwrap();
     }
 
     #[test]

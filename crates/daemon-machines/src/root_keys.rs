@@ -1,54 +1,64 @@
-//! Tells all machines which root keys are the present ones. etcd has the content of `keyring.json`: their
-//! IDs, and the former keys sealed under them. The present keys never pass through etcd, because after a leak
-//! the former ones protect nothing.
+//! Publishes which root keys are current, so that all machines learn of a rotation.
+//!
+//! etcd stores the content of `keyring.json`: the IDs of the current keys, and the previous keys sealed under
+//! them. The current keys never pass through etcd. They could only be encrypted under the previous keys,
+//! which protect nothing if the rotation was prompted by a leak.
 
-use strongroom_daemon_home::{Home, KeyRing, KeyComparison};
+use strongroom_daemon_home::{Home, KeyComparison, KeyRing};
 use strongroom_store::etcd::{EtcdRecord, Operation, Transaction};
 
+use super::stores::{keys, unconditional};
 use super::{MachinesError, SharedStores, settings};
 
-/// The key in etcd, after the installation's prefix.
-pub(super) const KEY_RING: &str = "e";
-
-/// Returns the key ring in the etcd of a home directory. This needs no root key.
+/// Reads the published key ring from the etcd that a home directory uses. This needs no root key. Returns
+/// `None` if the home directory doesn't use etcd, if no ring is published, or after any error.
 pub fn published_keys(home: &Home) -> Option<Vec<u8>> {
     let (settings, _) = settings::load(home).ok()??;
-    let key = format!("/{}/{KEY_RING}", settings::prefix(&settings).ok()?).into_bytes();
-    let transaction = Transaction { then: vec![Operation::Get(key)], ..Transaction::default() };
-    let mut answer = settings::connect(&settings).ok()?.transact(&transaction).ok()?;
-    answer.records.pop().map(|record| record.value)
+    let key = keys::build(&settings::key_prefix(&settings).ok()?, keys::KEY_RING, &[]);
+
+    let client = settings::connect(&settings).ok()?;
+    let mut response = client.transact(&unconditional(vec![Operation::Get(key)])).ok()?;
+    response.records.pop().map(|record| record.value)
 }
 
 impl SharedStores {
-    /// Returns whether another machine had replaced these keys when etcd last answered.
-    pub fn are_outdated(&self, keys: &KeyRing) -> bool {
-        self.key_ring.lock().as_ref().is_some_and(|found| keys.compare_with_published(&found.value) == KeyComparison::Outdated)
+    /// Returns whether another machine has rotated the root keys away from `ring`, according to etcd's most
+    /// recent response.
+    pub fn are_outdated(&self, ring: &KeyRing) -> bool {
+        let published = self.cached_key_ring.lock();
+        published
+            .as_ref()
+            .is_some_and(|record| ring.compare_with_published(&record.value) == KeyComparison::Outdated)
     }
 
-    /// Asks etcd for the key ring.
+    /// Reads the published key ring from etcd, and caches it for [`Self::are_outdated`].
     pub fn read_keys(&self) -> Result<Option<EtcdRecord>, MachinesError> {
-        let then = vec![Operation::Get(self.key(KEY_RING, &[]))];
-        let found = self.transact(Transaction { then, ..Transaction::default() })?.records.pop();
-        self.key_ring.lock().clone_from(&found);
-        Ok(found)
+        let published = self.get(self.key(keys::KEY_RING, &[]))?;
+        self.cached_key_ring.lock().clone_from(&published);
+        Ok(published)
     }
 
-    /// Publishes these keys if they are newer than those in etcd. With `force`, also in place of unknown
-    /// ones. Returns whether they are the present ones then.
-    pub fn publish_keys(&self, keys: &KeyRing, force: bool) -> Result<bool, MachinesError> {
-        let key = self.key(KEY_RING, &[]);
-        let found = self.read_keys()?;
-        match found.as_ref().map_or(KeyComparison::Newer, |found| keys.compare_with_published(&found.value)) {
-            KeyComparison::Current => return Ok(true),
-            KeyComparison::Outdated if !force => return Ok(false),
-            KeyComparison::Outdated | KeyComparison::Newer => {}
+    /// Publishes `ring` if it's newer than the ring in etcd. With `force`, also replaces a ring whose keys
+    /// this machine doesn't know. Returns whether `ring` has the installation's current keys afterward.
+    pub fn publish_keys(&self, ring: &KeyRing, force: bool) -> Result<bool, MachinesError> {
+        let published = self.read_keys()?;
+        if let Some(record) = &published {
+            match ring.compare_with_published(&record.value) {
+                KeyComparison::Current => return Ok(true),
+                KeyComparison::Outdated if !force => return Ok(false),
+                KeyComparison::Outdated | KeyComparison::Newer => {}
+            }
         }
-        // Of two machines that rotate at once, only one succeeds.
+
+        // If two machines rotate at the same time, the condition lets only one of them succeed.
+        let key = self.key(keys::KEY_RING, &[]);
         self.transact(Transaction {
-            when: vec![(key.clone(), found.map_or(0, |found| found.changed))],
-            then: vec![Operation::Put(key, keys.to_file())],
+            when: vec![(key.clone(), published.map_or(0, |record| record.changed))],
+            then: vec![Operation::Put(key, ring.to_file())],
             ..Transaction::default()
         })?;
-        self.read_keys().map(|_| !self.are_outdated(keys))
+
+        self.read_keys()?;
+        Ok(!self.are_outdated(ring))
     }
 }

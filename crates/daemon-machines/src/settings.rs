@@ -1,4 +1,5 @@
-//! `store.json`: where the clusters of a home directory are, if not in it.
+//! Reads and writes `store.json`, which has a home directory's settings for etcd, and connects with those
+//! settings.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -10,7 +11,7 @@ use strongroom_daemon_control::StoreSettings;
 use strongroom_daemon_home::{Home, HomeError, files};
 use strongroom_store::etcd::{DaemonId, EtcdClient};
 
-/// Why the daemon can't connect to etcd.
+/// The reasons why the daemon can't connect to etcd.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
     #[cfg(not(feature = "etcd"))]
@@ -25,7 +26,7 @@ pub enum ConnectError {
     NeedsLinux,
     #[cfg(feature = "etcd")]
     #[error("a certificate for etcd and its private key belong together: name both")]
-    HalfCertificate,
+    IncompleteClientCertificate,
     #[cfg(feature = "etcd")]
     #[error(transparent)]
     Address(#[from] strongroom_etcd::AddressError),
@@ -34,16 +35,16 @@ pub enum ConnectError {
     Connection(#[from] strongroom_etcd::ConnectError),
 }
 
-/// The file's content.
+/// The content of `store.json`.
 #[derive(Serialize, Deserialize)]
 struct StoreFile {
-    /// Identifies this daemon among those of other machines: 32 hex digits.
+    /// The ID that distinguishes this machine's daemon from the others, as 32 hexadecimal digits.
     daemon: String,
     #[serde(flatten)]
     settings: StoreSettings,
 }
 
-/// Why `store.json` can't be read.
+/// The ways in which `store.json` can be corrupt.
 #[derive(Debug, thiserror::Error)]
 enum SettingsError {
     #[error("it doesn't say where etcd is ({0}): restore a copy of it")]
@@ -52,84 +53,95 @@ enum SettingsError {
     DaemonId(String),
 }
 
-/// Reads the settings of a home directory, and the daemon's id. Returns `None` if its clusters are in it.
+/// Reads a home directory's settings for etcd, and its daemon's ID. Returns `None` if the home directory
+/// doesn't use etcd.
 pub(super) fn load(home: &Home) -> Result<Option<(StoreSettings, DaemonId)>, HomeError> {
     let path = home.store_settings();
-    let text = match fs::read(&path) {
-        Ok(text) => text,
+    let json = match fs::read(&path) {
+        Ok(json) => json,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(HomeError::io("read", &path, error)),
     };
-    let problem = |problem| HomeError::damaged(&path, problem);
-    let file: StoreFile =
-        serde_json::from_slice(&text).map_err(|error| problem(SettingsError::Json(error)))?;
-    let id = id_from(&file.daemon).ok_or_else(|| problem(SettingsError::DaemonId(file.daemon)))?;
-    Ok(Some((file.settings, id)))
+
+    parse(&json).map(Some).map_err(|error| HomeError::damaged(&path, error))
 }
 
-/// Writes the settings of a home directory. Returns the daemon's id, which is new unless the file has one.
+fn parse(json: &[u8]) -> Result<(StoreSettings, DaemonId), SettingsError> {
+    let file: StoreFile = serde_json::from_slice(json).map_err(SettingsError::Json)?;
+    let id = parse_daemon_id(&file.daemon).ok_or(SettingsError::DaemonId(file.daemon))?;
+    Ok((file.settings, id))
+}
+
+fn parse_daemon_id(text: &str) -> Option<DaemonId> {
+    Some(DaemonId(strongroom_model::parse_hex(text)?.try_into().ok()?))
+}
+
+/// Writes a home directory's settings for etcd, and returns its daemon's ID. Keeps the ID in an existing
+/// file, and generates a new ID otherwise.
 pub(super) fn save(settings: &StoreSettings, home: &Home) -> Result<DaemonId, HomeError> {
-    let id = load(home)?.map_or_else(|| DaemonId(random::bytes()), |(_, id)| id);
+    let id = match load(home)? {
+        Some((_, id)) => id,
+        None => DaemonId(random::bytes()),
+    };
+
     let path = home.store_settings();
     let file = StoreFile { daemon: id.to_string(), settings: settings.clone() };
-    let text = serde_json::to_vec_pretty(&file).map_err(|error| HomeError::io("encode", &path, error))?;
-    files::replace(&path, &text, files::PRIVATE).map_err(|error| HomeError::io("write", &path, error))?;
+    let json = serde_json::to_vec_pretty(&file).map_err(|error| HomeError::io("encode", &path, error))?;
+    files::replace(&path, &json, files::PRIVATE).map_err(|error| HomeError::io("write", &path, error))?;
     Ok(id)
 }
 
-/// Connects to etcd.
+/// Connects to etcd, with a client certificate if the settings name one.
 #[cfg(feature = "etcd")]
 pub(super) fn connect(settings: &StoreSettings) -> Result<Arc<dyn EtcdClient>, ConnectError> {
-    let own = match (&settings.cert_file, &settings.key_file) {
+    let client_certificate = match (&settings.cert_file, &settings.key_file) {
         (Some(certificate), Some(key)) => Some((certificate.clone(), key.clone())),
         (None, None) => None,
-        _ => return Err(ConnectError::HalfCertificate),
+        _ => return Err(ConnectError::IncompleteClientCertificate),
     };
-    let address = address(settings)?;
-    let files = strongroom_etcd::TlsFiles { ca: settings.ca_file.clone(), own };
-    let connection = strongroom_etcd::Connection::open(&address, &files)?;
+
+    let address = parse_address(settings)?;
+    let tls_files = strongroom_etcd::TlsFiles { ca: settings.ca_file.clone(), own: client_certificate };
+    let connection = strongroom_etcd::Connection::open(&address, &tls_files)?;
     Ok(Arc::new(connection))
 }
 
-/// Returns the beginning of all keys in etcd.
+/// Returns the installation's key prefix, which is part of etcd's address.
 #[cfg(feature = "etcd")]
-pub(super) fn prefix(settings: &StoreSettings) -> Result<String, ConnectError> {
-    Ok(address(settings)?.prefix)
+pub(super) fn key_prefix(settings: &StoreSettings) -> Result<String, ConnectError> {
+    Ok(parse_address(settings)?.prefix)
 }
 
-/// Returns a member's address, for [`own_address`](super::stores::own_address).
+/// Returns the network address of the first etcd member, or `None` if the settings have no valid address.
 #[cfg(feature = "etcd")]
-pub(super) fn member(settings: &StoreSettings) -> Option<String> {
-    address(settings).ok()?.members.into_iter().next()
+pub(super) fn first_member(settings: &StoreSettings) -> Option<String> {
+    parse_address(settings).ok()?.members.into_iter().next()
 }
 
 #[cfg(feature = "etcd")]
-fn address(settings: &StoreSettings) -> Result<strongroom_etcd::EtcdAddress, ConnectError> {
+fn parse_address(settings: &StoreSettings) -> Result<strongroom_etcd::EtcdAddress, ConnectError> {
     Ok(settings.etcd.parse()?)
 }
 
 #[cfg(not(feature = "etcd"))]
 pub(super) fn connect(_: &StoreSettings) -> Result<Arc<dyn EtcdClient>, ConnectError> {
-    Err(unavailable())
+    Err(unsupported_error())
 }
 
 #[cfg(not(feature = "etcd"))]
-pub(super) fn prefix(_: &StoreSettings) -> Result<String, ConnectError> {
-    Err(unavailable())
+pub(super) fn key_prefix(_: &StoreSettings) -> Result<String, ConnectError> {
+    Err(unsupported_error())
 }
 
 #[cfg(not(feature = "etcd"))]
-pub(super) fn member(_: &StoreSettings) -> Option<String> {
+pub(super) fn first_member(_: &StoreSettings) -> Option<String> {
     None
 }
 
+/// Returns the error for a build without the feature `etcd`, which is only available on Linux.
 #[cfg(not(feature = "etcd"))]
-fn unavailable() -> ConnectError {
+fn unsupported_error() -> ConnectError {
     if strongroom_os::IS_LINUX { ConnectError::NotCompiled } else { ConnectError::NeedsLinux }
-}
-
-fn id_from(text: &str) -> Option<DaemonId> {
-    Some(DaemonId(strongroom_model::parse_hex(text)?.try_into().ok()?))
 }
 
 #[cfg(test)]

@@ -1,7 +1,11 @@
-//! The record that allows a stream to begin after its first records.
+//! Decides when records expire, and defines the record that declares their expiry.
 //!
-//! It's chained and authenticated like any other, so only the daemon can declare records expired, and an
-//! export carries the proof with it.
+//! A stream may start after its first records only if it contains an expiry record. That record is chained
+//! and authenticated like any other, so only the daemon can declare records expired, and an export includes
+//! the proof.
+
+use std::collections::BTreeMap;
+use std::fmt;
 
 use strongroom_model::SECONDS_PER_DAY;
 use strongroom_node::audit::{Event, log_expired, opcode};
@@ -9,32 +13,116 @@ use strongroom_node::audit::{Event, log_expired, opcode};
 use super::chain::ChainKey;
 use super::record::Record;
 
-/// The text before the first sequence number that remains. Stored logs depend on it.
-const BEFORE: &str = "records before 0x";
-
-/// Returns whether a record is older than the retention. `now` is in seconds since 1970.
+/// Returns whether a record is older than `retention_days`. `now` is in seconds since 1970.
 pub(super) fn has_expired(record: &Record, retention_days: u32, now: u64) -> bool {
-    record.time_usecs / 1_000_000 < now.saturating_sub(u64::from(retention_days) * SECONDS_PER_DAY)
+    let cutoff = now.saturating_sub(u64::from(retention_days) * SECONDS_PER_DAY);
+    record.time_usecs / 1_000_000 < cutoff
 }
 
-/// Returns the event that declares all records before `first` expired.
-pub(super) fn event(first: u64, retention_days: u32) -> Event {
-    log_expired(format!("{BEFORE}{first:x} expired, with retention_days = {retention_days}"))
+/// The `note` of an `SR_LOG_EXPIRED` record, such as `records before 0x1f expired, with retention_days = 30`.
+///
+/// The text reads like a message, but **it's a stored format**. A record has no other member for the sequence
+/// number, so every version's verification parses that number out of the note. If the text changed, existing
+/// logs or other versions would report expired records as missing.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct ExpiryNote {
+    /// The sequence number of the first record that hasn't expired.
+    pub(super) first_kept: u64,
+    /// The retention that was configured at the time. Verification doesn't depend on it.
+    pub(super) retention_days: u32,
 }
 
-/// Returns the stream and its first remaining record for each authentic line of [`event`].
-pub(super) fn declared<'a>(key: &ChainKey, lines: impl Iterator<Item = &'a [u8]>) -> Vec<(String, u64)> {
-    let name = opcode::LOG_EXPIRED.name;
-    let candidates = lines.filter(|line| str::from_utf8(line).is_ok_and(|line| line.contains(name)));
-    let declarations = candidates.filter_map(|line| {
-        let record = key.open(line).filter(|record| record.opcode_name() == name)?;
-        let (first, _) = record.note.as_deref()?.strip_prefix(BEFORE)?.split_once(' ')?;
-        Some((record.hsm, u64::from_str_radix(first, 16).ok()?))
-    });
-    declarations.collect()
+impl ExpiryNote {
+    const PREFIX: &str = "records before 0x";
+    const SEPARATOR: &str = " expired, with retention_days = ";
+
+    /// Parses the text that [`fmt::Display`] writes.
+    fn parse(text: &str) -> Option<Self> {
+        let (first_kept, retention_days) = text.strip_prefix(Self::PREFIX)?.split_once(Self::SEPARATOR)?;
+        Some(Self {
+            first_kept: u64::from_str_radix(first_kept, 16).ok()?,
+            retention_days: retention_days.parse().ok()?,
+        })
+    }
+
+    pub(super) fn to_event(&self) -> Event {
+        log_expired(self.to_string())
+    }
 }
 
-/// Returns the first record that a stream must have: `from`, unless more have expired.
-pub(super) fn first_required(declared: &[(String, u64)], hsm: &str, from: u64) -> u64 {
-    declared.iter().filter(|(of, _)| of == hsm).map(|(_, first)| *first).fold(from, u64::max)
+impl fmt::Display for ExpiryNote {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{:x}{}{}", Self::PREFIX, self.first_kept, Self::SEPARATOR, self.retention_days)
+    }
+}
+
+/// The expiries that authentic records declare: for each stream name, the first sequence number that was
+/// kept.
+pub(super) struct Expiries(BTreeMap<String, u64>);
+
+impl Expiries {
+    /// Collects the expiry records among `lines`, which may belong to several streams.
+    pub(super) fn collect<'a>(key: &ChainKey, lines: impl Iterator<Item = &'a [u8]>) -> Self {
+        let mut by_stream = BTreeMap::new();
+        for (hsm, note) in lines.filter_map(|line| open_expiry_record(key, line)) {
+            let first_kept = by_stream.entry(hsm).or_default();
+            *first_kept = note.first_kept.max(*first_kept);
+        }
+        Self(by_stream)
+    }
+
+    /// Returns the sequence number of the first record that the stream `hsm` must contain. That is `from`,
+    /// unless later records have expired, too.
+    pub(super) fn first_required(&self, hsm: &str, from: u64) -> u64 {
+        self.0.get(hsm).map_or(from, |first_kept| from.max(*first_kept))
+    }
+}
+
+/// Returns the stream name and the note in `line`, if the line is an authentic expiry record.
+fn open_expiry_record(key: &ChainKey, line: &[u8]) -> Option<(String, ExpiryNote)> {
+    // Searching the text first avoids computing the MAC of every other line.
+    let opcode_name = opcode::LOG_EXPIRED.name;
+    if !str::from_utf8(line).ok()?.contains(opcode_name) {
+        return None;
+    }
+
+    let record = key.open(line).filter(|record| record.opcode_name() == opcode_name)?;
+    let note = ExpiryNote::parse(record.note.as_deref()?)?;
+    Some((record.hsm, note))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Existing logs contain exactly this text, so the expected string must never change.
+    #[test]
+    fn expiry_note_format_is_stable() {
+        const STORED: &str = "records before 0x1f4a expired, with retention_days = 365";
+        let note = ExpiryNote { first_kept: 0x1f4a, retention_days: 365 };
+
+        let event = note.to_event();
+        assert_eq!((event.opcode.name, event.note.as_deref()), ("SR_LOG_EXPIRED", Some(STORED)));
+        assert_eq!(ExpiryNote::parse(STORED), Some(note));
+    }
+
+    #[test]
+    fn expiry_note_round_trips_at_its_limits() {
+        for (first_kept, retention_days) in [(1, 1), (u64::MAX, u32::MAX)] {
+            let note = ExpiryNote { first_kept, retention_days };
+            assert_eq!(ExpiryNote::parse(&note.to_string()), Some(note));
+        }
+    }
+
+    #[test]
+    fn other_text_is_not_an_expiry_note() {
+        for text in [
+            "",
+            "records before 0x expired, with retention_days = 30",
+            "records before 0x10000000000000000 expired, with retention_days = 30",
+            "records after 0x5 expired, with retention_days = 30",
+        ] {
+            assert_eq!(ExpiryNote::parse(text), None, "{text}");
+        }
+    }
 }

@@ -9,7 +9,7 @@ use super::MAX_GROUP;
 use super::chain::{ChainKey, Hash, Head, INITIAL_HASH, hash, parse_hash};
 use super::files::{HEAD_FILE, Stream};
 use super::record::Record;
-use super::retention::{declared, first_required};
+use super::retention::Expiries;
 use super::verify_error::VerifyError;
 
 /// The maximum number of problems that a report lists. Further problems are only counted.
@@ -62,8 +62,8 @@ pub struct Anchor {
 /// The stream must contain all `anchors`, and must have the name `hsm` if that is given.
 pub fn verify(key: &ChainKey, stream: &Stream, hsm: Option<&str>, from: u64, anchors: &[Anchor]) -> Report {
     let name = hsm.map(str::to_owned).or_else(|| stream.hsm(key)).unwrap_or_default();
-    let expiries = declared(key, stream.lines().map(|(.., line)| line));
-    let from = first_required(&expiries, &name, from);
+    let expiries = Expiries::collect(key, stream.lines().map(|(.., line)| line));
+    let from = expiries.first_required(&name, from);
 
     let expected_name = hsm.map_or_else(|| stream.name_suffix(), str::to_owned);
     let head = StoredHead::open(key, stream.head.as_deref());
@@ -90,7 +90,7 @@ pub fn verify_export(
     let lines = content.split_inclusive(|byte| *byte == b'\n');
     let heads: BTreeMap<String, Head> =
         lines.clone().filter_map(|line| key.open_head(line)).map(|head| (head.hsm.clone(), head)).collect();
-    let expiries = declared(key, content.split(|byte| *byte == b'\n'));
+    let expiries = Expiries::collect(key, content.split(|byte| *byte == b'\n'));
 
     let mut checkers: BTreeMap<String, Checker<'_>> = BTreeMap::new();
     let mut unattributed = Report::default();
@@ -114,7 +114,7 @@ pub fn verify_export(
             let anchors = anchors.get(hsm).map(Vec::as_slice).unwrap_or_default();
             let head = heads.get(hsm).cloned();
             let stored_head = head.clone().map_or(StoredHead::Missing, StoredHead::Authentic);
-            Checker::new(key, hsm, first_required(&expiries, hsm, from), anchors, stored_head, head)
+            Checker::new(key, hsm, expiries.first_required(hsm, from), anchors, stored_head, head)
         });
         checker.check_line(EXPORT_FILE, line_number, line);
     }

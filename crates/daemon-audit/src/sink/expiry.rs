@@ -9,7 +9,8 @@ use strongroom_os::files::{flush, flush_folder};
 
 use super::FileSink;
 use crate::line::Description;
-use crate::{Record, files, retention};
+use crate::retention::{self, ExpiryNote};
+use crate::{Record, files};
 
 impl FileSink {
     /// Deletes the oldest files, up to the first file with a record that is younger than `retention_days`.
@@ -30,7 +31,8 @@ impl FileSink {
 
         // The expiry record must be durable before any file is deleted. Otherwise a crash could leave a gap
         // that looks like tampering.
-        self.write_durably(&retention::event(last_sequence + 1, retention_days))?;
+        let note = ExpiryNote { first_kept: last_sequence + 1, retention_days };
+        self.write_durably(&note.to_event())?;
 
         for number in closed_files.into_iter().take_while(|number| *number <= last_file) {
             fs::remove_file(files::file_path(&self.dir, number))?;

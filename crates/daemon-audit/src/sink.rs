@@ -373,10 +373,8 @@ impl AuditSink for FileSink {
             self.is_ready.store(false, Ordering::Relaxed);
 
             let Error { code, message, .. } = self.rejection(&error);
-            return Err(Error::new(
-                code,
-                format!("this was done, but isn't in the audit log yet: {message}"),
-            ));
+            let message = format!("this was done, but isn't in the audit log yet: {message}");
+            return Err(Error::new(code, message));
         }
 
         if state.len >= MAX_FILE_SIZE || !state.has_reserved_space() {

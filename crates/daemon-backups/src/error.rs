@@ -28,7 +28,7 @@ pub enum BackupError {
     /// A new backup should embed an archive of which only the bucket has a copy.
     #[error("the daemon hasn't downloaded its image from the bucket yet")]
     NotDownloaded,
-    /// The user asked to cancel a deletion, but none is scheduled.
+    /// The backup has no scheduled deletion to cancel.
     #[error("{id} isn't being deleted: there is nothing to undo")]
     NotBeingDeleted {
         /// The backup's ID.

@@ -58,11 +58,10 @@ impl Backups {
         let newest_ids: BTreeSet<_> =
             parts.filter_map(|part| self.newest_with(&part)).map(|info| info.id.clone()).collect();
 
-        for info in
-            newer_backups.iter().filter(|info| info.is_ready_original() && newest_ids.contains(&info.id))
-        {
+        for info in newer_backups.iter().filter(|info| info.is_ready_original()) {
             // Read only local archives, because a download would delay the daemon's start.
-            if self.image_here(&info.id).is_some()
+            if newest_ids.contains(&info.id)
+                && self.image_here(&info.id).is_some()
                 && let Ok(archive) = self.read(&info.id)
             {
                 self.record_revisions(&archive);

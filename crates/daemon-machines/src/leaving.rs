@@ -19,8 +19,8 @@ pub fn leave_at_next_start(home: &Home) -> Result<(), FileError> {
     fs::write(&marker, "").map_err(|error| FileError::Change { path: marker, error })
 }
 
-/// Leaves etcd if [`leave_at_next_start`] was called. If etcd has a cluster again by now, only removes the
-/// marker.
+/// Leaves etcd if [`leave_at_next_start`] was called. If a cluster was created in etcd after that call, only
+/// removes the marker.
 pub fn leave(home: &Home, root: &SealingKey) -> Result<(), SetupError> {
     let marker = leaving_marker(home);
     if !marker.exists() {

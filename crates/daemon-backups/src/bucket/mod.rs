@@ -152,8 +152,8 @@ impl Bucket {
     ///
     /// In a versioned bucket, this deletes each version, because a deletion without a version ID only hides
     /// the object (Amazon S3 User Guide, "Working with delete markers":
-    /// <https://docs.aws.amazon.com/AmazonS3/latest/userguide/DeleteMarker.html>). If the service refuses to
-    /// delete a version, the object is hidden instead, and a warning is logged.
+    /// <https://docs.aws.amazon.com/AmazonS3/latest/userguide/DeleteMarker.html>). If the service rejects the
+    /// deletion of a version, the object is hidden instead, and a warning is logged.
     pub(crate) fn remove(&self, id: &str) -> Result<(), BucketError> {
         let key = self.object_key(id);
 
@@ -177,7 +177,7 @@ impl Bucket {
         Err(self.request_error(Action::Delete, &key, RequestError::TooManyVersions))
     }
 
-    /// Hides an object behind a delete marker, after the service has refused to delete its latest version.
+    /// Hides an object behind a delete marker, because the service rejected deleting its latest version.
     fn hide(&self, key: &str, rejection: &BucketError) -> Result<(), BucketError> {
         self.delete(key, None)?;
         tracing::warn!(

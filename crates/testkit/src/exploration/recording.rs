@@ -25,12 +25,12 @@ pub(crate) struct Recording {
 /// The reasons why a recording yields no failures to inject. Each message is printed after "because".
 #[derive(Debug)]
 pub(crate) enum RecordingError {
+    /// The command didn't respond successfully.
     Response(ResponseError),
+    /// The fault plans in the command's response can't be parsed.
     InvalidPlans(serde_json::Error),
     /// No selected failure applies to any recorded call. `calls` is the command's count of those calls.
-    NoPlans {
-        calls: Value,
-    },
+    NoPlans { calls: Value },
 }
 
 /// The reasons why the command's next line isn't a successful response.
@@ -38,12 +38,10 @@ pub(crate) enum RecordingError {
 pub(crate) enum ResponseError {
     /// The command has exited without a response, or has timed out.
     Missing,
-    NotJson {
-        line: String,
-    },
-    Failed {
-        message: String,
-    },
+    /// The line isn't valid JSON.
+    NotJson { line: String },
+    /// The command has responded with an error.
+    Failed { message: String },
 }
 
 impl Recording {

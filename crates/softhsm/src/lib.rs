@@ -7,8 +7,8 @@
 #![forbid(unsafe_code)]
 
 mod overlay;
-mod sealed;
 mod token;
+mod token_key;
 
 pub use overlay::{Edit, Keys, Listing, ObjectId, Overlay, Pin, Summary};
 pub use strongroom_softhsm_files::TokenError;

@@ -8,7 +8,7 @@ use strongroom_model::{AttributeType as A, Attributes, Blob, Role, Shape, Value}
 use strongroom_softhsm_files::header::{self, LABEL, OFFICER_KEY, SERIAL, USER_KEY};
 use strongroom_softhsm_files::{TOKEN_FILE, TokenDirectory, TokenError, database, files};
 
-use crate::sealed::{SealedKey, TokenKey};
+use crate::token_key::{SealedKey, TokenKey};
 
 /// The file with a number that grows when objects are created or deleted.
 const GENERATION_FILE: &str = "generation";
@@ -297,7 +297,7 @@ mod tests {
     use strongroom_softhsm_files::object_file::encode;
 
     use super::*;
-    use crate::sealed::tests::{encrypt, seal};
+    use crate::token_key::tests::{encrypt, seal};
 
     const KEY: [u8; 32] = [9; 32];
 

@@ -5,7 +5,7 @@ use strongroom_crypto::password;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, Hash};
 
-use crate::sealed::{self, SealedKey, TokenKey};
+use crate::token_key::{self, SealedKey, TokenKey};
 
 const KEY_LEN: usize = 32;
 /// The first byte of a record that is sealed as a whole. A plain record begins with 0 or 1.
@@ -147,7 +147,7 @@ fn record_key(replaced: Option<&SealedKey>) -> SealingKey {
 
 /// A token's hashes are fast. With SoftHSM's most rounds on top, a guess costs no less than on its own files.
 fn key_of(hash: &str) -> SealingKey {
-    sealing_key(&sealed::derive(hash.as_bytes(), &[u8::MAX]))
+    sealing_key(&token_key::derive(hash.as_bytes(), &[u8::MAX]))
 }
 
 fn sealing_key(bytes: &[u8]) -> SealingKey {

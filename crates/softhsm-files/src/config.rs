@@ -1,5 +1,6 @@
-//! `softhsm2.conf`; see softhsm2.conf(5).
+//! Finds and parses SoftHSM's configuration file, which softhsm2.conf(5) documents.
 
+use std::borrow::Cow;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -7,42 +8,42 @@ use strongroom_model::{MECHANISMS, MechanismType};
 use strongroom_os::application::{is_privileged, path_from_bytes};
 use strongroom_os::{files, places};
 
-/// The largest file, in MiB.
-const MAX_MIB: u64 = 1;
+/// The maximum size of a configuration file, in MiB.
+const MAX_FILE_MIB: u64 = 1;
 const DEFAULT_UMASK: u32 = 0o077;
 
-/// The settings that have an effect here. All others are ignored.
+/// The options of `softhsm2.conf` that Strongroom supports. All other options are ignored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// `directories.tokendir`.
+    /// The directory that contains the tokens (`directories.tokendir`).
     pub tokendir: Option<PathBuf>,
-    /// `slots.mechanisms`; `None` for all.
+    /// The mechanisms that applications may use (`slots.mechanisms`). `None` allows all mechanisms.
     pub mechanisms: Option<MechanismFilter>,
-    /// `slots.removable`.
+    /// Whether slots report their tokens as removable (`slots.removable`).
     pub is_removable: bool,
-    /// `objectstore.umask`.
+    /// The umask for new tokens (`objectstore.umask`).
     pub umask: u32,
-    /// `library.reset_on_fork`.
+    /// Whether the library resets its state in the child after a fork (`library.reset_on_fork`).
     pub resets_on_fork: bool,
 }
 
-/// The paths that are compiled into a build of SoftHSM.
+/// The default paths that are compiled into a build of SoftHSM.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BuildDefaults {
-    /// The system's configuration.
+    /// The system-wide configuration file.
     pub config: Option<PathBuf>,
-    /// The directory of the tokens, without `directories.tokendir`.
+    /// The directory that contains the tokens if the configuration doesn't set `directories.tokendir`.
     pub tokendir: Option<PathBuf>,
 }
 
-/// A list of the mechanisms that are allowed, or of those that aren't.
+/// The value of `slots.mechanisms`: a list of allowed mechanisms, or of excluded ones if it starts with `-`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MechanismFilter {
     listed: Vec<MechanismType>,
     is_negated: bool,
 }
 
-/// The configuration can't be read.
+/// An error from reading SoftHSM's configuration file.
 #[derive(Debug, thiserror::Error)]
 #[error("SoftHSM's configuration {} can't be read: {error}; set SOFTHSM2_CONF to a file that can", path.display())]
 pub struct ConfigError {
@@ -51,85 +52,87 @@ pub struct ConfigError {
 }
 
 impl Config {
-    /// Where the distributions' builds of SoftHSM have their tokens without `directories.tokendir`.
+    /// The default for `directories.tokendir` in the builds of SoftHSM that Linux distributions ship.
     pub const DEFAULT_TOKENDIR: &str = "/var/lib/softhsm/tokens";
 
-    /// Reads a file.
+    /// Reads and parses a configuration file.
     ///
     /// # Errors
     ///
-    /// It's missing, unreadable, or larger than 1 MiB.
+    /// Fails if the file is missing, unreadable, or larger than 1 MiB.
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
-        let content = files::read_regular(path, MAX_MIB)
+        let content = files::read_regular(path, MAX_FILE_MIB)
             .map_err(|error| ConfigError { path: path.to_owned(), error })?;
-        // SoftHSM reads bytes, so paths and comments can have any encoding.
-        Ok(strongroom_text::decode(&content)
-            .map_or_else(|_| Self::parse(&content), |text| Self::parse(text.as_bytes())))
+
+        match strongroom_text::decode(&content) {
+            Ok(text) => Ok(Self::parse(text.as_bytes())),
+            // SoftHSM parses raw bytes, so paths and comments can be in any encoding.
+            Err(_) => Ok(Self::parse(&content)),
+        }
     }
 
-    /// Parses a file's content. The last line with an option counts, and `#` starts a comment.
+    /// Parses the content of a configuration file. If an option is set several times, the last value wins.
     pub fn parse(content: &[u8]) -> Self {
-        let value = |wanted: &str| {
-            content.rsplit(|byte| b"\r\n".contains(byte)).find_map(|line| {
-                let mut parts = line.split(|byte| *byte == b'#').next()?.splitn(2, |byte| *byte == b'=');
-                parts.next().filter(|name| name.trim_ascii() == wanted.as_bytes())?;
-                Some(parts.next()?.trim_ascii()).filter(|value| !value.is_empty())
-            })
-        };
-        let text = |wanted| value(wanted).map(String::from_utf8_lossy);
-        let flag = |wanted| text(wanted).is_some_and(|flag| flag.eq_ignore_ascii_case("true"));
+        let tokendir = raw_option(content, "directories.tokendir").and_then(path_from_bytes);
+        let mechanisms = text_option(content, "slots.mechanisms").filter(|list| list != "ALL");
+        let umask =
+            text_option(content, "objectstore.umask").and_then(|octal| u32::from_str_radix(&octal, 8).ok());
 
         Self {
-            tokendir: value("directories.tokendir").and_then(path_from_bytes).map(Path::to_owned),
-            mechanisms: text("slots.mechanisms")
-                .filter(|list| list != "ALL")
-                .map(|list| MechanismFilter::parse(&list)),
-            is_removable: flag("slots.removable"),
-            umask: text("objectstore.umask")
-                .and_then(|mask| u32::from_str_radix(&mask, 8).ok())
-                .unwrap_or(DEFAULT_UMASK),
-            resets_on_fork: flag("library.reset_on_fork"),
+            tokendir: tokendir.map(Path::to_owned),
+            mechanisms: mechanisms.map(|list| MechanismFilter::parse(&list)),
+            is_removable: bool_option(content, "slots.removable"),
+            umask: umask.unwrap_or(DEFAULT_UMASK),
+            resets_on_fork: bool_option(content, "library.reset_on_fork"),
         }
     }
 }
 
 impl ConfigError {
-    /// Returns whether this user isn't allowed to read the file.
+    /// Returns whether the current user isn't allowed to read the configuration file.
     pub fn is_permission_denied(&self) -> bool {
         self.error.kind() == io::ErrorKind::PermissionDenied
     }
 }
 
 impl BuildDefaults {
-    /// Finds them among the C strings of a library, or in a result of [`Self::encode`].
+    /// Finds the default paths among the C strings in SoftHSM's library, or in a result of [`Self::encode`].
     pub fn parse(content: &[u8]) -> Self {
-        let find = |end: &str| {
-            let strings = content.split(|byte| *byte == 0).filter(|string| string.starts_with(b"/"));
-            let mut paths = strings.filter_map(path_from_bytes);
-            // That is the end of the user's own configuration.
-            paths.find(|path| path.ends_with(end) && !path.starts_with("/.config")).map(Path::to_owned)
-        };
-        Self { config: find("softhsm2.conf"), tokendir: find("softhsm/tokens") }
+        Self {
+            config: find_compiled_path(content, "softhsm2.conf"),
+            tokendir: find_compiled_path(content, "softhsm/tokens"),
+        }
     }
 
-    /// Returns the paths as C strings.
+    /// Encodes the paths as consecutive C strings, which [`Self::parse`] reads back.
     pub fn encode(&self) -> Vec<u8> {
         let paths = self.config.iter().chain(&self.tokendir);
         paths.flat_map(|path| [path.as_os_str().as_encoded_bytes(), b"\0"].concat()).collect()
     }
 
-    /// Returns the configuration that this build would read. A privileged program ignores its caller's
-    /// variables.
+    /// Returns the path of the configuration file that this build of SoftHSM would read.
     pub fn config_path(&self) -> PathBuf {
-        let named = std::env::var_os("SOFTHSM2_CONF").filter(|value| !value.is_empty() && !is_privileged());
-        let (of_user, of_systems) = places::softhsm_configs();
+        // A privileged program must ignore the environment, which its caller controls.
+        let from_environment =
+            std::env::var_os("SOFTHSM2_CONF").filter(|path| !path.is_empty() && !is_privileged());
+        let (user_config, system_configs) = places::softhsm_configs();
 
-        let path = named.map(PathBuf::from).or_else(|| of_user.filter(|path| path.exists()));
-        path.or_else(|| self.config.clone())
-            .unwrap_or_else(|| of_systems.iter().find(|path| path.exists()).unwrap_or(&of_systems[0]).clone())
+        if let Some(path) = from_environment {
+            return path.into();
+        }
+        if let Some(path) = user_config
+            && path.exists()
+        {
+            return path;
+        }
+        if let Some(path) = &self.config {
+            return path.clone();
+        }
+
+        system_configs.iter().find(|path| path.exists()).unwrap_or(&system_configs[0]).clone()
     }
 
-    /// Returns the absolute path of the directory with a configuration's tokens.
+    /// Returns the absolute path of the directory in which this build keeps its tokens under `config`.
     pub fn tokens(&self, config: &Config) -> PathBuf {
         let path = config.tokendir.as_deref().or(self.tokendir.as_deref());
         let path = path.unwrap_or(Path::new(Config::DEFAULT_TOKENDIR));
@@ -138,22 +141,62 @@ impl BuildDefaults {
 }
 
 impl MechanismFilter {
+    /// Parses a comma-separated list of mechanism names, and skips unknown names.
     fn parse(list: &str) -> Self {
-        let names = list.split(',').map(|name| name.trim().trim_start_matches('-'));
-        let listed =
-            names.filter_map(|name| Some(MECHANISMS.iter().find(|spec| spec.name == name)?.kind)).collect();
+        let listed = list
+            .split(',')
+            .map(|name| name.trim().trim_start_matches('-'))
+            .filter_map(|name| MECHANISMS.iter().find(|spec| spec.name == name))
+            .map(|spec| spec.kind)
+            .collect();
         Self { listed, is_negated: list.starts_with('-') }
     }
 
-    /// Returns whether a mechanism may be used.
+    /// Returns whether applications may use a mechanism.
     pub fn allows(&self, mechanism: MechanismType) -> bool {
         self.position(mechanism).is_some() != self.is_negated
     }
 
-    /// Returns the place of a mechanism in the list.
+    /// Returns the index of a mechanism in the configured list, or `None` if the list doesn't name it.
     pub fn position(&self, mechanism: MechanismType) -> Option<usize> {
         self.listed.iter().position(|listed| *listed == mechanism)
     }
+}
+
+/// Returns the last non-empty value that a line `name = value` assigns to an option. `#` starts a comment.
+fn raw_option<'a>(content: &'a [u8], name: &str) -> Option<&'a [u8]> {
+    for line in content.rsplit(|byte| b"\r\n".contains(byte)) {
+        let assignment = line.split(|byte| *byte == b'#').next().unwrap_or_default();
+        let mut parts = assignment.splitn(2, |byte| *byte == b'=').map(<[u8]>::trim_ascii);
+
+        if parts.next() == Some(name.as_bytes())
+            && let Some(value) = parts.next()
+            && !value.is_empty()
+        {
+            return Some(value);
+        }
+    }
+    None
+}
+
+fn text_option<'a>(content: &'a [u8], name: &str) -> Option<Cow<'a, str>> {
+    raw_option(content, name).map(String::from_utf8_lossy)
+}
+
+fn bool_option(content: &[u8], name: &str) -> bool {
+    text_option(content, name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
+}
+
+/// Returns the first C string in `library` that is an absolute path and ends with `suffix`.
+fn find_compiled_path(library: &[u8], suffix: &str) -> Option<PathBuf> {
+    library
+        .split(|byte| *byte == 0)
+        .filter(|string| string.starts_with(b"/"))
+        .filter_map(path_from_bytes)
+        // A string that starts with `/.config` isn't a whole path: SoftHSM appends it to the user's home
+        // directory to find the per-user configuration.
+        .find(|path| path.ends_with(suffix) && !path.starts_with("/.config"))
+        .map(Path::to_owned)
 }
 
 #[cfg(test)]

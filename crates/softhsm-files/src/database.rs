@@ -1,5 +1,7 @@
-//! SoftHSM's database: a table of objects, and a table of attributes for each type of value. The first object has the attributes
-//! of the token itself.
+//! Reads a token that SoftHSM's `db` backend has stored in an SQLite database.
+//!
+//! The database has a table of objects, and a table of attributes for each type of value. The first object
+//! holds the attributes of the token itself.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -8,106 +10,125 @@ use std::path::Path;
 
 use strongroom_model::{AttributeType, Attributes, Blob, Value};
 
-use crate::encoding::{Input, typed};
-use crate::sqlite::{Column, Database};
-use crate::{TokenError, files};
+use crate::encoding::{Input, coerce};
+use crate::error::{FormatError, TokenError};
+use crate::files;
+use crate::sqlite::{Column, Database, SqliteError};
 
-/// The file of a token.
+/// The name of the database file in a token's directory.
 pub const FILE: &str = "sqlite3.db";
-/// The number of the object that has the attributes of the token.
-pub const TOKEN: i64 = 1;
-/// The greatest size of a database, in bytes. It's read into memory.
-const MAX_SIZE: usize = 1024 * 1024 * 1024;
+/// The ID of the object that holds the attributes of the token itself.
+pub const TOKEN_OBJECT_ID: i64 = 1;
+/// The maximum size of a database, in bytes. The whole file is read into memory.
+const MAX_FILE_SIZE: usize = 1024 * 1024 * 1024;
 
-/// The kinds of values in a template.
+// The tags with which SoftHSM marks the kind of each value in a serialized template.
 const BOOL: u32 = 1;
 const ULONG: u32 = 2;
 const BYTES: u32 = 3;
 const MECHANISMS: u32 = 5;
 
-/// The attributes of each object by its number, or the reason why they can't be read.
-pub type Objects = BTreeMap<i64, Result<Attributes, String>>;
+/// The objects of a database by ID. A corrupt object has an error instead of its attributes.
+pub type Objects = BTreeMap<i64, Result<Attributes, FormatError>>;
 
 /// Reads all objects in a database.
+///
+/// # Errors
+///
+/// Fails if the file is unreadable or corrupt, stays locked by a writer, or has an unfinished transaction.
 pub fn read(path: &Path) -> Result<Objects, TokenError> {
-    let file = files::retry_while_in_use(|| files::open(path))?;
+    let file = files::retry_while_in_use(|| files::open_locked(path))?;
 
-    // No transaction is running while the file is locked, so a journal is from a program that was killed.
+    // No transaction can run while we hold the lock, so a journal must be left over from a killed program.
     for suffix in ["-journal", "-wal"] {
         let journal = path.with_file_name(format!("{FILE}{suffix}"));
-        if has_header(&journal) {
-            return Err(TokenError::Unfinished(journal));
+        if needs_recovery(&journal) {
+            return Err(TokenError::UnfinishedTransaction(journal));
         }
     }
 
-    let content = files::read_opened(&file, path, MAX_SIZE)?;
+    let content = files::read_open_file(&file, path, MAX_FILE_SIZE)?;
     drop(file);
-    objects(&content).map_err(TokenError::damaged(path))
+
+    parse_objects(&content).map_err(|error| TokenError::corrupt(path, error.into()))
 }
 
-/// SQLite writes the first byte of a journal just before it changes the database. Until then, the database is
-/// consistent, and SQLite itself ignores the journal.
-fn has_header(journal: &Path) -> bool {
-    let mut first = [0];
-    journal.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() > 0)
-        && (File::open(journal).and_then(|mut file| file.read_exact(&mut first)).is_err() || first != [0])
+/// Returns whether a journal may hold changes that SQLite must finish or undo before the database is read.
+///
+/// SQLite writes the first byte of a journal just before it modifies the database. While that byte is zero,
+/// the database is consistent, and SQLite itself ignores the journal.
+fn needs_recovery(journal: &Path) -> bool {
+    let has_content = journal.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() > 0);
+    if !has_content {
+        return false;
+    }
+
+    let mut first_byte = [0];
+    let result = File::open(journal).and_then(|mut file| file.read_exact(&mut first_byte));
+    result.is_err() || first_byte != [0]
 }
 
-fn objects(content: &[u8]) -> Result<Objects, String> {
+/// Joins the table of objects with the tables of their attributes.
+fn parse_objects(content: &[u8]) -> Result<Objects, SqliteError> {
     let database = Database::open(content)?;
     let mut objects: Objects =
         database.table("object")?.iter().map(|row| (row.id, Ok(Attributes::new()))).collect();
 
     for table in ["attribute_boolean", "attribute_integer", "attribute_binary", "attribute_array"] {
         for row in database.table(table)? {
-            // SoftHSM finds rows by these two columns, so it never reads a row without an object.
-            let [value, Column::Integer(attribute), Column::Integer(number), ..] = &row.columns[..] else {
+            // SoftHSM looks up rows by attribute type and object ID, so it never sees a row that belongs to
+            // no object. We skip such rows too.
+            let [value, Column::Integer(attribute), Column::Integer(object_id), ..] = &row.columns[..] else {
                 continue;
             };
-            let Some(Ok(attributes)) = objects.get_mut(number) else { continue };
+            let Some(Ok(attributes)) = objects.get_mut(object_id) else { continue };
 
-            // Each use of an object adds a row for some attributes, such as CKA_DESTROYABLE.
+            // Each use of an object adds another row for some attributes, such as `CKA_DESTROYABLE`. Only
+            // the first row counts.
             let attribute = AttributeType(attribute.cast_unsigned());
             if attributes.contains(attribute) {
                 continue;
             }
 
-            match decode(table, value).and_then(|value| typed(attribute, value)) {
+            match decode_value(table, value).and_then(|value| coerce(attribute, value)) {
                 Ok(value) => _ = attributes.set(attribute, value),
-                Err(problem) => _ = objects.insert(*number, Err(problem)),
+                Err(error) => _ = objects.insert(*object_id, Err(error)),
             }
         }
     }
     Ok(objects)
 }
 
-fn decode(table: &str, value: &Column) -> Result<Value, String> {
+/// Decodes the `value` column of a row. The table that contains the row determines the value's type.
+fn decode_value(table: &'static str, value: &Column) -> Result<Value, FormatError> {
     match (table, value) {
         ("attribute_boolean", Column::Integer(value)) => Ok(Value::Bool(*value != 0)),
         ("attribute_integer", Column::Integer(value)) => Ok(Value::Ulong(value.cast_unsigned())),
         ("attribute_binary", Column::Bytes(bytes)) => Ok(Value::Bytes(bytes.clone())),
         ("attribute_binary", Column::Null) => Ok(Value::Bytes(Blob::new())),
-        ("attribute_array", Column::Bytes(bytes)) => template(Input::new(bytes)).map(Value::Template),
+        ("attribute_array", Column::Bytes(bytes)) => decode_template(Input::new(bytes)).map(Value::Template),
         ("attribute_array", Column::Null) => Ok(Value::Template(Attributes::new())),
-        _ => Err(format!("a value of the wrong type is in {table}")),
+        _ => Err(FormatError::WrongColumnType { table }),
     }
 }
 
-/// Reads a template. Its numbers are as the machine has them in memory.
-fn template(mut input: Input<'_>) -> Result<Attributes, String> {
+/// Decodes a nested template, such as `CKA_WRAP_TEMPLATE`. Its integers are in native byte order.
+fn decode_template(mut input: Input<'_>) -> Result<Attributes, FormatError> {
     let mut attributes = Attributes::new();
     while !input.is_empty() {
-        let attribute = AttributeType(input.array().map(u64::from_ne_bytes)?);
-        let value = match input.array().map(u32::from_ne_bytes)? {
-            BOOL => Value::Bool(input.array::<1>()? != [0]),
-            ULONG => Value::Ulong(input.array().map(u64::from_ne_bytes)?),
+        let attribute = AttributeType(u64::from_ne_bytes(input.take_array()?));
+        let kind = u32::from_ne_bytes(input.take_array()?);
+
+        let value = match kind {
+            BOOL => Value::Bool(input.take_bool()?),
+            ULONG => Value::Ulong(u64::from_ne_bytes(input.take_array()?)),
             BYTES | MECHANISMS => {
-                let len = input.array().map(u64::from_ne_bytes)?;
+                let len = u64::from_ne_bytes(input.take_array()?);
                 Value::from(input.take(len)?)
             }
-            kind => return Err(format!("{attribute} has a value of the unknown kind {kind}")),
+            _ => return Err(FormatError::UnknownValueKind { attribute, kind: kind.into() }),
         };
-        attributes.set(attribute, typed(attribute, value)?);
+        attributes.set(attribute, coerce(attribute, value)?);
     }
     Ok(attributes)
 }
@@ -121,7 +142,7 @@ mod tests {
     #[test]
     fn templates_and_mechanisms_are_as_in_memory() {
         let number = u64::to_ne_bytes;
-        // SoftHSM's numbers, so that a mistake in our constants shows.
+        // The kinds are written as SoftHSM's literal numbers, so that a wrong constant fails this test.
         let kind = u32::to_ne_bytes;
         let whole = [
             &number(A::CLASS.0)[..],
@@ -146,8 +167,8 @@ mod tests {
             .with(A::LABEL, &b"hi"[..])
             .with(A::SIGN, true)
             .with(A::ALLOWED_MECHANISMS, Value::Mechanisms(vec![1, 2]));
-        assert_eq!(template(Input::new(&whole)), Ok(expected));
-        assert!(template(Input::new(&whole[..whole.len() - 1])).is_err());
-        assert!(typed(A::ALLOWED_MECHANISMS, Value::from(&[0; 9][..])).is_err());
+        assert_eq!(decode_template(Input::new(&whole)), Ok(expected));
+        assert!(decode_template(Input::new(&whole[..whole.len() - 1])).is_err());
+        assert!(coerce(A::ALLOWED_MECHANISMS, Value::from(&[0; 9][..])).is_err());
     }
 }

@@ -1,12 +1,13 @@
-//! Reads numbers and bytes whose lengths stand before them. A length is checked before memory is taken.
+//! Decoding helpers that SoftHSM's two storage formats, object files and databases, have in common.
 
 use strongroom_model::{AttributeType, Shape, Value};
 
-/// The rest of some bytes.
-pub(crate) struct Input<'a>(&'a [u8]);
+use crate::error::FormatError;
 
-/// The end comes too early.
-pub(crate) const TOO_SHORT: &str = "it ends too early";
+/// A cursor over the unread part of a byte string.
+///
+/// The cursor only borrows from its input, so a corrupt length field fails before any memory is allocated.
+pub(crate) struct Input<'a>(&'a [u8]);
 
 impl<'a> Input<'a> {
     pub(crate) const fn new(bytes: &'a [u8]) -> Self {
@@ -17,51 +18,61 @@ impl<'a> Input<'a> {
         self.0.is_empty()
     }
 
-    /// Takes the next bytes.
-    pub(crate) fn take(&mut self, len: u64) -> Result<&'a [u8], String> {
-        let split = usize::try_from(len).ok().and_then(|len| self.0.split_at_checked(len));
-        let (taken, rest) = split.ok_or(TOO_SHORT)?;
-        self.0 = rest;
-        Ok(taken)
+    /// Consumes the next `len` bytes.
+    pub(crate) fn take(&mut self, len: u64) -> Result<&'a [u8], FormatError> {
+        let len = usize::try_from(len).map_err(|_| FormatError::Truncated)?;
+        self.0.split_off(..len).ok_or(FormatError::Truncated)
     }
 
-    /// Takes as many bytes as an array has.
-    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], String> {
-        let (taken, rest) = self.0.split_first_chunk::<N>().ok_or(TOO_SHORT)?;
+    /// Consumes the next `N` bytes.
+    pub(crate) fn take_array<const N: usize>(&mut self) -> Result<[u8; N], FormatError> {
+        let (taken, rest) = self.0.split_first_chunk::<N>().ok_or(FormatError::Truncated)?;
         self.0 = rest;
         Ok(*taken)
     }
 
-    /// Takes a number of 8 bytes with the high byte first.
-    pub(crate) fn number(&mut self) -> Result<u64, String> {
-        self.array().map(u64::from_be_bytes)
+    /// Consumes one byte as a boolean. Every value other than zero is true.
+    pub(crate) fn take_bool(&mut self) -> Result<bool, FormatError> {
+        self.take_array().map(|[byte]| byte != 0)
+    }
+
+    /// Consumes a big-endian 64-bit integer.
+    pub(crate) fn take_u64_be(&mut self) -> Result<u64, FormatError> {
+        self.take_array().map(u64::from_be_bytes)
     }
 }
 
-/// Returns a value with the type that its attribute has in PKCS#11.
+/// Converts a stored value to the type that PKCS#11 defines for its attribute.
+///
+/// When SoftHSM doesn't know an attribute's type, as in nested templates, it stores the raw bytes that the
+/// application passed. Integers in those bytes are in native byte order.
 ///
 /// # Errors
 ///
-/// The value can't have that type.
-pub(crate) fn typed(attribute: AttributeType, value: Value) -> Result<Value, String> {
-    let Some(shape) = attribute.shape().filter(|shape| !value.has_shape(*shape)) else { return Ok(value) };
+/// Returns [`FormatError::WrongValueType`] if the value can't be converted.
+pub(crate) fn coerce(attribute: AttributeType, value: Value) -> Result<Value, FormatError> {
+    let shape = match attribute.shape() {
+        Some(shape) if !value.has_shape(shape) => shape,
+        _ => return Ok(value),
+    };
 
-    // SoftHSM stores the application's bytes for an attribute whose type it doesn't know, as in templates.
     let converted = match (value, shape) {
-        // A date may be encrypted, which makes it longer.
+        // A date can have any length here, because an encrypted date is longer than a plain one.
         (date @ Value::Bytes(_), Shape::Date) => Some(date),
         (Value::Bytes(bytes), Shape::Bool) if bytes.len() == 1 => Some(Value::Bool(bytes[0] != 0)),
-        (Value::Bytes(bytes), Shape::Ulong) => {
-            bytes[..].try_into().ok().map(|number| Value::Ulong(u64::from_ne_bytes(number)))
-        }
-        (Value::Bytes(bytes), Shape::Mechanisms) => native_mechanisms(&bytes),
+        (Value::Bytes(bytes), Shape::Ulong) => decode_native_ulong(&bytes),
+        (Value::Bytes(bytes), Shape::Mechanisms) => decode_native_mechanisms(&bytes),
         _ => None,
     };
-    converted.ok_or_else(|| format!("{attribute} has a value of the wrong type"))
+    converted.ok_or(FormatError::WrongValueType(attribute))
 }
 
-/// Reads a list of mechanisms as the machine has it in memory.
-fn native_mechanisms(bytes: &[u8]) -> Option<Value> {
-    let (numbers, []) = bytes.as_chunks::<8>() else { return None };
-    Some(Value::Mechanisms(numbers.iter().map(|number| u64::from_ne_bytes(*number)).collect()))
+fn decode_native_ulong(bytes: &[u8]) -> Option<Value> {
+    let bytes = bytes.try_into().ok()?;
+    Some(Value::Ulong(u64::from_ne_bytes(bytes)))
+}
+
+fn decode_native_mechanisms(bytes: &[u8]) -> Option<Value> {
+    let (mechanisms, []) = bytes.as_chunks::<8>() else { return None };
+    Some(Value::Mechanisms(mechanisms.iter().copied().map(u64::from_ne_bytes).collect()))
 }

@@ -1,4 +1,6 @@
-//! Reads files that SoftHSM may be changing. It locks a file with `fcntl` while it writes to it.
+//! Reads a token's files while SoftHSM may be writing them.
+//!
+//! SoftHSM holds an exclusive `fcntl` lock on a file during a write, so each read takes a shared lock.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -9,103 +11,121 @@ use std::time::{Duration, Instant};
 use strongroom_model::{Attributes, Blob};
 use strongroom_os::files::try_lock_records_shared;
 
-use crate::{TokenError, object_file};
+use crate::error::{FormatError, TokenError};
+use crate::object_file;
 
-/// How long a read waits for SoftHSM to finish a write, and the pause between two attempts.
+/// How long a reader waits for SoftHSM to finish a write.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
-const RETRY_PAUSE: Duration = Duration::from_millis(1);
+/// The delay between two attempts to read a file.
+const RETRY_DELAY: Duration = Duration::from_millis(1);
 
-/// Repeats a read while it fails with [`TokenError::InUse`], for at most a second.
+/// Retries `read` while it fails with [`TokenError::InUse`], for at most a second.
 pub fn retry_while_in_use<T>(read: impl FnMut() -> Result<T, TokenError>) -> Result<T, TokenError> {
     retry_while(read, |result| matches!(result, Err(TokenError::InUse(_))))
 }
 
-/// Reads an object file of at most `limit` bytes. Returns `None` if the file doesn't exist.
+/// Reads and decodes an object file of at most `limit` bytes. Returns `None` if the file doesn't exist.
 ///
-/// A writer truncates the file for each change, and the new content can arrive after its lock has ended. So
-/// an empty or incomplete file is read again if it has just been modified.
+/// A writer truncates the file for each change, and the new content can arrive after the writer has released
+/// its lock. An empty or incomplete file is therefore read again if it has just been modified.
 pub fn read_object(path: &Path, limit: usize) -> Result<Option<Attributes>, TokenError> {
-    let decode = || object_file::decode(&read(path, limit)?).map_err(TokenError::damaged(path));
-    let result = retry_while(decode, |result| match result {
-        Ok(attributes) => attributes.is_empty() && was_just_modified(path),
-        Err(TokenError::Damaged { .. }) => was_just_modified(path),
-        Err(error) => matches!(error, TokenError::InUse(_)),
-    });
-
-    if_there(result)
+    let result = retry_while(|| read_object_once(path, limit), |result| is_being_written(path, result));
+    none_if_not_found(result)
 }
 
-/// Opens a file and keeps others from locking it for writing until it's closed.
+/// Opens a file with a shared lock, and waits up to a second for a writer to release its lock. Returns `None`
+/// if the file doesn't exist.
+pub fn open_if_exists(path: &Path) -> Result<Option<File>, TokenError> {
+    none_if_not_found(retry_while_in_use(|| open_locked(path)))
+}
+
+/// Reads a whole file of at most `limit` bytes while holding a shared lock.
+pub fn read(path: &Path, limit: usize) -> Result<Blob, TokenError> {
+    read_open_file(&open_locked(path)?, path, limit)
+}
+
+/// Returns the paths of a directory's entries, sorted by name.
+pub fn entries(directory: &Path) -> Result<Vec<PathBuf>, TokenError> {
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(directory).map_err(TokenError::io(directory))? {
+        paths.push(entry.map_err(TokenError::io(directory))?.path());
+    }
+
+    // Sort the paths as strings: `Path` compares by components, which takes longer than the listing itself.
+    paths.sort_unstable_by(|a, b| a.as_os_str().cmp(b.as_os_str()));
+    Ok(paths)
+}
+
+/// Opens a file with a shared lock, which keeps writers out until the file is closed.
 ///
 /// # Errors
 ///
-/// [`TokenError::InUse`] if a program has locked it for writing.
-pub(crate) fn open(path: &Path) -> Result<File, TokenError> {
-    // Opening a pipe would wait for its writer.
+/// Returns [`TokenError::InUse`] if another program has locked the file for writing.
+pub(crate) fn open_locked(path: &Path) -> Result<File, TokenError> {
+    // Check the type first, because opening a named pipe would block until the pipe has a writer.
     if !fs::metadata(path).map_err(TokenError::io(path))?.is_file() {
-        return Err(TokenError::damaged(path)("it isn't a file".to_owned()));
+        return Err(TokenError::corrupt(path, FormatError::NotAFile));
     }
+
     let file = File::open(path).map_err(TokenError::io(path))?;
-    let is_free = try_lock_records_shared(&file).map_err(TokenError::io(path))?;
-    if is_free { Ok(file) } else { Err(TokenError::InUse(path.to_owned())) }
+    if !try_lock_records_shared(&file).map_err(TokenError::io(path))? {
+        return Err(TokenError::InUse(path.to_owned()));
+    }
+    Ok(file)
 }
 
-/// Opens a file with a shared lock, if it exists.
-pub fn open_if_there(path: &Path) -> Result<Option<File>, TokenError> {
-    if_there(retry_while_in_use(|| open(path)))
-}
-
-/// Reads a whole file of at most `limit` bytes, with a shared lock.
-pub fn read(path: &Path, limit: usize) -> Result<Blob, TokenError> {
-    read_opened(&open(path)?, path, limit)
-}
-
-pub(crate) fn read_opened(file: &File, path: &Path, limit: usize) -> Result<Blob, TokenError> {
+/// Reads a whole file of at most `limit` bytes. `path` is used only for errors.
+pub(crate) fn read_open_file(file: &File, path: &Path, limit: usize) -> Result<Blob, TokenError> {
     let size = file.metadata().map_err(TokenError::io(path))?.len();
-    let size = usize::try_from(size).ok().filter(|size| *size <= limit).ok_or_else(|| {
-        TokenError::damaged(path)(format!("it has {size} bytes, and such a file has at most {limit}"))
-    })?;
-    // The buffer never grows, so that no copy stays in memory.
-    let mut content = Vec::with_capacity(size + 1);
-    file.take(size as u64).read_to_end(&mut content).map_err(TokenError::io(path))?;
+    if size > limit as u64 {
+        return Err(TokenError::corrupt(path, FormatError::TooLarge { size, limit }));
+    }
+
+    // Allocate the whole buffer at once, because growing it would leave unwiped copies of keys in memory.
+    let mut content = Vec::with_capacity(size as usize + 1);
+    file.take(size).read_to_end(&mut content).map_err(TokenError::io(path))?;
     Ok(Blob::from(content))
 }
 
-/// Returns the paths of the files and directories in a directory, in the order of their names.
-pub fn entries(folder: &Path) -> Result<Vec<PathBuf>, TokenError> {
-    let entries = fs::read_dir(folder).and_then(|entries| {
-        entries.map(|entry| entry.map(|entry| entry.path())).collect::<io::Result<Vec<_>>>()
-    });
-    let mut entries = entries.map_err(TokenError::io(folder))?;
-    // Comparing paths by their components takes longer than listing them.
-    entries.sort_unstable_by(|a, b| a.as_os_str().cmp(b.as_os_str()));
-    Ok(entries)
+fn read_object_once(path: &Path, limit: usize) -> Result<Attributes, TokenError> {
+    let content = read(path, limit)?;
+    object_file::decode(&content).map_err(|problem| TokenError::corrupt(path, problem))
 }
 
-fn if_there<T>(result: Result<T, TokenError>) -> Result<Option<T>, TokenError> {
+/// Returns whether the result of reading an object file suggests that a writer hasn't finished yet.
+fn is_being_written(path: &Path, result: &Result<Attributes, TokenError>) -> bool {
+    match result {
+        Ok(attributes) => attributes.is_empty() && was_just_modified(path),
+        Err(TokenError::Damaged { .. }) => was_just_modified(path),
+        Err(error) => matches!(error, TokenError::InUse(_)),
+    }
+}
+
+fn was_just_modified(path: &Path) -> bool {
+    let Ok(modified) = fs::metadata(path).and_then(|metadata| metadata.modified()) else { return false };
+
+    // The modification time can be in the future if the clock of a network file system is ahead of ours.
+    let distance = modified.elapsed().unwrap_or_else(|ahead| ahead.duration());
+    distance < WRITE_TIMEOUT
+}
+
+fn none_if_not_found<T>(result: Result<T, TokenError>) -> Result<Option<T>, TokenError> {
     match result {
         Err(TokenError::Io { error, .. }) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         result => result.map(Some),
     }
 }
 
+/// Calls `attempt` until its result isn't transient or [`WRITE_TIMEOUT`] expires. Returns the last result.
 fn retry_while<T>(mut attempt: impl FnMut() -> T, is_transient: impl Fn(&T) -> bool) -> T {
-    let begun = Instant::now();
+    let start = Instant::now();
     loop {
         let result = attempt();
-        if !is_transient(&result) || begun.elapsed() > WRITE_TIMEOUT {
+        if !is_transient(&result) || start.elapsed() > WRITE_TIMEOUT {
             return result;
         }
-        thread::sleep(RETRY_PAUSE);
+        thread::sleep(RETRY_DELAY);
     }
-}
-
-fn was_just_modified(path: &Path) -> bool {
-    let modified = fs::metadata(path).and_then(|metadata| metadata.modified());
-    modified.is_ok_and(|time| {
-        // The clock of a network file system can be ahead of this machine's.
-        time.elapsed().unwrap_or_else(|ahead| ahead.duration()) < WRITE_TIMEOUT
-    })
 }
 
 #[cfg(test)]
@@ -116,8 +136,8 @@ mod tests {
 
     #[test]
     fn object_is_read_again_until_its_writer_has_finished() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a.object");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("a.object");
         let attributes = Attributes::new().with(A::LABEL, &b"whole"[..]);
         let content = object_file::encode(&attributes);
 
@@ -125,7 +145,7 @@ mod tests {
             fs::write(&path, &content[..written]).unwrap();
             thread::scope(|scope| {
                 scope.spawn(|| {
-                    thread::sleep(10 * RETRY_PAUSE);
+                    thread::sleep(10 * RETRY_DELAY);
                     fs::write(&path, &content).unwrap();
                 });
                 assert_eq!(read_object(&path, 100).unwrap().as_ref(), Some(&attributes));

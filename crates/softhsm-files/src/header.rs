@@ -1,30 +1,38 @@
-//! The attributes of a token itself (`src/lib/object_store/OSAttributes.h` in SoftHSM's source).
+//! The header of a token: the attributes that describe the token itself rather than one of its objects.
+//!
+//! SoftHSM defines these vendor attributes in `src/lib/object_store/OSAttributes.h`.
 
 use strongroom_model::{AttributeType as A, Attributes};
 
-/// The label.
+/// The name of the object file that holds the attributes of the token itself.
+pub const TOKEN_FILE: &str = "token.object";
+
+/// The attribute with the token's label.
 pub const LABEL: A = A(0x8000_5349);
-/// The serial number.
+/// The attribute with the token's serial number.
 pub const SERIAL: A = A(0x8000_534a);
+/// The attribute with the token's flags.
 const FLAGS: A = A(0x8000_534b);
-/// The token's key, encrypted with the SO PIN. Only tokens that SoftHSM wrote have it.
+/// The attribute with the token's key, encrypted with the SO PIN. Only tokens that SoftHSM wrote have it.
 pub const OFFICER_KEY: A = A(0x8000_534c);
-/// The token's key, encrypted with the user PIN.
+/// The attribute with the token's key, encrypted with the user PIN.
 pub const USER_KEY: A = A(0x8000_534d);
 
-/// What `C_GetTokenInfo` needs, so that listing tokens starts no daemon.
+/// The fields that `C_GetTokenInfo` needs. The module reads them from disk, so it can list tokens without
+/// starting their daemons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// The label, with the padding that the application gave it.
+    /// The label, padded as the application passed it.
     pub label: [u8; 32],
-    /// The serial number, in hexadecimal digits.
+    /// The serial number, as hexadecimal digits.
     pub serial: [u8; 16],
     /// The flags of `CK_TOKEN_INFO`.
     pub flags: u64,
 }
 
 impl Header {
-    pub(crate) fn of(attributes: &Attributes) -> Option<Self> {
+    /// Extracts the header from a token's attributes. Returns `None` if a field is missing or malformed.
+    pub(crate) fn from_attributes(attributes: &Attributes) -> Option<Self> {
         let header = Self {
             label: attributes.bytes(LABEL)?.try_into().ok()?,
             serial: attributes.bytes(SERIAL)?.try_into().ok()?,
@@ -33,44 +41,49 @@ impl Header {
         Some(header.with_label(&header.label))
     }
 
-    pub(crate) fn attributes(&self) -> Attributes {
+    pub(crate) fn to_attributes(self) -> Attributes {
         Attributes::new().with(LABEL, &self.label[..]).with(SERIAL, &self.serial[..]).with(FLAGS, self.flags)
     }
 
+    /// Returns the label followed by the serial number, which together identify the token.
     pub(crate) fn identity(&self) -> Vec<u8> {
         [&self.label[..], &self.serial].concat()
     }
 
-    /// Sets the label as SoftHSM reports it: all bytes after a zero byte are zero.
+    /// Sets the label in the form that SoftHSM reports: everything after the first NUL byte is zeroed.
     #[must_use]
     pub fn with_label(mut self, label: &[u8]) -> Self {
-        let mut text = label.iter().copied().take_while(|byte| *byte != 0);
-        self.label.fill_with(|| text.next().unwrap_or(0));
+        let mut bytes = label.iter().copied().take_while(|byte| *byte != 0);
+        self.label.fill_with(|| bytes.next().unwrap_or(0));
         self
     }
 
-    /// Returns the label without its padding, as text of at most 32 bytes.
+    /// Returns the label without its padding, as a string of at most 32 bytes.
     pub fn name(&self) -> String {
         text(&self.label).trim_end_matches([' ', '\0']).to_owned()
     }
 
-    /// Returns the token's slot.
+    /// Returns the slot ID that SoftHSM assigns to the token.
     pub fn slot(&self) -> u64 {
-        slot_of(&text(&self.serial))
+        slot_from_serial(&text(&self.serial))
     }
 }
 
-/// Returns the slot that SoftHSM gives a token: the last 31 bits of its serial number.
-pub fn slot_of(serial: &str) -> u64 {
+/// Returns the slot ID that SoftHSM assigns to a token: the lowest 31 bits of its hexadecimal serial number.
+pub fn slot_from_serial(serial: &str) -> u64 {
     u64::from_str_radix(serial, 16).unwrap_or(0) & 0x7fff_ffff
 }
 
-/// Returns a field as text without the spaces at its end. Each byte that isn't text becomes one character, so
-/// that a label doesn't get longer.
-pub fn text(bytes: &[u8]) -> String {
-    let plain = |byte: &u8| if byte.is_ascii() { char::from(*byte) } else { '?' };
-    let text = str::from_utf8(bytes).map_or_else(|_| bytes.iter().map(plain).collect(), str::to_owned);
-    text.trim_end_matches(' ').to_owned()
+/// Converts a space-padded field of the header to a string without trailing spaces.
+///
+/// If the field isn't valid UTF-8, each non-ASCII byte becomes `?`. The replacement character U+FFFD takes
+/// three bytes, and would make a label longer than its field.
+pub fn text(field: &[u8]) -> String {
+    let padded = match str::from_utf8(field) {
+        Ok(text) => text.to_owned(),
+        Err(_) => field.iter().map(|&byte| if byte.is_ascii() { char::from(byte) } else { '?' }).collect(),
+    };
+    padded.trim_end_matches(' ').to_owned()
 }
 
 #[cfg(test)]
@@ -85,10 +98,8 @@ mod tests {
         assert_eq!(header.label[..], [&b"\xe4b "[..], &[0; 29]].concat());
         assert_eq!((header.name().as_str(), header.slot()), ("?b", 0x79ab_cdef));
         for header in [blank, header] {
-            assert_eq!(
-                Header::of(&object_file::decode(&object_file::encode(&header.attributes())).unwrap()),
-                Some(header)
-            );
+            let decoded = object_file::decode(&object_file::encode(&header.to_attributes())).unwrap();
+            assert_eq!(Header::from_attributes(&decoded), Some(header));
         }
     }
 }

@@ -1,4 +1,7 @@
-//! The names of the temporary home directories of the tokens' daemons.
+//! Chooses and recognizes the temporary home directories of the daemons that serve tokens in SoftHSM mode.
+//!
+//! A home directory is named `strongroom-token-DEVICE-INODE-SLOT`. The suffix `-rUSER` marks a daemon that
+//! serves a single user. A further suffix `.1` to `.3` is added if other users have taken the name.
 
 use std::path::{Path, PathBuf};
 
@@ -6,78 +9,100 @@ use strongroom_os::files::{self, Identity, User};
 use strongroom_os::socket::Stream;
 use strongroom_wire::token_gate::SOCKET;
 
-/// Where they are. `TMPDIR` doesn't count, because all processes must agree.
+/// The directory that contains the home directories. `TMPDIR` is ignored, because all processes that use a
+/// token must arrive at the same path.
 pub const FOLDER: &str = "/tmp";
-/// Where they are if that is full or read-only. It's often on the same disk as the tokens.
+/// The directory that is used if [`FOLDER`] is full or read-only. `/tmp` is often on the same disk as the
+/// tokens, so both fill up together.
 pub const SPARE_FOLDER: &str = strongroom_os::places::SHARED_MEMORY;
-/// The space that a daemon needs to start, in bytes.
-const MIN_SPACE: u64 = 1024 * 1024;
-const PREFIX: &str = "strongroom-token-";
-/// What precedes the ID of a daemon's only user.
-const OF_USER: &str = "-r";
-/// How many names a token's home directory can have in each. The leftovers of each other user take one.
-const NAMES: usize = 4;
+/// The free disk space that a daemon needs to start, in bytes.
+const MIN_FREE_SPACE: u64 = 1024 * 1024;
+const NAME_PREFIX: &str = "strongroom-token-";
+/// The text before the user ID in the name of a home directory whose daemon serves a single user.
+const USER_SEPARATOR: &str = "-r";
+/// The number of alternative names for a home directory. Each other user can block one name with a leftover
+/// directory.
+const MAX_NAMES: usize = 4;
 
-/// Returns the first name for a token's directory. With a user, it's that of a daemon for this user alone.
-pub(crate) fn first_name(directory: Identity, slot: u64, user: Option<User>) -> PathBuf {
-    let Identity { device, inode } = directory;
-    let user = user.map(|user| format!("{OF_USER}{}", user.name())).unwrap_or_default();
-    Path::new(FOLDER).join(format!("{PREFIX}{device:x}-{inode:x}-{slot:x}{user}"))
+/// Returns the preferred home directory for the daemon of a token. If `sole_user` is set, the daemon serves
+/// only that user.
+pub(crate) fn preferred_path(token_directory: Identity, slot: u64, sole_user: Option<User>) -> PathBuf {
+    let Identity { device, inode } = token_directory;
+    let user = sole_user.map(|user| format!("{USER_SEPARATOR}{}", user.name())).unwrap_or_default();
+    Path::new(FOLDER).join(format!("{NAME_PREFIX}{device:x}-{inode:x}-{slot:x}{user}"))
 }
 
-/// Returns the home directory of a token's running daemon, or else the first that this user can take. `home`
-/// is any of its names.
+/// Returns the home directory of a token's running daemon. If no daemon runs, returns the first path that the
+/// current user can use. `home` can be any of the alternative paths of the home directory.
 pub fn choose(home: &Path) -> PathBuf {
-    let mut names = Vec::new();
-    for folder in [FOLDER, SPARE_FOLDER] {
-        let first = Path::new(folder).join(home.file_stem().unwrap_or_default());
-        names.push(first.clone());
-        names.extend((1..NAMES).map(|number| first.with_extension(number.to_string())));
-    }
+    let candidates = alternative_paths(home);
+    let first_usable = candidates
+        .iter()
+        .find(|path| !is_foreign(path) && path.parent().is_some_and(is_writable_with_space))
+        .unwrap_or(&candidates[0]);
 
-    let is_foreign =
-        |path: &Path| path.is_symlink() || files::access(path).is_ok_and(|found| !found.owner.is_current());
-    let free = names.iter().find(|path| !is_foreign(path) && path.parent().is_some_and(has_room));
-    let free = free.unwrap_or(&names[0]);
+    // A daemon may already run at another path. Another user's daemon counts only if it's a shared one.
+    let is_shared = !home.to_string_lossy().contains(USER_SEPARATOR);
+    let running = candidates
+        .iter()
+        .filter(|path| *path != first_usable && path.exists())
+        .filter(|path| is_shared || !is_foreign(path))
+        .find(|path| has_daemon(path));
 
-    let is_shared = !home.to_string_lossy().contains(OF_USER);
-    let mut others =
-        names.iter().filter(|path| *path != free && path.exists() && (is_shared || !is_foreign(path)));
-    others.find(|path| has_daemon(path)).unwrap_or(free).clone()
+    running.unwrap_or(first_usable).clone()
 }
 
-fn has_room(folder: &Path) -> bool {
-    // A file system without a limit reports no size.
-    let is_full =
-        files::space(folder).is_ok_and(|space| space.size > 0 && space.free_for_new_files() < MIN_SPACE);
-    files::is_writable(folder) && !is_full
-}
-
-/// Returns whether a process listens in a home directory.
+/// Returns whether a process accepts connections on the socket in a home directory.
 pub fn has_daemon(home: &Path) -> bool {
     home.is_dir() && Stream::connect(&home.join(SOCKET)).is_ok()
 }
 
-/// Returns the slot of the token whose home directory has this path; `None` for any other path.
+/// Extracts the token's slot ID from the path of a home directory. Returns `None` for any other path.
 pub fn slot_of(home: &Path) -> Option<u64> {
-    let is_number = |text: &str| text.parse::<u32>().is_ok();
-    let name = home
-        .strip_prefix(FOLDER)
-        .or_else(|_| home.strip_prefix(SPARE_FOLDER))
-        .ok()?
-        .to_str()?
-        .strip_prefix(PREFIX)?;
-    let name = name.rsplit_once('.').filter(|(_, number)| is_number(number)).map_or(name, |(name, _)| name);
-    let name = name.rsplit_once(OF_USER).filter(|(_, user)| is_number(user)).map_or(name, |(name, _)| name);
+    let name = home.strip_prefix(FOLDER).or_else(|_| home.strip_prefix(SPARE_FOLDER)).ok()?;
+    let name = name.to_str()?.strip_prefix(NAME_PREFIX)?;
+    let name = strip_numeric_suffix(name, ".");
+    let name = strip_numeric_suffix(name, USER_SEPARATOR);
 
     let numbers: Option<Vec<u64>> = name.split('-').map(|part| u64::from_str_radix(part, 16).ok()).collect();
     let [_device, _inode, slot] = numbers?[..] else { return None };
     Some(slot)
 }
 
-/// Returns whether a path can be that of a token's home directory.
+/// Returns whether a path has the form of a token's home directory.
 pub fn is_home(path: &Path) -> bool {
     slot_of(path).is_some()
+}
+
+/// Returns all paths that a home directory can have, in the order of preference.
+fn alternative_paths(home: &Path) -> Vec<PathBuf> {
+    let mut paths = Vec::new();
+    for directory in [FOLDER, SPARE_FOLDER] {
+        let unnumbered = Path::new(directory).join(home.file_stem().unwrap_or_default());
+        paths.push(unnumbered.clone());
+        paths.extend((1..MAX_NAMES).map(|number| unnumbered.with_extension(number.to_string())));
+    }
+    paths
+}
+
+/// Returns whether a path belongs to another user, or is a symbolic link and could lead anywhere.
+fn is_foreign(path: &Path) -> bool {
+    path.is_symlink() || files::access(path).is_ok_and(|access| !access.owner.is_current())
+}
+
+fn is_writable_with_space(directory: &Path) -> bool {
+    // A file system without a size limit reports a size of zero.
+    let is_full = files::space(directory)
+        .is_ok_and(|space| space.size > 0 && space.free_for_new_files() < MIN_FREE_SPACE);
+    files::is_writable(directory) && !is_full
+}
+
+/// Removes `separator` and a decimal number from the end of `name`, if `name` ends that way.
+fn strip_numeric_suffix<'a>(name: &'a str, separator: &str) -> &'a str {
+    match name.rsplit_once(separator) {
+        Some((stem, suffix)) if suffix.parse::<u32>().is_ok() => stem,
+        _ => name,
+    }
 }
 
 #[cfg(test)]
@@ -86,7 +111,7 @@ mod tests {
 
     #[test]
     fn only_exact_names_are_home_directories() {
-        let slot = |name| slot_of(&Path::new(FOLDER).join(format!("{PREFIX}{name}")));
+        let slot = |name| slot_of(&Path::new(FOLDER).join(format!("{NAME_PREFIX}{name}")));
 
         for name in ["fe00-1a-7f", "fe00-1a-7f.3", "fe00-1a-7f-r1000", "fe00-1a-7f-r0.1"] {
             assert_eq!(slot(name), Some(0x7f), "{name}");

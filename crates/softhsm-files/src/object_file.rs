@@ -1,78 +1,96 @@
-//! Object files: a number that grows with each change, then the attributes. Each has its type, the kind of its value, and the
-//! value. All numbers have 8 bytes, the high byte first.
+//! The format of the files in which SoftHSM's `pack` backend stores one object each.
+//!
+//! A file starts with a generation counter, which grows with each change. Each attribute follows as its type,
+//! a tag for the kind of its value, and the value. All integers are big-endian and have 8 bytes.
+
+use std::path::Path;
 
 use strongroom_model::{AttributeType, Attributes, Value};
 
-use crate::encoding::{Input, typed};
+use crate::encoding::{Input, coerce};
+use crate::error::FormatError;
 
-/// The kinds of values. Those in a template have the same numbers.
+// The tags with which SoftHSM marks the kind of each value, both at the top level and in nested templates.
 const BOOL: u64 = 1;
 const ULONG: u64 = 2;
 const BYTES: u64 = 3;
 const TEMPLATE: u64 = 4;
 const MECHANISMS: u64 = 5;
 
-/// Returns the attributes in an object file. An empty file has none: SoftHSM creates it first, and then the object.
+/// Returns whether a path has the extension of object files, `.object`.
+pub fn has_extension(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "object")
+}
+
+/// Decodes the attributes in an object file.
+///
+/// An empty file has no attributes. It's valid, because SoftHSM creates the file before writing the object.
 ///
 /// # Errors
 ///
-/// The message continues "the file is damaged: ".
-pub fn decode(content: &[u8]) -> Result<Attributes, String> {
+/// Fails if the content is truncated, or if a value has an unknown kind or the wrong type for its attribute.
+pub fn decode(content: &[u8]) -> Result<Attributes, FormatError> {
     if content.is_empty() {
         return Ok(Attributes::new());
     }
+
     let mut input = Input::new(content);
-    input.number()?;
-    attributes(input, false)
+    let _generation = input.take_u64_be()?;
+    decode_attributes(input, false)
 }
 
-fn attributes(mut input: Input<'_>, nested: bool) -> Result<Attributes, String> {
+/// Decodes attributes up to the end of `input`. A nested template can't contain another template.
+fn decode_attributes(mut input: Input<'_>, is_nested: bool) -> Result<Attributes, FormatError> {
     let mut attributes = Attributes::new();
-    // SoftHSM also ignores an incomplete number at the end.
-    while let Ok(attribute) = input.number().map(AttributeType) {
-        let kind = input.number()?;
+
+    // Like SoftHSM, ignore trailing bytes that are too few for an attribute type.
+    while let Ok(attribute) = input.take_u64_be().map(AttributeType) {
+        let kind = input.take_u64_be()?;
         let value = match kind {
-            BOOL => Value::Bool(input.array::<1>()? != [0]),
-            ULONG => Value::Ulong(input.number()?),
+            BOOL => Value::Bool(input.take_bool()?),
+            ULONG => Value::Ulong(input.take_u64_be()?),
             BYTES => {
-                let len = input.number()?;
+                let len = input.take_u64_be()?;
                 Value::from(input.take(len)?)
             }
-            TEMPLATE if !nested => {
-                let len = input.number()?;
-                Value::Template(self::attributes(Input::new(input.take(len)?), true)?)
+            TEMPLATE if !is_nested => {
+                let len = input.take_u64_be()?;
+                let template = Input::new(input.take(len)?);
+                Value::Template(decode_attributes(template, true)?)
             }
             MECHANISMS => {
-                let count = input.number()?;
+                let count = input.take_u64_be()?;
                 let (mechanisms, _) = input.take(count.saturating_mul(8))?.as_chunks::<8>();
-                Value::Mechanisms(mechanisms.iter().map(|number| u64::from_be_bytes(*number)).collect())
+                Value::Mechanisms(mechanisms.iter().copied().map(u64::from_be_bytes).collect())
             }
-            _ => return Err(format!("{attribute} has a value of the unknown kind {kind}")),
+            _ => return Err(FormatError::UnknownValueKind { attribute, kind }),
         };
-        attributes.set(attribute, typed(attribute, value)?);
+
+        attributes.set(attribute, coerce(attribute, value)?);
     }
     Ok(attributes)
 }
 
-/// Returns an object file with the bytes, numbers and flags among some attributes. Stored IDs of objects are
-/// hashes of the result, so it must never change.
+/// Encodes attributes as an object file of generation 1. Mechanism lists and nested templates are omitted.
+///
+/// The encoding must never change, because overlays on disk identify SoftHSM's objects by its hash.
 pub fn encode(attributes: &Attributes) -> Vec<u8> {
-    let mut content = file(&[1], &[]);
+    let mut content = pack(&[1], &[]);
     for (attribute, value) in attributes.iter() {
         content.extend(match value {
-            Value::Bool(value) => file(&[attribute.0, BOOL], &[if *value { 0xff } else { 0 }]),
-            Value::Ulong(number) => file(&[attribute.0, ULONG, *number], &[]),
-            Value::Bytes(bytes) => file(&[attribute.0, BYTES, bytes.len() as u64], bytes),
+            Value::Bool(value) => pack(&[attribute.0, BOOL], &[if *value { 0xff } else { 0 }]),
+            Value::Ulong(number) => pack(&[attribute.0, ULONG, *number], &[]),
+            Value::Bytes(bytes) => pack(&[attribute.0, BYTES, bytes.len() as u64], bytes),
             Value::Mechanisms(_) | Value::Template(_) => continue,
         });
     }
     content
 }
 
-/// Joins numbers and bytes as SoftHSM writes them.
-fn file(numbers: &[u64], end: &[u8]) -> Vec<u8> {
-    let numbers = numbers.iter().flat_map(|number| number.to_be_bytes());
-    numbers.chain(end.iter().copied()).collect()
+/// Returns `integers` in big-endian byte order, followed by `bytes`.
+fn pack(integers: &[u64], bytes: &[u8]) -> Vec<u8> {
+    let integer_bytes = integers.iter().flat_map(|integer| integer.to_be_bytes());
+    integer_bytes.chain(bytes.iter().copied()).collect()
 }
 
 #[cfg(test)]
@@ -83,14 +101,14 @@ mod tests {
 
     #[test]
     fn every_kind_of_value_is_read() {
-        let template = file(&[A::SIGN.0, BOOL], &[0xff]);
+        let template = pack(&[A::SIGN.0, BOOL], &[0xff]);
         let parts = [
-            file(&[7, A::CLASS.0, ULONG, 3], &[]),
-            file(&[A::TOKEN.0, BOOL], &[0xff]),
-            file(&[A::PRIVATE.0, BOOL], &[0]),
-            file(&[A::LABEL.0, BYTES, 2], b"hi"),
-            file(&[A::ALLOWED_MECHANISMS.0, MECHANISMS, 2, 1, 0x1082], &[]),
-            file(&[A::WRAP_TEMPLATE.0, TEMPLATE, template.len() as u64], &template),
+            pack(&[7, A::CLASS.0, ULONG, 3], &[]),
+            pack(&[A::TOKEN.0, BOOL], &[0xff]),
+            pack(&[A::PRIVATE.0, BOOL], &[0]),
+            pack(&[A::LABEL.0, BYTES, 2], b"hi"),
+            pack(&[A::ALLOWED_MECHANISMS.0, MECHANISMS, 2, 1, 0x1082], &[]),
+            pack(&[A::WRAP_TEMPLATE.0, TEMPLATE, template.len() as u64], &template),
         ];
         let expected = Attributes::new()
             .with(A::CLASS, 3)
@@ -116,23 +134,23 @@ mod tests {
 
     #[test]
     fn last_value_of_a_repeated_attribute_counts() {
-        let content = file(&[1, A::CLASS.0, ULONG, 3, A::CLASS.0, ULONG, 4], &[]);
+        let content = pack(&[1, A::CLASS.0, ULONG, 3, A::CLASS.0, ULONG, 4], &[]);
         assert_eq!(decode(&content), Ok(Attributes::new().with(A::CLASS, 4)));
     }
 
     #[test]
     fn malformed_object_file_is_refused() {
-        let nested = file(&[A::WRAP_TEMPLATE.0, TEMPLATE, 0], &[]);
+        let nested = pack(&[A::WRAP_TEMPLATE.0, TEMPLATE, 0], &[]);
         for (content, problem) in [
-            (file(&[1, A::LABEL.0, 6, 0], &[]), "unknown kind 6"),
-            (file(&[1, A::LABEL.0, BYTES, u64::MAX], b"hi"), "ends too early"),
-            (file(&[1, A::ALLOWED_MECHANISMS.0, MECHANISMS, 1 << 61], b"hi"), "ends too early"),
-            (file(&[1, A::LABEL.0, ULONG, 1], &[]), "CKA_LABEL has a value of the wrong type"),
-            (file(&[1, A::SIGN.0, BYTES, 2], b"hi"), "CKA_SIGN has a value of the wrong type"),
-            (file(&[1, A::UNWRAP_TEMPLATE.0, TEMPLATE, nested.len() as u64], &nested), "unknown kind 4"),
+            (pack(&[1, A::LABEL.0, 6, 0], &[]), "unknown kind 6"),
+            (pack(&[1, A::LABEL.0, BYTES, u64::MAX], b"hi"), "ends too early"),
+            (pack(&[1, A::ALLOWED_MECHANISMS.0, MECHANISMS, 1 << 61], b"hi"), "ends too early"),
+            (pack(&[1, A::LABEL.0, ULONG, 1], &[]), "CKA_LABEL has a value of the wrong type"),
+            (pack(&[1, A::SIGN.0, BYTES, 2], b"hi"), "CKA_SIGN has a value of the wrong type"),
+            (pack(&[1, A::UNWRAP_TEMPLATE.0, TEMPLATE, nested.len() as u64], &nested), "unknown kind 4"),
         ] {
-            let refused = decode(&content).unwrap_err();
-            assert!(refused.contains(problem), "{refused}");
+            let message = decode(&content).unwrap_err().to_string();
+            assert!(message.contains(problem), "{message}");
         }
     }
 }

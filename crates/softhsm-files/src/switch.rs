@@ -1,4 +1,5 @@
-//! The files that `strongroom softhsm on` puts beside SoftHSM's library.
+//! Locates and reads the files that `strongroom softhsm on` creates next to SoftHSM's library when it
+//! replaces the library with Strongroom's module.
 
 use std::path::{Path, PathBuf};
 
@@ -7,72 +8,89 @@ use strongroom_model::hex;
 use strongroom_os::application::path_from_bytes;
 use strongroom_os::files;
 
-use crate::BuildDefaults;
+use crate::config::BuildDefaults;
 
-/// The place of a library of SoftHSM, which the module can take.
+/// The maximum size of the files that a [`Switch`] reads, in MiB.
+const MAX_FILE_MIB: u64 = 1;
+
+/// An installed SoftHSM library for which SoftHSM mode can be turned on and off.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Switch {
-    /// The library's absolute path.
+    /// The absolute path from which applications load the library.
     pub library: PathBuf,
 }
 
 impl Switch {
-    /// Returns the file with the path of the `strongroom` command. It turns the mode on.
+    /// Returns the file that holds the path of the `strongroom` command. SoftHSM mode is on while this file
+    /// exists and is trusted.
     pub fn command_file(&self) -> PathBuf {
-        self.beside("command")
+        self.sibling_file("command")
     }
 
-    /// Returns where SoftHSM's library is meanwhile.
+    /// Returns the path at which SoftHSM's original library is kept while SoftHSM mode is on.
     pub fn original(&self) -> PathBuf {
-        self.beside("original")
+        self.sibling_file("original")
     }
 
-    /// Returns the file with what `off` must undo.
+    /// Returns the file that records the changes that `strongroom softhsm off` must undo.
     pub fn journal(&self) -> PathBuf {
-        self.beside("json")
+        self.sibling_file("json")
     }
 
-    /// Returns where `on` puts a copy of the command, if root can't trust the original.
+    /// Returns the path to which the `strongroom` command is copied if root can't trust the original file.
     pub fn command_copy(&self) -> PathBuf {
-        self.beside("daemon")
+        self.sibling_file("daemon")
     }
 
-    /// Returns the file with the [`BuildDefaults`] of SoftHSM's library.
+    /// Returns the file that holds the [`BuildDefaults`] of SoftHSM's library.
     pub fn defaults_file(&self) -> PathBuf {
-        self.beside("defaults")
+        self.sibling_file("defaults")
     }
 
-    /// Returns the file with the twin of SoftHSM's library that `on --strict` has probed.
+    /// Returns the twin file that `strongroom softhsm on --strict` creates by probing SoftHSM's library.
     pub fn twin_file(&self) -> PathBuf {
-        self.beside("toml")
+        self.sibling_file("toml")
     }
 
-    /// Returns the command that serves tokens, if the mode is on.
+    /// Returns the path of the `strongroom` command that serves tokens, or `None` if SoftHSM mode is off.
     pub fn command(&self) -> Option<PathBuf> {
-        let content = files::read_regular(&self.trusted(self.command_file())?, 1).ok()?;
+        let content = self.read_trusted(&self.command_file())?;
         path_from_bytes(content.trim_ascii_end()).filter(|path| path.is_absolute()).map(Path::to_owned)
     }
 
-    /// Returns the paths that `on` has found in SoftHSM's library.
+    /// Returns the default paths that `strongroom softhsm on` has found in SoftHSM's library.
     pub fn defaults(&self) -> BuildDefaults {
-        let content = self.trusted(self.defaults_file()).and_then(|file| files::read_regular(&file, 1).ok());
-        BuildDefaults::parse(&content.unwrap_or_default())
+        let content = self.read_trusted(&self.defaults_file()).unwrap_or_default();
+        BuildDefaults::parse(&content)
     }
 
-    /// Returns [`Self::twin_file`] if the mode is strict.
+    /// Returns [`Self::twin_file`] if SoftHSM mode was turned on with `--strict`.
     pub fn twin(&self) -> Option<PathBuf> {
-        self.trusted(self.twin_file())
+        let file = self.twin_file();
+        if self.is_trusted(&file) { Some(file) } else { None }
     }
 
-    /// In a shared directory anybody can create these files, so they must have the library's owner.
-    fn trusted(&self, file: PathBuf) -> Option<PathBuf> {
-        (files::access(&file).ok()?.owner == files::access(&self.library).ok()?.owner && !file.is_symlink())
-            .then_some(file)
+    fn read_trusted(&self, file: &Path) -> Option<Vec<u8>> {
+        if !self.is_trusted(file) {
+            return None;
+        }
+        files::read_regular(file, MAX_FILE_MIB).ok()
     }
 
-    /// Scripts search for the library with patterns such as `*softhsm2.so*`, so these names have a hash in
-    /// place of its name.
-    fn beside(&self, extension: &str) -> PathBuf {
+    /// Returns whether a file exists, has the same owner as the library, and isn't a symbolic link.
+    ///
+    /// If the library is in a shared directory, any user could create a file with one of the expected names.
+    fn is_trusted(&self, file: &Path) -> bool {
+        let Ok(file_access) = files::access(file) else { return false };
+        let Ok(library_access) = files::access(&self.library) else { return false };
+        file_access.owner == library_access.owner && !file.is_symlink()
+    }
+
+    /// Returns the path `.strongroom-HASH.EXTENSION` in the library's directory.
+    ///
+    /// The name contains a hash instead of the library's name, so that scripts that search for the library
+    /// with a pattern such as `*softhsm2.so*` don't find this file.
+    fn sibling_file(&self, extension: &str) -> PathBuf {
         let hash = Sha256::digest(self.library.file_name().unwrap_or_default().as_encoded_bytes());
         self.library.with_file_name(format!(".strongroom-{}.{extension}", hex(&hash[..4])))
     }

@@ -1,8 +1,11 @@
-//! Reads the tokens of SoftHSM 2 with all their objects, in both formats: a file for each object, or an SQLite database.
+//! Reads and decrypts the tokens of SoftHSM 2, whether they are stored as object files or in an SQLite
+//! database. An [`Overlay`] records changes to such a token, so this crate never modifies SoftHSM's files.
 //!
-//! SoftHSM's source defines the formats: `src/lib/object_store` and `src/lib/data_mgr` in
-//! <https://github.com/softhsm/SoftHSMv2>. This crate never changes SoftHSM's files. Like SoftHSM, it reads
-//! the other objects of a token if one is unreadable. It reports that object, so no key is lost unnoticed.
+//! Like SoftHSM, the reader continues with a token's remaining objects if one object is unreadable. It
+//! reports the unreadable object, so that no key is lost unnoticed.
+//!
+//! The formats are defined by `src/lib/object_store` and `src/lib/data_mgr` in
+//! <https://github.com/softhsm/SoftHSMv2>.
 
 #![forbid(unsafe_code)]
 

@@ -1,57 +1,72 @@
-//! What SoftHSM encrypts: the token's key with each PIN, and the values of private objects with that key.
+//! Decrypts what SoftHSM encrypts. Each PIN encrypts a copy of the token key, and the token key encrypts the
+//! attribute values of private objects.
 //!
-//! Both have a random initialisation vector before the ciphertext, which is AES-256 in CBC mode with padding.
+//! Both use AES-256 in CBC mode with padding, and store a random IV before the ciphertext.
 
 use strongroom_crypto::aes;
 use strongroom_crypto::digest::digest;
 use strongroom_model::{Blob, Hash, MechanismType, Params};
 
-/// The length of [`SealedKey`]: a salt, an initialisation vector, and three blocks.
-const SEALED_LEN: usize = SALT + BLOCK + 3 * BLOCK;
-const SALT: usize = 8;
-const BLOCK: usize = 16;
-/// The number of hashes that derive a key from a PIN. The last byte of the salt is added to it.
-const ROUNDS: usize = 1500;
-/// What stands before the token's key, so that a wrong PIN is noticed.
+/// The length of a [`TokenKey`], in bytes.
+pub(crate) const TOKEN_KEY_LEN: usize = 32;
+const SALT_LEN: usize = 8;
+const BLOCK_LEN: usize = 16;
+/// The length of a [`SealedKey`]: a salt, an IV, and three blocks of ciphertext.
+const SEALED_KEY_LEN: usize = SALT_LEN + BLOCK_LEN + 3 * BLOCK_LEN;
+/// The minimum number of hash rounds that derive a key from a PIN. The salt's last byte adds up to 255 more.
+const MIN_ROUNDS: usize = 1500;
+/// The prefix that SoftHSM encrypts together with the token key, so that a wrong PIN can be detected.
 const MAGIC: &[u8] = b"RJR";
 
-/// The token's key, encrypted with a PIN.
+/// The token key as SoftHSM stores it: encrypted with a key that is derived from a PIN.
 pub(crate) struct SealedKey(pub(crate) Blob);
 
-/// The key that encrypts the values of private objects.
+/// The AES key that encrypts the attribute values of a token's private objects.
 pub(crate) struct TokenKey(pub(crate) Blob);
 
 impl SealedKey {
-    /// Returns `None` for bytes of another length than SoftHSM writes.
+    /// Wraps the stored bytes. Returns `None` if they don't have the length that SoftHSM writes.
     pub(crate) fn new(bytes: &[u8]) -> Option<Self> {
-        (bytes.len() == SEALED_LEN).then(|| Self(Blob::from(bytes)))
+        if bytes.len() != SEALED_KEY_LEN {
+            return None;
+        }
+        Some(Self(Blob::from(bytes)))
     }
 
-    /// Decrypts the token's key. Returns `None` if the PIN is wrong.
+    /// Decrypts the token key. Returns `None` if the PIN is wrong.
     pub(crate) fn open(&self, pin: &[u8]) -> Option<TokenKey> {
-        let (salt, sealed) = self.0.split_at_checked(SALT)?;
-        let content = decrypt(&derive(pin, salt), sealed)?;
-        let key = content.strip_prefix(MAGIC)?;
-        (key.len() == 32).then(|| TokenKey(Blob::from(key)))
+        let (salt, encrypted) = self.0.split_at_checked(SALT_LEN)?;
+        let plaintext = decrypt(&derive_key(pin, salt), encrypted)?;
+
+        let key = plaintext.strip_prefix(MAGIC)?;
+        if key.len() != TOKEN_KEY_LEN {
+            return None;
+        }
+        Some(TokenKey(Blob::from(key)))
     }
 }
 
 impl TokenKey {
-    /// Decrypts a value. Returns `None` if it's damaged.
-    pub(crate) fn open(&self, sealed: &[u8]) -> Option<Blob> {
-        decrypt(&self.0, sealed)
+    /// Decrypts an attribute value. Returns `None` if the value is corrupt.
+    pub(crate) fn open(&self, encrypted: &[u8]) -> Option<Blob> {
+        decrypt(&self.0, encrypted)
     }
 }
 
-/// Derives a key from a PIN, by repeated SHA-256.
-pub(crate) fn derive(pin: &[u8], salt: &[u8]) -> Blob {
-    let rounds = ROUNDS + salt.last().map_or(0, |last| usize::from(*last));
-    let first = Blob::from(digest(Hash::Sha256, &[salt, pin]));
-    (1..rounds).fold(first, |hash, _| Blob::from(digest(Hash::Sha256, &[&hash])))
+/// Derives an AES key from a PIN as SoftHSM does, by iterating SHA-256.
+pub(crate) fn derive_key(pin: &[u8], salt: &[u8]) -> Blob {
+    let rounds = MIN_ROUNDS + salt.last().map_or(0, |last| usize::from(*last));
+
+    let mut hash = Blob::from(digest(Hash::Sha256, &[salt, pin]));
+    for _ in 1..rounds {
+        hash = Blob::from(digest(Hash::Sha256, &[&hash]));
+    }
+    hash
 }
 
-fn decrypt(key: &[u8], sealed: &[u8]) -> Option<Blob> {
-    let (iv, ciphertext) = sealed.split_at_checked(BLOCK)?;
+/// Decrypts a value that consists of an IV and a ciphertext.
+fn decrypt(key: &[u8], encrypted: &[u8]) -> Option<Blob> {
+    let (iv, ciphertext) = encrypted.split_at_checked(BLOCK_LEN)?;
     aes::decrypt(key, MechanismType::AES_CBC_PAD.spec()?, &Params::Iv(Blob::from(iv)), ciphertext).ok()
 }
 
@@ -61,9 +76,9 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// Encrypts as SoftHSM does, with a fixed initialisation vector.
+    /// Encrypts a value as SoftHSM does, but with a fixed IV.
     pub(crate) fn encrypt(key: &[u8], plain: &[u8]) -> Vec<u8> {
-        let iv = [7; BLOCK];
+        let iv = [7; BLOCK_LEN];
         let spec = MechanismType::AES_CBC_PAD.spec().unwrap();
         let ciphertext = aes::encrypt(key, spec, &Params::Iv(Blob::from(iv)), plain).unwrap();
         [&iv[..], &ciphertext].concat()
@@ -72,7 +87,7 @@ pub(crate) mod tests {
     /// Encrypts a token's key with a PIN.
     pub(crate) fn seal(pin: &[u8], key: &[u8; 32]) -> Vec<u8> {
         let salt = [1, 2, 3, 4, 5, 6, 7, 250];
-        [&salt[..], &encrypt(&derive(pin, &salt), &[MAGIC, key].concat())].concat()
+        [&salt[..], &encrypt(&derive_key(pin, &salt), &[MAGIC, key].concat())].concat()
     }
 
     #[test]
@@ -82,7 +97,7 @@ pub(crate) mod tests {
         for wrong in [&b"1235"[..], b"", b"1234 "] {
             assert!(sealed.open(wrong).is_none(), "{wrong:?}");
         }
-        assert!(SealedKey::new(&[0; SEALED_LEN - 1]).is_none());
+        assert!(SealedKey::new(&[0; SEALED_KEY_LEN - 1]).is_none());
     }
 
     /// A key that SoftHSM 2.6.1 sealed with the PIN `1234`, and the encrypted label of an object.

@@ -1,7 +1,11 @@
-//! The file of an overlay. It exists only while there are changes, and each user's daemon can write it.
+//! Stores the records of an overlay in `strongroom.changes`, a log of commits in the token's directory.
+//!
+//! The file exists only while the overlay has changes. The daemons of several users can write the same file,
+//! so each commit locks the token's directory and checks that the file is unchanged.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
+use std::path::Path;
 use std::time::Duration;
 use std::{io, thread};
 
@@ -9,42 +13,49 @@ use strongroom_os::files;
 use strongroom_softhsm_files::TokenDirectory;
 use strongroom_store::{FileStore, Revision, Store, StoreError, Write};
 
-/// How often a commit tries to lock the token, and the pause after each attempt.
-const LOCK_ATTEMPTS: usize = 1000;
-const LOCK_PAUSE: Duration = Duration::from_millis(2);
+/// How many times a commit tries to lock the token's directory before it fails.
+const MAX_LOCK_ATTEMPTS: usize = 1000;
+const LOCK_RETRY_DELAY: Duration = Duration::from_millis(2);
 
-/// The key of the record with SoftHSM's fingerprint at the last change.
-pub(super) const BASE: &[u8] = b"b";
-/// The first byte of the key of the SO's PIN record, and of the user's.
-pub(super) const OFFICER_PIN: u8 = b's';
-pub(super) const USER_PIN: u8 = b'u';
+/// The key of the record that holds the fingerprint that SoftHSM's token had at the overlay's last change.
+pub(super) const FINGERPRINT_KEY: &[u8] = b"b";
+/// The first byte of the key of a record with an SO PIN.
+pub(super) const OFFICER_PIN_PREFIX: u8 = b's';
+/// The first byte of the key of a record with a user PIN.
+pub(super) const USER_PIN_PREFIX: u8 = b'u';
 
+/// The records of an overlay, and the file that stores them.
 pub(super) struct OverlayFile {
     pub(super) directory: TokenDirectory,
+    /// The open log and its latest revision, or `None` while the file doesn't exist.
     store: Option<(FileStore, Revision)>,
+    /// All current records by key, including the staged ones.
     pub(super) records: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// Records that the next commit writes.
-    deferred: Vec<Write>,
-    /// Whether the log still has a PIN record that was replaced or deleted.
+    /// The records that exist only in memory until the next commit writes them.
+    staged: Vec<Write>,
+    /// Whether the log still contains a PIN record that has been replaced or deleted.
     pub(super) has_retired_pins: bool,
-    /// Why the last commit couldn't remove those records from the log.
+    /// The error of the last attempt to remove retired PIN records from the log, if the attempt failed.
     pub(super) compaction_error: Option<io::Error>,
 }
 
 impl OverlayFile {
+    /// Loads the records of a token's overlay. There are none if the file doesn't exist.
     pub(super) fn open(directory: TokenDirectory) -> Result<Self, StoreError> {
         let path = directory.overlay();
         let mut file = Self {
             directory,
             store: None,
             records: BTreeMap::new(),
-            deferred: Vec::new(),
+            staged: Vec::new(),
             has_retired_pins: false,
             compaction_error: None,
         };
 
         if path.exists() {
-            let store = FileStore::open_with_history(&path, |key| file.has_retired_pins |= is_pin_key(key))?;
+            let store = FileStore::open_with_history(&path, |replaced_key| {
+                file.has_retired_pins |= is_pin_key(replaced_key);
+            })?;
             let snapshot = store.load()?;
             file.records.extend(snapshot.records);
             file.store = Some((store, snapshot.revision));
@@ -52,20 +63,25 @@ impl OverlayFile {
         Ok(file)
     }
 
+    /// Returns whether the file is unchanged since this process last read or wrote it.
     pub(super) fn is_current(&self) -> bool {
-        self.store
-            .as_ref()
-            .map_or_else(|| !self.directory.overlay().exists(), |(store, _)| store.is_current())
-    }
-
-    /// Adds a record in memory, unless its key has one.
-    pub(super) fn assume(&mut self, write: Write) {
-        if let Some(value) = write.value.clone().filter(|_| !self.records.contains_key(&write.key)) {
-            self.records.insert(write.key.clone(), value);
-            self.deferred.push(write);
+        match &self.store {
+            Some((store, _)) => store.is_current(),
+            None => !self.directory.overlay().exists(),
         }
     }
 
+    /// Adds a record in memory, unless a record with the same key exists. The next commit writes the record.
+    pub(super) fn stage_if_absent(&mut self, write: Write) {
+        if let Some(value) = &write.value
+            && !self.records.contains_key(&write.key)
+        {
+            self.records.insert(write.key.clone(), value.clone());
+            self.staged.push(write);
+        }
+    }
+
+    /// Atomically stores the staged records and `writes`. Deletes the file if no changes are left.
     pub(super) fn commit(&mut self, writes: Vec<Write>) -> Result<(), StoreError> {
         if !self.directory.has_token() {
             return Err(StoreError::Replaced);
@@ -73,39 +89,23 @@ impl OverlayFile {
         if !self.directory.is_writable() {
             return Err(StoreError::ReadOnly);
         }
+
         let path = self.directory.overlay();
-        let failed = |error| StoreError::io("write", &path, error);
-        let _lock = self.lock().map_err(failed)?;
+        let _lock = self.lock_directory().map_err(|error| write_error(&path, error))?;
         if !self.is_current() {
             return Err(StoreError::Replaced);
         }
 
-        let new: BTreeMap<_, _> = writes.iter().map(|write| (&write.key, write.value.is_some())).collect();
-        let mut keys = self.records.keys().chain(new.keys().copied());
-        if keys.any(|key| key != BASE && new.get(key) != Some(&false)) {
-            let (store, revision) = match &mut self.store {
-                Some(opened) => opened,
-                None => {
-                    self.directory.add_file(&path, FileStore::EMPTY).map_err(failed)?;
-                    self.store.insert((FileStore::open(&path)?, 0))
-                }
-            };
-            *revision = store.commit(*revision, &[self.deferred.clone(), writes.clone()])?;
+        if self.has_changes_after(&writes) {
+            self.append_to_log(&path, &writes)?;
         } else if self.store.is_some() {
-            fs::remove_file(&path).map_err(failed)?;
+            fs::remove_file(&path).map_err(|error| write_error(&path, error))?;
             self.store = None;
         }
+        self.staged.clear();
+        self.apply_in_memory(writes);
 
-        self.deferred.clear();
-        for Write { key, value } in writes {
-            let is_pin = is_pin_key(&key);
-            let old = match value {
-                Some(value) => self.records.insert(key, value),
-                None => self.records.remove(&key),
-            };
-            self.has_retired_pins |= is_pin && old.is_some_and(|old| !old.is_empty());
-        }
-
+        // A retired PIN can decrypt its old record for as long as the log contains that record.
         if self.has_retired_pins {
             self.compaction_error = self.store.as_ref().and_then(|(store, _)| store.compact().err());
             self.has_retired_pins = self.compaction_error.is_some();
@@ -113,19 +113,62 @@ impl OverlayFile {
         Ok(())
     }
 
-    fn lock(&self) -> io::Result<File> {
-        let folder = files::open_folder(self.directory.path())?;
-        for _ in 0..LOCK_ATTEMPTS {
-            if files::try_lock(&folder)? {
-                return Ok(folder);
+    /// Locks the token's directory until the returned file is dropped.
+    fn lock_directory(&self) -> io::Result<File> {
+        let directory = files::open_folder(self.directory.path())?;
+        for _ in 0..MAX_LOCK_ATTEMPTS {
+            if files::try_lock(&directory)? {
+                return Ok(directory);
             }
-            thread::sleep(LOCK_PAUSE);
+            thread::sleep(LOCK_RETRY_DELAY);
         }
         Err(io::Error::other("another process has locked the token"))
     }
+
+    /// Returns whether any record other than the fingerprint would exist after `writes`.
+    fn has_changes_after(&self, writes: &[Write]) -> bool {
+        let is_deleted: BTreeMap<_, _> =
+            writes.iter().map(|write| (&write.key, write.value.is_none())).collect();
+
+        let mut keys = self.records.keys().chain(is_deleted.keys().copied());
+        keys.any(|key| key != FINGERPRINT_KEY && is_deleted.get(key) != Some(&true))
+    }
+
+    /// Appends the staged records and `writes` to the log. Creates the file if it doesn't exist.
+    fn append_to_log(&mut self, path: &Path, writes: &[Write]) -> Result<(), StoreError> {
+        let (store, revision) = match &mut self.store {
+            Some(open_store) => open_store,
+            None => {
+                self.directory.add_file(path, FileStore::EMPTY).map_err(|error| write_error(path, error))?;
+                self.store.insert((FileStore::open(path)?, 0))
+            }
+        };
+
+        *revision = store.commit(*revision, &[self.staged.clone(), writes.to_vec()])?;
+        Ok(())
+    }
+
+    fn apply_in_memory(&mut self, writes: Vec<Write>) {
+        for Write { key, value } in writes {
+            let is_pin = is_pin_key(&key);
+            let previous = match value {
+                Some(value) => self.records.insert(key, value),
+                None => self.records.remove(&key),
+            };
+
+            // An empty PIN record only says that the role has no PIN, so it's harmless in the log.
+            if is_pin && previous.is_some_and(|record| !record.is_empty()) {
+                self.has_retired_pins = true;
+            }
+        }
+    }
 }
 
-/// Returns whether a key is that of a PIN record.
+/// Returns whether a key belongs to a PIN record.
 pub(super) fn is_pin_key(key: &[u8]) -> bool {
-    matches!(key, [OFFICER_PIN | USER_PIN, ..])
+    matches!(key, [OFFICER_PIN_PREFIX | USER_PIN_PREFIX, ..])
+}
+
+fn write_error(path: &Path, error: io::Error) -> StoreError {
+    StoreError::io("write", path, error)
 }

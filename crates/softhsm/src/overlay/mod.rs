@@ -1,13 +1,17 @@
-//! A token that SoftHSM wrote, with the changes that programs have made in its place.
+//! Layers the changes that programs make in SoftHSM mode over a token that SoftHSM wrote, without modifying
+//! SoftHSM's files.
 //!
-//! A change names what it replaces by a hash of the content. If SoftHSM changes the same object or PIN, its
-//! new version appears, and no record is lost. `docs/internals/softhsm-mode.md` has the format.
+//! Each record of the overlay identifies the object or PIN that it replaces by a hash of the content. If
+//! SoftHSM later changes the same object or PIN, the hash no longer matches: SoftHSM's new version becomes
+//! visible, and no record is lost. `docs/internals/softhsm-mode.md` describes the format of the records.
 
 mod file;
 mod login;
 mod pins;
 
 use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::SystemTime;
 
 use strongroom_crypto::digest::digest;
 use strongroom_formats::{NEWEST, read, v2, write};
@@ -16,138 +20,140 @@ use strongroom_os::files;
 use strongroom_softhsm_files::{TOKEN_FILE, TokenDirectory, database, object_file};
 use strongroom_store::{StoreError, Write};
 
-use self::file::{BASE, OverlayFile};
+use self::file::{FINGERPRINT_KEY, OverlayFile};
 pub use self::pins::{Keys, Pin};
-use crate::Token;
-use crate::token::{decrypt, is_private};
+use crate::token::{Token, decrypt_object, is_private};
 
 const ROLES: [Role; 2] = [Role::Admin, Role::CryptoUser];
-/// The first byte of an object's record. That of a deleted object is empty.
-const PUBLIC: u8 = 1;
-const PRIVATE: u8 = 2;
-/// The purpose of the key that seals private objects.
-const OBJECTS: &str = "objects";
 
-/// SoftHSM's token and the changes to it.
+// The first byte of an object's record says whether the attributes are plain or sealed. An empty record is a
+// tombstone, which hides one of SoftHSM's objects.
+const PUBLIC_OBJECT: u8 = 1;
+const PRIVATE_OBJECT: u8 = 2;
+
+/// The label from which the key that seals the overlay's private objects is derived.
+const OBJECT_KEY_LABEL: &str = "objects";
+
+/// A token that SoftHSM wrote, together with the changes that were made to it in SoftHSM mode.
 pub struct Overlay {
     token: Token,
-    /// The names of SoftHSM's objects.
+    /// The name of each of SoftHSM's objects in `token`.
     names: BTreeMap<ObjectId, String>,
+    /// A hash of the objects and PINs in `token`.
     fingerprint: Vec<u8>,
     file: OverlayFile,
 }
 
-/// Identifies an object: by its handle if a node has created it, or else by a hash with the highest bit set.
+/// The ID of an object in an overlay.
+///
+/// An object that a node has created uses its handle as its ID. Any other object uses a hash, whose highest
+/// bit is set to distinguish it from a handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ObjectId(pub u64);
 
-/// A change.
+/// A change to a token's objects or PINs.
 pub enum Edit {
-    /// Creates or replaces an object. A private one needs the keys.
+    /// Creates or replaces an object. The keys are required if the object is private.
     Put(ObjectId, Attributes, Option<Keys>),
     /// Deletes an object.
     Delete(ObjectId),
-    /// Gives a role another PIN, or none.
+    /// Sets a role's PIN, or removes the PIN if the value is `None`.
     SetPin(Role, Option<Pin>),
 }
 
-/// Objects with their attributes; `None` for those that can't be decrypted.
+/// A list of objects with their attributes. The attributes are `None` if the object can't be decrypted.
 pub type Listing = Vec<(ObjectId, Option<Attributes>)>;
 
-/// How a token differs from what SoftHSM sees.
+/// The number of differences between a token with its overlay and the token that SoftHSM sees.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// The objects that SoftHSM lacks.
+    /// The number of objects that exist only in the overlay.
     pub new: usize,
-    /// SoftHSM's objects with other attributes.
+    /// The number of SoftHSM's objects whose attributes the overlay has changed.
     pub changed: usize,
-    /// SoftHSM's objects that were deleted.
+    /// The number of SoftHSM's objects that the overlay has deleted.
     pub deleted: usize,
-    /// The roles with another PIN.
+    /// The number of roles whose PIN the overlay has changed or removed.
     pub pins: usize,
 }
 
 impl ObjectId {
-    /// Returns the ID of some content.
+    /// Derives an ID from the SHA-256 hash of the concatenated `parts`.
     pub fn of(parts: &[&[u8]]) -> Self {
         let hash = digest(Hash::Sha256, parts);
         Self(u64::from_be_bytes(*hash.first_chunk().expect("SHA-256 is longer")) | (1 << 63))
     }
 
-    /// Returns whether it's a result of [`Self::of`].
+    /// Returns whether the ID is a hash from [`Self::of`] rather than a handle.
     pub const fn is_hash(self) -> bool {
         self.0 >> 63 == 1
     }
 }
 
 impl Overlay {
-    /// Reads the changes to a token.
+    /// Loads the overlay of a token. The overlay is empty if its file doesn't exist.
     ///
     /// # Errors
     ///
-    /// Their file is unreadable or damaged.
+    /// Fails if the overlay's file is unreadable or corrupt.
     pub fn open(token: Token) -> Result<Self, StoreError> {
         let file = OverlayFile::open(TokenDirectory::new(token.path()))?;
-        let names = names(&token);
+        let names = object_names(&token);
         Ok(Self { fingerprint: fingerprint(&token, &names), token, names, file })
     }
 
-    /// Returns whether a token has the same objects and PINs as the one below this overlay.
+    /// Returns whether `token` has the same objects and PINs as the token that this overlay was opened with.
     pub fn is_based_on(&self, token: &Token) -> bool {
-        fingerprint(token, &names(token)) == self.fingerprint
+        fingerprint(token, &object_names(token)) == self.fingerprint
     }
 
-    /// Returns whether the overlay's file is as this process has read or written it.
+    /// Returns whether the overlay's file is unchanged since this process last read or wrote it.
     pub fn is_current(&self) -> bool {
         self.file.is_current()
     }
 
-    /// Returns the IDs of all objects.
+    /// Returns the IDs of all public and private objects that exist after the overlay's changes.
     pub fn ids(&self) -> impl Iterator<Item = ObjectId> {
-        let unchanged = self.names.keys().copied().filter(|id| self.record(*id).is_none());
-        unchanged.chain(self.records().filter(|(_, record)| !record.is_empty()).map(|(id, _)| id))
+        let unchanged = self.names.keys().copied().filter(|id| !self.has_record(*id));
+        let new_or_changed = self.object_records().filter(|(_, record)| !record.is_empty()).map(|(id, _)| id);
+        unchanged.chain(new_or_changed)
     }
 
-    /// Returns the name of one of SoftHSM's objects.
+    /// Returns an object's name in SoftHSM's token, or `None` if the object exists only in the overlay.
     pub fn name(&self, id: ObjectId) -> Option<&str> {
         self.names.get(&id).map(String::as_str)
     }
 
-    /// Returns the private objects if there are keys, or else the public ones.
+    /// Lists the objects with the overlay's changes applied: the private objects if `keys` is given, and the
+    /// public objects otherwise.
     pub fn objects(&self, keys: Option<&Keys>) -> Listing {
         let mut objects = self.softhsm_objects(keys);
-        objects.retain(|(id, _)| self.record(*id).is_none());
-        objects.extend(self.own_objects(keys));
+        objects.retain(|(id, _)| !self.has_record(*id));
+        objects.extend(self.overlay_objects(keys));
         objects
     }
 
-    /// As [`Self::objects`], without the changes.
+    /// Lists the objects as SoftHSM sees them: the private objects if `keys` is given, and the public objects
+    /// otherwise.
     pub fn softhsm_objects(&self, keys: Option<&Keys>) -> Listing {
-        let key = keys.map(Keys::softhsm);
-        let open = |attributes: &Attributes| match &key {
-            Some(key) => decrypt(key.as_ref()?, attributes).ok(),
-            None => Some(attributes.clone()),
-        };
+        let token_key = keys.and_then(Keys::token_key);
+        let lists_private = keys.is_some();
 
-        let objects = self.names.iter().map(|(id, name)| (*id, &self.token.objects[name]));
-        let wanted = objects.filter(|(_, attributes)| is_private(attributes) == keys.is_some());
-        wanted.map(|(id, attributes)| (id, open(attributes))).collect()
-    }
+        let mut objects = Listing::new();
+        for (id, name) in &self.names {
+            let stored = &self.token.objects[name];
+            if is_private(stored) != lists_private {
+                continue;
+            }
 
-    /// As [`Self::objects`], with only the new and the changed ones.
-    pub fn own_objects(&self, keys: Option<&Keys>) -> Listing {
-        let key = keys.map(|keys| keys.derive(OBJECTS));
-        let decode = |format, bytes: &[u8]| read(format, bytes).ok().map(|v2::KeyMaterial(all)| all);
-
-        let objects = self.records().filter_map(|(id, record)| match (record, &key) {
-            ([PUBLIC, format, plain @ ..], None) => Some((id, decode(*format, plain))),
-            ([PRIVATE, format, sealed @ ..], Some(key)) => Some((
-                id,
-                key.open(&self.object_key(id), sealed).ok().and_then(|plain| decode(*format, &plain)),
-            )),
-            _ => None,
-        });
-        objects.collect()
+            let attributes = if lists_private {
+                token_key.as_ref().and_then(|key| decrypt_object(key, stored).ok())
+            } else {
+                Some(stored.clone())
+            };
+            objects.push((*id, attributes));
+        }
+        objects
     }
 
     /// Returns the names of SoftHSM's objects that can't be read.
@@ -155,35 +161,40 @@ impl Overlay {
         self.token.unreadable()
     }
 
-    /// Returns whether keys decrypt all new and changed objects.
+    /// Returns whether `keys` can decrypt all private objects that the overlay has added or changed.
     pub fn is_readable_with(&self, keys: &Keys) -> bool {
-        self.own_objects(Some(keys)).iter().all(|(_, attributes)| attributes.is_some())
+        self.overlay_objects(Some(keys)).iter().all(|(_, attributes)| attributes.is_some())
     }
 
-    /// Writes changes, all or none.
+    /// Writes edits to the overlay's file, either all of them or none.
     ///
     /// # Errors
     ///
-    /// The token is read-only, another process has changed it, or the disk is full.
+    /// Fails if the token is read-only, if another process has changed it, or if the disk is full.
     pub fn commit(&mut self, edits: Vec<Edit>) -> Result<(), StoreError> {
-        let mut writes: Vec<Write> = edits.into_iter().map(|edit| self.encode(edit)).collect();
-        writes.push(Write { key: BASE.to_vec(), value: Some(self.fingerprint.clone()) });
+        let mut writes: Vec<Write> = edits.into_iter().map(|edit| self.encode_edit(edit)).collect();
+        writes.push(Write { key: FINGERPRINT_KEY.to_vec(), value: Some(self.fingerprint.clone()) });
         self.file.commit(writes)
     }
 
-    /// Applies changes that are older than the overlay's own. The next commit writes them.
+    /// Applies edits that are older than the overlay, so an existing record for the same object or PIN wins.
+    ///
+    /// The edits take effect in memory, and the next commit writes them.
     pub fn assume(&mut self, edits: Vec<Edit>) {
         for edit in edits {
-            self.file.assume(self.encode(edit));
+            self.file.stage_if_absent(self.encode_edit(edit));
         }
     }
 
-    /// Counts the changes.
+    /// Counts the overlay's changes by kind.
     pub fn summary(&self) -> Summary {
-        let pins = ROLES.into_iter().filter(|role| self.has_own_pin(*role)).count();
+        let pins = ROLES.into_iter().filter(|role| self.overrides_pin(*role)).count();
         let mut summary = Summary { pins, ..Summary::default() };
-        for (id, record) in self.records() {
-            match (self.names.contains_key(&id), record.is_empty()) {
+
+        for (id, record) in self.object_records() {
+            let exists_in_softhsm = self.names.contains_key(&id);
+            let is_tombstone = record.is_empty();
+            match (exists_in_softhsm, is_tombstone) {
                 (false, false) => summary.new += 1,
                 (true, false) => summary.changed += 1,
                 (true, true) => summary.deleted += 1,
@@ -193,80 +204,135 @@ impl Overlay {
         summary
     }
 
-    /// Returns whether there are changes, and SoftHSM's files have changed or been restored since the last.
+    /// Returns whether the overlay has changes, and SoftHSM's files were modified or restored after the last
+    /// of those changes.
     pub fn has_diverged(&self) -> bool {
         if self.summary() == Summary::default() {
             return false;
         }
 
-        self.file.records.get(BASE).is_some_and(|base| *base != self.fingerprint) || self.was_restored()
+        let stored_fingerprint = self.file.records.get(FINGERPRINT_KEY);
+        stored_fingerprint.is_some_and(|stored| *stored != self.fingerprint) || self.was_restored()
     }
 
-    /// A restored file has the same content, so only its times tell that a change was meant to be undone.
+    /// Returns whether a file whose content the overlay overrides was restored from a backup.
+    ///
+    /// A restored file has the same content as before. Only its timestamps show that the user meant to undo a
+    /// change.
     fn was_restored(&self) -> bool {
-        let hidden: Vec<&str> = self.records().filter_map(|(id, _)| self.name(id)).collect();
-        if hidden.iter().any(|name| self.changed_later(name)) {
+        let overridden_objects: Vec<&str> =
+            self.object_records().filter_map(|(id, _)| self.name(id)).collect();
+        if overridden_objects.iter().any(|name| self.changed_after_overlay(name)) {
             return true;
         }
 
-        let hides_pin = ROLES.into_iter().any(|role| self.has_own_pin(role));
-        (hides_pin && self.is_older_copy(TOKEN_FILE))
-            || ((hides_pin || !hidden.is_empty()) && self.is_older_copy(database::FILE))
-    }
-
-    /// Returns whether one of SoftHSM's files has changed after the overlay's file.
-    fn changed_later(&self, name: &str) -> bool {
-        match (files::stamp(&self.token.path().join(name)), files::stamp(&self.file.directory.overlay())) {
-            (Ok(file), Ok(overlay)) => file.changed > overlay.changed,
-            _ => false,
+        let overrides_pin = ROLES.into_iter().any(|role| self.overrides_pin(role));
+        if overrides_pin && self.is_restored_copy(TOKEN_FILE) {
+            return true;
         }
+
+        // A database holds both the PINs and the objects.
+        (overrides_pin || !overridden_objects.is_empty()) && self.is_restored_copy(database::FILE)
     }
 
-    /// Recognizes a restored copy of a file that SoftHSM rewrites at each login. Unlike `cp -a` and `tar`,
-    /// SoftHSM never sets the modification time back.
-    fn is_older_copy(&self, name: &str) -> bool {
-        let [file, overlay] = [self.token.path().join(name), self.file.directory.overlay()]
-            .map(|path| path.metadata().and_then(|metadata| metadata.modified()).ok());
-        self.changed_later(name) && file < overlay
+    /// Returns whether one of SoftHSM's files has a later change time (ctime) than the overlay's file.
+    fn changed_after_overlay(&self, file_name: &str) -> bool {
+        let Ok(file) = files::stamp(&self.token.path().join(file_name)) else { return false };
+        let Ok(overlay) = files::stamp(&self.file.directory.overlay()) else { return false };
+        file.changed > overlay.changed
     }
 
-    fn encode(&self, edit: Edit) -> Write {
+    /// Returns whether a file that SoftHSM rewrites at each login was replaced with an older copy.
+    ///
+    /// A new change time alone proves nothing for such a file. But `cp -a` and `tar` also set the
+    /// modification time back, which SoftHSM never does.
+    fn is_restored_copy(&self, file_name: &str) -> bool {
+        let file_modified = modification_time(&self.token.path().join(file_name));
+        let overlay_modified = modification_time(&self.file.directory.overlay());
+        self.changed_after_overlay(file_name) && file_modified < overlay_modified
+    }
+
+    /// Lists the objects that the overlay has added or changed: the private objects if `keys` is given, and
+    /// the public objects otherwise.
+    fn overlay_objects(&self, keys: Option<&Keys>) -> Listing {
+        let sealing_key = keys.map(|keys| keys.derive(OBJECT_KEY_LABEL));
+
+        let mut objects = Listing::new();
+        for (id, record) in self.object_records() {
+            let attributes = match (record, &sealing_key) {
+                ([PUBLIC_OBJECT, format, plain @ ..], None) => decode_attributes(*format, plain),
+                ([PRIVATE_OBJECT, format, sealed @ ..], Some(sealing_key)) => {
+                    let plain = sealing_key.open(&self.record_key(id), sealed).ok();
+                    plain.and_then(|plain| decode_attributes(*format, &plain))
+                }
+                _ => continue,
+            };
+            objects.push((id, attributes));
+        }
+        objects
+    }
+
+    fn encode_edit(&self, edit: Edit) -> Write {
         match edit {
             Edit::Put(id, attributes, keys) => {
-                let key = self.object_key(id);
-                let keys =
-                    is_private(&attributes).then(|| keys.expect("only a login reaches private objects"));
-                let plain = write(&v2::KeyMaterial(attributes));
-                let value = match keys {
-                    Some(keys) => [&[PRIVATE, NEWEST], &*keys.derive(OBJECTS).seal(&key, &plain)].concat(),
-                    None => [&[PUBLIC, NEWEST], &*plain].concat(),
-                };
-                Write { key, value: Some(value) }
+                let key = self.record_key(id);
+                let record = encode_object(&key, attributes, keys.as_ref());
+                Write { key, value: Some(record) }
             }
-            Edit::Delete(id) => Write { key: self.object_key(id), value: id.is_hash().then(Vec::new) },
+            // An object with a hash as its ID is stored outside the overlay, so a tombstone must hide it.
+            Edit::Delete(id) if id.is_hash() => Write { key: self.record_key(id), value: Some(Vec::new()) },
+            Edit::Delete(id) => Write { key: self.record_key(id), value: None },
             Edit::SetPin(role, pin) => self.pin_write(role, pin.as_ref()),
         }
     }
 
-    fn record(&self, id: ObjectId) -> Option<&Vec<u8>> {
-        self.file.records.get(&self.object_key(id))
+    /// Returns whether the overlay has created, changed or deleted an object.
+    fn has_record(&self, id: ObjectId) -> bool {
+        self.file.records.contains_key(&self.record_key(id))
     }
 
-    fn records(&self) -> impl Iterator<Item = (ObjectId, &[u8])> {
-        let all = self.file.records.range(self.object_key(ObjectId(0))..=self.object_key(ObjectId(u64::MAX)));
-        all.filter_map(|(key, record)| Some((ObjectId(u64::from_be_bytes(*key.last_chunk()?)), &record[..])))
+    /// Returns the records of this token's objects, including tombstones.
+    fn object_records(&self) -> impl Iterator<Item = (ObjectId, &[u8])> {
+        let object_keys = self.record_key(ObjectId(0))..=self.record_key(ObjectId(u64::MAX));
+        self.file.records.range(object_keys).filter_map(|(key, record)| {
+            let id = ObjectId(u64::from_be_bytes(*key.last_chunk()?));
+            Some((id, record.as_slice()))
+        })
     }
 
-    /// With the serial number, another token that is copied over this one doesn't get its objects.
-    fn object_key(&self, id: ObjectId) -> Vec<u8> {
+    /// Returns the key of an object's record. The key contains the token's serial number, so a different
+    /// token that is copied into the same directory doesn't inherit the overlay's objects.
+    fn record_key(&self, id: ObjectId) -> Vec<u8> {
         [b"o", self.token.serial().as_bytes(), &id.0.to_be_bytes()].concat()
     }
 }
 
-/// Leaves out the empty files of objects that SoftHSM didn't finish.
-fn names(token: &Token) -> BTreeMap<ObjectId, String> {
-    let objects = token.objects.iter().filter(|(_, attributes)| !attributes.is_empty());
-    objects
+/// Encodes the record of an object. A private object is sealed, and bound to `record_key`.
+fn encode_object(record_key: &[u8], attributes: Attributes, keys: Option<&Keys>) -> Vec<u8> {
+    let needs_sealing = is_private(&attributes);
+    let plain = write(&v2::KeyMaterial(attributes));
+    if !needs_sealing {
+        return [&[PUBLIC_OBJECT, NEWEST], &*plain].concat();
+    }
+
+    let keys = keys.expect("only a login reaches private objects");
+    let sealed = keys.derive(OBJECT_KEY_LABEL).seal(record_key, &plain);
+    [&[PRIVATE_OBJECT, NEWEST], &*sealed].concat()
+}
+
+fn decode_attributes(format: u8, bytes: &[u8]) -> Option<Attributes> {
+    let v2::KeyMaterial(attributes) = read(format, bytes).ok()?;
+    Some(attributes)
+}
+
+/// Computes the ID of each of SoftHSM's objects, and maps the IDs to the objects' names.
+///
+/// Skips objects without attributes, which SoftHSM started to create but didn't finish.
+fn object_names(token: &Token) -> BTreeMap<ObjectId, String> {
+    token
+        .objects
+        .iter()
+        .filter(|(_, attributes)| !attributes.is_empty())
         .map(|(name, attributes)| {
             let content = Blob::from(object_file::encode(attributes));
             (ObjectId::of(&[name.as_bytes(), &content]), name.clone())
@@ -274,8 +340,13 @@ fn names(token: &Token) -> BTreeMap<ObjectId, String> {
         .collect()
 }
 
+/// Returns a hash that changes whenever SoftHSM changes one of the token's objects or PINs.
 fn fingerprint(token: &Token, names: &BTreeMap<ObjectId, String>) -> Vec<u8> {
     let ids: Vec<u8> = names.keys().flat_map(|id| id.0.to_be_bytes()).collect();
-    let [officer, user] = ROLES.map(|role| token.sealed_key(role).map_or(&[][..], |key| &key.0));
-    digest(Hash::Sha256, &[officer, user, &ids])
+    let [officer_key, user_key] = ROLES.map(|role| token.sealed_key_bytes(role));
+    digest(Hash::Sha256, &[officer_key, user_key, &ids])
+}
+
+fn modification_time(path: &Path) -> Option<SystemTime> {
+    path.metadata().and_then(|metadata| metadata.modified()).ok()
 }

@@ -1,99 +1,118 @@
-//! The keys that a PIN decrypts, and the records of PINs that were set in SoftHSM's place.
+//! The keys that a login decrypts, and the overlay's records for PINs that were set in SoftHSM mode.
+//!
+//! A plain PIN record consists of the tentative flag (0 or 1), the epoch, the parameters of the password
+//! hash, a zero byte, and the keys, encrypted with the PIN. Most records are sealed once more; see
+//! [`Pin::encode`].
 
 use strongroom_crypto::digest::digest;
 use strongroom_crypto::password;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, Hash};
 
-use crate::token_key::{self, SealedKey, TokenKey};
+use crate::token_key::{SealedKey, TOKEN_KEY_LEN, TokenKey, derive_key};
 
-const KEY_LEN: usize = 32;
-/// The first byte of a record that is sealed as a whole. A plain record begins with 0 or 1.
+/// The length of the overlay key, in bytes.
+const OVERLAY_KEY_LEN: usize = 32;
+/// The first byte of a PIN record that is sealed as a whole. A plain record starts with 0 or 1.
 const SEALED_RECORD: u8 = 2;
 
-/// What a PIN decrypts: the key of the overlay's private objects, followed by SoftHSM's key if that is known.
+/// The keys that a correct PIN decrypts: the overlay key, which protects the overlay's private objects, and
+/// usually SoftHSM's token key.
 #[derive(Clone, Debug)]
 pub struct Keys {
+    /// The overlay key, followed by SoftHSM's token key if that is known.
     bytes: Blob,
-    /// Whether the keys follow from SoftHSM's key. Otherwise only PIN records have them.
+    /// Whether the overlay key is derived from SoftHSM's token key. A generated overlay key exists only in
+    /// PIN records.
     is_derived: bool,
 }
 
-/// A PIN that takes the place of SoftHSM's.
+/// A PIN that replaces SoftHSM's PIN for a role. It's stored only as the [`Keys`] that it encrypts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pin {
-    /// The user's epoch, which tickets contain.
+    /// The user's login epoch, which tickets contain.
     pub(super) epoch: u64,
-    /// Whether it's from a copy by commit a2c6157c, so that SoftHSM's PIN may be the newer one.
+    /// Whether SoftHSM's PIN stays valid as well. This is set for a PIN that was migrated from an unprotected
+    /// copy of the token (commit a2c6157c), because SoftHSM's PIN may be newer than the copy.
     pub(super) is_tentative: bool,
+    /// Whether the overlay key in `sealed_keys` is derived from SoftHSM's token key rather than generated.
     has_derived_keys: bool,
-    /// The password's hash without its output.
+    /// The salt and cost of the PIN's password hash, as a PHC string whose output is zeroed.
     parameters: String,
+    /// The bytes of the [`Keys`], encrypted with a key that is derived from the PIN's password hash.
     sealed_keys: Vec<u8>,
 }
 
 impl Keys {
-    /// Returns a new key for an overlay, without SoftHSM's.
+    /// Generates a random overlay key, for use when SoftHSM's token key is unknown.
     pub fn generate() -> Self {
         Self { bytes: SealingKey::generate().to_bytes(), is_derived: false }
     }
 
-    pub(super) fn of_softhsm(key: &TokenKey) -> Self {
-        let mut bytes = sealing_key(&key.0).derive("softhsm overlay").to_bytes();
-        bytes.extend(&key.0);
+    /// Derives the overlay key from SoftHSM's token key, and returns both keys.
+    pub(super) fn from_token_key(token_key: &TokenKey) -> Self {
+        let mut bytes = sealing_key(&token_key.0).derive("softhsm overlay").to_bytes();
+        bytes.extend(&token_key.0);
         Self { bytes, is_derived: true }
     }
 
-    /// Derives a key for a purpose.
+    /// Derives a subkey from the overlay key, for the purpose that `label` names.
     pub fn derive(&self, label: &str) -> SealingKey {
-        sealing_key(&self.bytes[..KEY_LEN]).derive(label)
+        sealing_key(&self.bytes[..OVERLAY_KEY_LEN]).derive(label)
     }
 
-    pub(super) fn softhsm(&self) -> Option<TokenKey> {
-        match &self.bytes[KEY_LEN..] {
+    /// Returns SoftHSM's token key, if it's known.
+    pub(super) fn token_key(&self) -> Option<TokenKey> {
+        match &self.bytes[OVERLAY_KEY_LEN..] {
             [] => None,
             key => Some(TokenKey(Blob::from(key))),
         }
     }
 
-    pub(super) fn without_softhsm(&self) -> Self {
-        Self { bytes: Blob::from(&self.bytes[..KEY_LEN]), ..*self }
+    pub(super) fn without_token_key(&self) -> Self {
+        Self { bytes: Blob::from(&self.bytes[..OVERLAY_KEY_LEN]), ..*self }
     }
 }
 
 impl Pin {
-    /// Encrypts keys for the PIN that has this hash, which is all that a cluster knows of it. The hash itself
-    /// isn't stored. Returns `None` if it's malformed.
+    /// Encrypts `keys` for a PIN. Returns `None` if `hash` is malformed.
+    ///
+    /// The PIN is identified by its password hash, because a cluster knows nothing else about it. The hash
+    /// decrypts the keys, so only its salt and cost are stored.
     pub(super) fn seal(keys: &Keys, hash: &str, epoch: u64) -> Option<Self> {
         Some(Self {
             epoch,
             is_tentative: false,
             has_derived_keys: keys.is_derived,
             parameters: password::without_output(hash)?,
-            sealed_keys: key_of(hash).seal(&[], &keys.bytes),
+            sealed_keys: key_from_hash(hash).seal(&[], &keys.bytes),
         })
     }
 
-    /// Leaves SoftHSM's PIN valid, too, until somebody gives one of the two.
+    /// Marks the PIN as tentative: SoftHSM's PIN stays valid too, until a login uses one of the two PINs.
     #[must_use]
     pub fn tentative(self) -> Self {
         Self { is_tentative: true, ..self }
     }
 
+    /// Decrypts the keys. Returns `None` if `pin` is wrong.
     pub(super) fn open(&self, pin: &[u8]) -> Option<Keys> {
         let hash = password::recompute(password::typed(pin), &self.parameters)?;
-        let bytes = key_of(&hash).open(&[], &self.sealed_keys).ok()?;
-        if ![KEY_LEN, 2 * KEY_LEN].contains(&bytes.len()) {
+        let bytes = key_from_hash(&hash).open(&[], &self.sealed_keys).ok()?;
+
+        if ![OVERLAY_KEY_LEN, OVERLAY_KEY_LEN + TOKEN_KEY_LEN].contains(&bytes.len()) {
             return None;
         }
         Some(Keys { bytes, is_derived: self.has_derived_keys })
     }
 
-    /// Returns the record. `replaced` is SoftHSM's encrypted key for the same role.
+    /// Encodes the PIN as a record of the overlay.
     ///
-    /// The record is sealed under that value, so nobody can open it once SoftHSM has changed the role's PIN.
-    /// A record with a generated key stays plain, because the overlay's objects would be lost with it.
-    pub(super) fn encode(&self, replaced: Option<&SealedKey>) -> Vec<u8> {
+    /// The record is sealed under `softhsm_key`, which is SoftHSM's encrypted token key for the same role.
+    /// SoftHSM overwrites that value when it changes the role's PIN, and the record then can't be opened
+    /// again. A record with a generated overlay key stays plain, because losing it would lose the overlay's
+    /// objects.
+    pub(super) fn encode(&self, softhsm_key: Option<&SealedKey>) -> Vec<u8> {
         let flag = [u8::from(self.is_tentative)];
         let epoch = self.epoch.to_le_bytes();
         let plain = [&flag[..], &epoch, self.parameters.as_bytes(), &[0], &self.sealed_keys].concat();
@@ -101,20 +120,22 @@ impl Pin {
         if !self.has_derived_keys {
             return plain;
         }
-        [&[SEALED_RECORD][..], &record_key(replaced).seal(&[], &plain)].concat()
+        [&[SEALED_RECORD][..], &record_sealing_key(softhsm_key).seal(&[], &plain)].concat()
     }
 
-    pub(super) fn decode(record: &[u8], replaced: Option<&SealedKey>) -> Option<Self> {
+    /// Decodes a record. Returns `None` if it's empty, malformed, or sealed under a different `softhsm_key`.
+    pub(super) fn decode(record: &[u8], softhsm_key: Option<&SealedKey>) -> Option<Self> {
         let [SEALED_RECORD, sealed @ ..] = record else { return Self::decode_plain(record) };
 
-        let pin = Self::decode_plain(&record_key(replaced).open(&[], sealed).ok()?)?;
-        Some(Self { has_derived_keys: true, ..pin })
+        let plain = record_sealing_key(softhsm_key).open(&[], sealed).ok()?;
+        Some(Self { has_derived_keys: true, ..Self::decode_plain(&plain)? })
     }
 
     fn decode_plain(record: &[u8]) -> Option<Self> {
         let ([is_tentative @ (0 | 1), epoch @ ..], rest) = record.split_first_chunk::<9>()? else {
             return None;
         };
+
         let mut parts = rest.splitn(2, |byte| *byte == 0);
         let parameters = str::from_utf8(parts.next()?).ok()?.to_owned();
         let sealed_keys = parts.next()?.to_owned();
@@ -122,32 +143,41 @@ impl Pin {
         Some(Self {
             epoch: u64::from_le_bytes(*epoch),
             is_tentative: *is_tentative != 0,
-            has_derived_keys: sealed_keys.len() > KEY_LEN + SealingKey::OVERHEAD,
+            // If the record also contains SoftHSM's token key, the overlay key was derived from that key.
+            has_derived_keys: sealed_keys.len() > OVERLAY_KEY_LEN + SealingKey::OVERHEAD,
             parameters,
             sealed_keys,
         })
     }
 }
 
-/// Returns whether a record has a generated key, which SoftHSM's files can't give again.
+/// Returns whether a PIN record holds a generated overlay key, which can't be recovered from SoftHSM's files.
 pub(super) fn has_generated_key(record: &[u8]) -> bool {
     Pin::decode_plain(record).is_some_and(|pin| !pin.has_derived_keys)
 }
 
-/// Returns the PIN in a record that format 1 has left unsealed.
-pub(super) fn unsealed(record: &[u8]) -> Option<Pin> {
+/// Decodes a PIN record that should be sealed, but is plain because format 1 of the overlay wrote it. Returns
+/// `None` for any other record.
+pub(super) fn decode_format_1(record: &[u8]) -> Option<Pin> {
     Pin::decode_plain(record).filter(|pin| pin.has_derived_keys)
 }
 
-/// The record's name has a part of the plain hash of the same value, so this hash needs a prefix.
-fn record_key(replaced: Option<&SealedKey>) -> SealingKey {
-    let replaced = replaced.map_or(&[][..], |key| &key.0);
-    sealing_key(&digest(Hash::Sha256, &[b"strongroom PIN record\0", replaced]))
+/// Derives the key that seals a whole PIN record from SoftHSM's encrypted token key.
+fn record_sealing_key(softhsm_key: Option<&SealedKey>) -> SealingKey {
+    let input = softhsm_key.map_or(&[][..], |key| &key.0);
+
+    // The prefix separates this hash from the plain SHA-256 hash of the same input, which isn't secret:
+    // the record's lookup key contains a part of that hash.
+    sealing_key(&digest(Hash::Sha256, &[b"strongroom PIN record\0", input]))
 }
 
-/// A token's hashes are fast. With SoftHSM's most rounds on top, a guess costs no less than on its own files.
-fn key_of(hash: &str) -> SealingKey {
-    sealing_key(&token_key::derive(hash.as_bytes(), &[u8::MAX]))
+/// Derives the key that encrypts the [`Keys`] from a PIN's password hash.
+///
+/// The cluster of a token uses a fast password hash. SoftHSM's key derivation is applied on top, so guessing
+/// the PIN from this record costs at least as much as guessing it from SoftHSM's files.
+fn key_from_hash(hash: &str) -> SealingKey {
+    // The salt 255 selects SoftHSM's maximum number of rounds.
+    sealing_key(&derive_key(hash.as_bytes(), &[u8::MAX]))
 }
 
 fn sealing_key(bytes: &[u8]) -> SealingKey {
@@ -166,7 +196,7 @@ mod tests {
 
     #[test]
     fn record_opens_only_with_its_pin_and_lacks_the_hash() {
-        let keys = Keys::of_softhsm(&TokenKey(Blob::from([9; KEY_LEN])));
+        let keys = Keys::from_token_key(&TokenKey(Blob::from([9; TOKEN_KEY_LEN])));
         let hash = password::hash(b"1234", HashCost::Fast).unwrap();
         let record = Pin::seal(&keys, &hash, 7).unwrap().tentative().encode(Some(&encrypted_key(1)));
 
@@ -175,16 +205,16 @@ mod tests {
         assert_eq!(pin.open(b"1234").unwrap().bytes, keys.bytes);
         assert!(pin.open(b"1235").is_none());
         assert!(!pin.parameters.contains(hash.rsplit('$').next().unwrap()));
-        assert!(key_of(&pin.parameters).open(&[], &pin.sealed_keys).is_err());
+        assert!(key_from_hash(&pin.parameters).open(&[], &pin.sealed_keys).is_err());
     }
 
     #[test]
     fn only_a_record_with_a_generated_key_outlives_softhsms_pin() {
         let hash = password::hash(b"1234", HashCost::Fast).unwrap();
-        let derived = Keys::of_softhsm(&TokenKey(Blob::from([9; KEY_LEN])));
+        let derived = Keys::from_token_key(&TokenKey(Blob::from([9; TOKEN_KEY_LEN])));
 
         for (keys, outlives) in
-            [(derived.without_softhsm(), false), (derived, false), (Keys::generate(), true)]
+            [(derived.without_token_key(), false), (derived, false), (Keys::generate(), true)]
         {
             let record = Pin::seal(&keys, &hash, 7).unwrap().encode(Some(&encrypted_key(1)));
             assert_eq!(Pin::decode(&record, Some(&encrypted_key(2))).is_some(), outlives);

@@ -1,37 +1,38 @@
-//! Compares an entry with the objects that have its label. An existing key is never replaced.
+//! Compares an entry with the token objects that have the entry's label, to find out which objects are still
+//! missing. A seed never replaces an existing key, so a mismatch is a conflict.
 
 use strongroom_crypto::x509::Certificate;
-use strongroom_model::ObjectClass::{self, PrivateKey, PublicKey};
-use strongroom_model::{AttributeType as A, Attributes, ObjectInfo, Profile};
+use strongroom_model::{AttributeType as A, Attributes, ObjectClass, ObjectInfo, Profile};
 
 use crate::entry::{Entry, KeySource};
 use crate::error::ConflictError;
-use crate::templates::FLAGS;
+use crate::flags::FLAGS;
 
-/// An object on the token.
+/// An object that exists on the token.
 #[derive(Clone)]
 pub struct StoredObject {
-    /// Its handle, class, type and size.
+    /// The object's handle, class, key type and size.
     pub info: ObjectInfo,
-    /// The attributes of [`Self::wanted_attributes`] that it has.
+    /// The object's values for [`Self::wanted_attributes`], as far as it has these attributes.
     pub attributes: Attributes,
-    /// Whether it has the entry's [`Entry::check_value`].
+    /// Whether the object's `CKA_CHECK_VALUE` equals [`Entry::check_value`].
     pub has_check_value: bool,
 }
 
-/// What a token has of an entry.
+/// The result of comparing an entry with the objects on a token.
 #[derive(Default)]
 pub struct Comparison {
-    /// The entry's objects that exist.
+    /// The entry's objects that already exist on the token.
     pub present: Vec<StoredObject>,
-    /// A self-signed certificate whose generated key is lost, because the command was killed between the two.
+    /// A self-signed certificate whose generated key is lost, because the command was killed after it stored
+    /// the certificate and before it stored the key.
     pub orphan: Option<StoredObject>,
-    /// The flags that have another value on the token.
+    /// The names of the flags whose value on the token differs from the entry's value.
     pub different_flags: Vec<&'static str>,
 }
 
 impl StoredObject {
-    /// Returns the attributes that a comparison needs of an object. None of them is secret.
+    /// Returns the attributes that [`Entry::compare`] needs from an object of a class. None is secret.
     pub fn wanted_attributes(class: ObjectClass) -> Vec<A> {
         let identity: &[A] = match class {
             ObjectClass::Certificate => &[A::ID, A::VALUE],
@@ -48,21 +49,23 @@ impl StoredObject {
         }
     }
 
-    /// Returns the certificate, if the object is a valid one.
+    /// Parses the object as an X.509 certificate. Returns `None` if it's another object, or malformed.
     pub fn certificate(&self) -> Option<Certificate> {
         Certificate::from_der(self.attributes.bytes(A::VALUE)?).ok()
     }
 }
 
 impl Comparison {
-    /// Returns the entry's object of a class, if it exists.
+    /// Returns the entry's object of a class, if the token has that object.
     pub fn get(&self, class: ObjectClass) -> Option<&StoredObject> {
         self.present.iter().find(|object| object.info.class == class)
     }
 }
 
 impl Entry {
-    /// Returns the check value of an imported secret key. Nothing else can tell whether a token has that key.
+    /// Returns the check value of the entry's key, if it's an imported secret key.
+    ///
+    /// A secret key has no public half, so only its check value shows whether a token has the same key.
     pub fn check_value(&self) -> Option<[u8; 3]> {
         match &self.key {
             Some(KeySource::Imported(material)) if material.key_type.is_secret() => {
@@ -72,30 +75,37 @@ impl Entry {
         }
     }
 
-    /// Finds the entry's objects among those that have its label. Fails if the others are in the way.
+    /// Finds the entry's objects among `stored`, the token objects that have the entry's label.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the label is taken by different objects, or if a partly created entry can't be completed.
     pub fn compare(&self, stored: &[StoredObject], profile: Profile) -> Result<Comparison, ConflictError> {
         let mut comparison = Comparison::default();
         for class in self.classes() {
-            let same = self.find_own(class, stored, comparison.present.first())?;
-            comparison.present.extend(same.cloned());
+            if let Some(object) = self.find_match(class, stored, comparison.present.first())? {
+                comparison.present.push(object.clone());
+            }
         }
+
         if comparison.present.is_empty() && !stored.is_empty() {
-            return Err(ConflictError::OtherClass);
+            return Err(ConflictError::DifferentClass);
         }
         if matches!(self.key, Some(KeySource::Generated(_))) {
-            self.check_generated(&mut comparison)?;
+            self.check_resumable(&mut comparison)?;
         }
 
         for (name, attribute, _) in FLAGS {
-            if comparison.present.iter().any(|object| self.has_other_flag(object, attribute, profile)) {
+            if comparison.present.iter().any(|object| self.flag_differs(object, attribute, profile)) {
                 comparison.different_flags.push(name);
             }
         }
         Ok(comparison)
     }
 
-    /// Returns the entry's object of a class. Fails if the token has only different ones of that class.
-    fn find_own<'a>(
+    /// Returns the stored object of a class that matches the entry, or `None` if the class has no objects.
+    /// Fails if the class has objects, but none of them matches.
+    fn find_match<'a>(
         &self,
         class: ObjectClass,
         stored: &'a [StoredObject],
@@ -103,70 +113,96 @@ impl Entry {
     ) -> Result<Option<&'a StoredObject>, ConflictError> {
         let mut result = Ok(None);
         for object in stored.iter().filter(|object| object.info.class == class) {
-            match self.difference(object, sibling) {
-                None => return Ok(Some(object)),
-                Some(difference) => result = Err(ConflictError::Different(difference)),
+            match self.check_match(object, sibling) {
+                Ok(()) => return Ok(Some(object)),
+                Err(conflict) => result = Err(conflict),
             }
         }
         result
     }
 
-    fn has_other_flag(&self, object: &StoredObject, attribute: A, profile: Profile) -> bool {
-        let wanted = self.flags_of(object.info.class, profile).bool(attribute);
-        wanted.is_some_and(|wanted| wanted != object.attributes.bool(attribute).unwrap_or_default())
+    /// Checks that a stored object has the entry's key, certificate and ID.
+    ///
+    /// `sibling` is an object of another class that has already matched the entry, if there is one.
+    fn check_match(
+        &self,
+        object: &StoredObject,
+        sibling: Option<&StoredObject>,
+    ) -> Result<(), ConflictError> {
+        if let Some(KeySource::Generated(spec)) = &self.key
+            && let Some(key_type) = object.info.key_type
+            && !spec.matches(key_type, object.info.size, &object.attributes)
+        {
+            return Err(ConflictError::Different("another type, size or curve"));
+        }
+        if !self.has_same_key(object, sibling) {
+            return Err(ConflictError::Different("another key"));
+        }
+
+        if object.info.class == ObjectClass::Certificate && !self.has_same_certificate(object) {
+            return Err(ConflictError::Different("another certificate"));
+        }
+
+        if let Some(id) = &self.id
+            && object.attributes.bytes(A::ID).unwrap_or_default() != &id[..]
+        {
+            return Err(ConflictError::Different("another ID"));
+        }
+        Ok(())
     }
 
-    /// Returns how an object differs from the entry. `sibling` is an object of the entry that was found
-    /// before.
-    fn difference(&self, object: &StoredObject, sibling: Option<&StoredObject>) -> Option<&'static str> {
-        let StoredObject { info, attributes, has_check_value } = object;
-
-        let is_same_key = match &self.key {
+    fn has_same_key(&self, object: &StoredObject, sibling: Option<&StoredObject>) -> bool {
+        match &self.key {
             None => true,
             Some(KeySource::Imported(material)) if material.key_type.is_secret() => {
-                *has_check_value
-                    && (info.key_type, info.size) == (Some(material.key_type), material.key.size())
+                object.has_check_value
+                    && object.info.key_type == Some(material.key_type)
+                    && object.info.size == material.key.size()
             }
             Some(KeySource::Imported(material)) => object.public_key_info() == material.public_key_info(),
-            Some(KeySource::Generated(spec)) => {
-                if info.key_type.is_some_and(|key_type| !spec.fits(key_type, info.size, attributes)) {
-                    return Some("another type, size or curve");
-                }
+            // A generated key can have any value, but all objects of the entry must belong to the same key.
+            Some(KeySource::Generated(_)) => {
                 sibling.is_none_or(|sibling| sibling.public_key_info() == object.public_key_info())
             }
-        };
-        if !is_same_key {
-            return Some("another key");
         }
-
-        if info.class == ObjectClass::Certificate {
-            let is_same = match &self.self_signed {
-                Some(subject) => object
-                    .certificate()
-                    .is_some_and(|found| found.subject() == *subject && found.names_as_issuer(&found)),
-                None => object.certificate() == self.certificate,
-            };
-            if !is_same {
-                return Some("another certificate");
-            }
-        }
-
-        if self.id.as_ref().is_some_and(|id| attributes.bytes(A::ID).unwrap_or_default() != &id[..]) {
-            return Some("another ID");
-        }
-        None
     }
 
-    /// Checks that a generated entry can be completed. Its objects are created in the order certificate,
-    /// private key, public key, and only the last one follows from the others.
-    fn check_generated(&self, comparison: &mut Comparison) -> Result<(), ConflictError> {
-        let found =
-            [ObjectClass::Certificate, PrivateKey, PublicKey].map(|class| comparison.get(class).is_some());
-        match found {
-            [_, false, true] => return Err(ConflictError::NoPrivateKey),
-            [false, true, _] if self.self_signed.is_some() => return Err(ConflictError::NoCertificate),
-            [true, false, false] => comparison.orphan = comparison.present.pop(),
-            _ => {}
+    fn has_same_certificate(&self, object: &StoredObject) -> bool {
+        let stored = object.certificate();
+        match &self.self_signed {
+            Some(subject) => {
+                stored.is_some_and(|stored| stored.subject() == *subject && stored.names_as_issuer(&stored))
+            }
+            None => stored == self.certificate,
+        }
+    }
+
+    /// Returns whether the entry sets a boolean attribute to a different value than a stored object has.
+    fn flag_differs(&self, object: &StoredObject, attribute: A, profile: Profile) -> bool {
+        let expected = self.flag_attributes(object.info.class, profile).bool(attribute);
+        let actual = object.attributes.bool(attribute).unwrap_or_default();
+        expected.is_some_and(|expected| expected != actual)
+    }
+
+    /// Checks that the missing objects of an entry with a generated key can still be created, and marks a
+    /// certificate without its key as an orphan.
+    ///
+    /// The objects are created in the order certificate, private key, public key. Only the public key can be
+    /// reconstructed from the other objects.
+    fn check_resumable(&self, comparison: &mut Comparison) -> Result<(), ConflictError> {
+        let has_certificate = comparison.get(ObjectClass::Certificate).is_some();
+        let has_private_key = comparison.get(ObjectClass::PrivateKey).is_some();
+        let has_public_key = comparison.get(ObjectClass::PublicKey).is_some();
+
+        if has_public_key && !has_private_key {
+            return Err(ConflictError::NoPrivateKey);
+        }
+        if has_private_key && !has_certificate && self.self_signed.is_some() {
+            return Err(ConflictError::NoCertificate);
+        }
+
+        if has_certificate && !has_private_key {
+            comparison.orphan = comparison.present.pop();
         }
         Ok(())
     }

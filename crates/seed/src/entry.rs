@@ -1,4 +1,5 @@
-//! One entry of a seed file: a key, a certificate, or both, with one label.
+//! Validates one entry of a seed file, and loads its files. An entry is a key, a certificate, or both, under
+//! one label.
 
 use std::path::{Path, PathBuf};
 
@@ -8,55 +9,56 @@ use strongroom_os::terminal::quoted_path;
 use zeroize::Zeroizing;
 
 use crate::error::EntryError;
+use crate::flags::{FLAGS, key_pair_half};
 use crate::key::{KeyMaterial, KeySpec};
 use crate::key_file::KeyFile;
 
-/// The longest label and the longest ID, in bytes.
-const MAX_NAME: usize = 255;
-/// The most files of an entry.
+/// The maximum length of a label or an ID, in bytes.
+const MAX_NAME_LEN: usize = 255;
+/// The maximum number of files in an entry.
 const MAX_FILES: usize = 16;
-/// The most certificates of an entry.
+/// The maximum number of certificates in an entry.
 const MAX_CERTIFICATES: usize = 100;
-/// The shortest name of a file that is taken for a key: 16 bytes in hexadecimal.
-const MIN_KEY_DIGITS: usize = 32;
+/// The minimum length at which a file name is suspected to be a pasted key: 16 bytes in hexadecimal.
+const MIN_ENCODED_KEY_LEN: usize = 32;
 
-/// A function that returns the content of a file, or [`EntryError::Read`].
+/// A callback that returns the content of a file, or fails with [`EntryError::Read`].
 pub type ReadFile<'a> = dyn FnMut(&Path) -> Result<Blob, EntryError> + 'a;
 
-/// The fields of an entry, as a seed file or a command line has them.
+/// The unvalidated fields of an entry, as they appear in a seed file or on the command line.
 #[derive(Default)]
 pub struct Declaration {
-    /// The label of its objects.
+    /// The `CKA_LABEL` of the entry's objects.
     pub label: String,
-    /// Their ID, in hexadecimal.
+    /// The `CKA_ID` of the entry's objects, in hexadecimal.
     pub id: Option<String>,
-    /// The files with its key and certificates.
+    /// The files that contain the key and the certificates.
     pub files: Vec<PathBuf>,
-    /// The password of those files.
+    /// The password that decrypts `files`.
     pub password: Option<Zeroizing<String>>,
-    /// The type of its key, such as `rsa:2048`.
+    /// The type of the key, such as `rsa:2048`.
     pub key_type: Option<String>,
-    /// The subject of a certificate that its key signs for itself.
+    /// The subject of a self-signed certificate to create for the key.
     pub self_signed: Option<String>,
-    /// Whether an imported private key gets no public key.
+    /// Whether to import a private key without creating an object for its public key.
     pub omits_public_key: bool,
-    /// Attributes from [`crate::FLAGS`].
+    /// The values that the entry sets for attributes in [`FLAGS`].
     pub flags: Attributes,
 }
 
-/// A checked entry, with the content of its files.
+/// A validated entry, with the keys and certificates from its files.
 pub struct Entry {
-    /// The label of its objects.
+    /// The `CKA_LABEL` of the entry's objects.
     pub label: String,
-    /// Their ID, if the entry has one.
+    /// The `CKA_ID` of the entry's objects, if the entry declares an ID.
     pub id: Option<Blob>,
-    /// Its key, unless it's only a certificate.
+    /// The source of the key, or `None` if the entry consists only of certificates.
     pub key: Option<KeySource>,
-    /// The certificate that has the entry's label.
+    /// The leaf certificate, which is stored under the entry's label.
     pub certificate: Option<Certificate>,
-    /// Its other certificates, beginning with the issuer of that one.
+    /// The remaining certificates, starting with the issuer of the leaf certificate.
     pub issuers: Vec<Certificate>,
-    /// The subject of a certificate that is signed when the objects are created.
+    /// The subject of a self-signed certificate that is issued when the entry's objects are created.
     pub(crate) self_signed: Option<String>,
     omits_public_key: bool,
     pub(crate) flags: Attributes,
@@ -64,22 +66,22 @@ pub struct Entry {
 
 /// Where the key of an entry comes from.
 pub enum KeySource {
-    /// A file has the key.
+    /// The key was read from a file.
     Imported(KeyMaterial),
-    /// The key is generated.
+    /// The key is generated when the entry's objects are created.
     Generated(KeySpec),
 }
 
 impl Entry {
-    /// Reads the files of an entry, and checks everything that doesn't depend on the cluster.
+    /// Reads the files of an entry, and validates everything that doesn't depend on the cluster.
     pub fn read(declared: &Declaration, read_file: &mut ReadFile<'_>) -> Result<Self, EntryError> {
-        check_limit(declared.label.len(), "bytes in its label", MAX_NAME)?;
+        check_limit(declared.label.len(), "bytes in its label", MAX_NAME_LEN)?;
         check_limit(declared.files.len(), "files", MAX_FILES)?;
         if declared.label.is_empty() && declared.id.is_none() {
-            return Err(EntryError::NoName);
+            return Err(EntryError::NoLabelOrId);
         }
-        let spec: Option<KeySpec> = declared.key_type.as_deref().map(str::parse).transpose()?;
 
+        let spec: Option<KeySpec> = declared.key_type.as_deref().map(str::parse).transpose()?;
         let mut entry = Self {
             label: declared.label.clone(),
             id: declared.id.as_deref().map(parse_id).transpose()?,
@@ -90,21 +92,26 @@ impl Entry {
             omits_public_key: declared.omits_public_key,
             flags: declared.flags.clone(),
         };
-        match (spec, &declared.files[..]) {
-            (None, []) => return Err(EntryError::NoContent),
-            (Some(spec), []) => entry.key = Some(KeySource::Generated(spec)),
-            (Some(spec), [path]) if spec.key_type.is_secret() => {
-                entry.key = Some(KeySource::Imported(read_secret(&spec, path, read_file)?));
-            }
-            (Some(spec), _) if spec.key_type.is_secret() => return Err(EntryError::SeveralSecrets),
-            (spec, _) => entry.read_files(declared, spec.as_ref(), read_file)?,
+
+        if declared.files.is_empty() {
+            entry.key = Some(KeySource::Generated(spec.ok_or(EntryError::NoContent)?));
+        } else if let Some(spec) = &spec
+            && spec.key_type.is_secret()
+        {
+            entry.key = Some(KeySource::Imported(read_secret_key(spec, &declared.files, read_file)?));
+        } else {
+            let (keys, certificates) = read_key_files(declared, read_file)?;
+            let key = select_key(keys, spec.as_ref())?;
+            entry.set_chain(certificates, key.as_ref())?;
+            entry.key = key.map(KeySource::Imported);
         }
 
-        entry.check()?;
+        entry.check_options()?;
+        entry.check_flags()?;
         Ok(entry)
     }
 
-    /// Returns the classes of the objects that get the entry's label, without repeating one.
+    /// Returns the class of each object that is stored under the entry's label. No class occurs twice.
     pub fn classes(&self) -> Vec<ObjectClass> {
         let key_class = self.key.as_ref().map(|key| match key {
             KeySource::Imported(material) => material.class,
@@ -130,7 +137,7 @@ impl Entry {
         }
     }
 
-    /// Returns whether the entry's key pair or certificate is new on each token.
+    /// Returns whether the entry's key pair or certificate is generated, and so differs from token to token.
     pub fn has_generated_public_part(&self) -> bool {
         self.self_signed.is_some()
             || matches!(&self.key, Some(KeySource::Generated(spec)) if !spec.key_type.is_secret())
@@ -143,79 +150,33 @@ impl Entry {
         })
     }
 
-    fn read_files(
+    /// Splits `certificates` into the leaf and its issuers, and sorts the issuers as TLS requires.
+    fn set_chain(
         &mut self,
-        declared: &Declaration,
-        spec: Option<&KeySpec>,
-        read_file: &mut ReadFile<'_>,
+        mut certificates: Vec<Certificate>,
+        key: Option<&KeyMaterial>,
     ) -> Result<(), EntryError> {
-        let mut keys = Vec::new();
-        let mut certificates = Vec::new();
-        for path in &declared.files {
-            let password = declared.password.as_deref().map(String::as_str);
-            let file = KeyFile::parse(path, &read(path, read_file)?)?.decrypt(password)?;
-            let content = file.content()?;
-
-            let private = content.private_key.map(|der| KeyMaterial::private(&der));
-            let public = content.public_key.map(|der| KeyMaterial::public(&der));
-            for key in private.into_iter().chain(public) {
-                keys.push(key.map_err(|error| file.unusable(&error))?);
-            }
-            for certificate in content.certificates {
-                if !certificates.contains(&certificate) {
-                    certificates.push(certificate);
-                }
-                check_limit(certificates.len(), "certificates", MAX_CERTIFICATES)?;
-            }
-        }
-
-        if keys.iter().any(|key| key.public_key_info() != keys[0].public_key_info()) {
-            return Err(EntryError::DifferentKeys);
-        }
-        let key = keys.into_iter().min_by_key(|key| key.class != ObjectClass::PrivateKey);
-        if let Some(spec) = spec
-            && !key.as_ref().is_some_and(|key| spec.fits(key.key_type, key.key.size(), &key.attributes))
-        {
-            return Err(EntryError::OtherType);
-        }
-
-        self.set_chain(certificates, key.as_ref())?;
-        self.key = key.map(KeySource::Imported);
-        Ok(())
-    }
-
-    /// Finds the entry's own certificate, and puts its issuers in the order that TLS needs.
-    fn set_chain(&mut self, mut rest: Vec<Certificate>, key: Option<&KeyMaterial>) -> Result<(), EntryError> {
-        if rest.is_empty() {
+        if certificates.is_empty() {
             return Ok(());
         }
+        let leaf = certificates.remove(find_leaf(&certificates, key)?);
 
-        let public_key = key.and_then(KeyMaterial::public_key_info);
-        let own: Vec<usize> =
-            (0..rest.len()).filter(|index| is_leaf(&rest[*index], &rest, public_key.as_deref())).collect();
-        let own = match (&own[..], key) {
-            ([own], _) => rest.remove(*own),
-            ([], Some(_)) => {
-                return Err(EntryError::NoCertificateOfKey);
-            }
-            (_, Some(_)) => {
-                return Err(EntryError::SeveralCertificatesOfKey);
-            }
-            (_, None) => return Err(EntryError::SeveralChains),
-        };
-
-        while let Some(next) =
-            rest.iter().position(|issuer| self.issuers.last().unwrap_or(&own).names_as_issuer(issuer))
-        {
-            self.issuers.push(rest.remove(next));
+        loop {
+            let subject = self.issuers.last().unwrap_or(&leaf);
+            let Some(index) = certificates.iter().position(|issuer| subject.names_as_issuer(issuer)) else {
+                break;
+            };
+            self.issuers.push(certificates.remove(index));
         }
-        self.issuers.extend(rest);
-        self.certificate = Some(own);
+
+        // Certificates that aren't part of the leaf's chain keep their order, and come last.
+        self.issuers.extend(certificates);
+        self.certificate = Some(leaf);
         Ok(())
     }
 
-    /// Refuses fields that would have no effect.
-    fn check(&self) -> Result<(), EntryError> {
+    /// Rejects `public_key = false` and `self_signed` in entries to which they can't apply.
+    fn check_options(&self) -> Result<(), EntryError> {
         let has_private_key = self.classes().contains(&ObjectClass::PrivateKey);
         let is_imported = matches!(self.key, Some(KeySource::Imported(_)));
         if self.omits_public_key && !(has_private_key && is_imported) {
@@ -230,63 +191,149 @@ impl Entry {
                 return Err(EntryError::CannotSign);
             }
         }
-        self.check_flags()
+        Ok(())
+    }
+
+    /// Rejects a flag that applies to none of the entry's objects.
+    fn check_flags(&self) -> Result<(), EntryError> {
+        let entry_classes = self.classes();
+        for (name, attribute, flag_classes) in FLAGS {
+            let applies = entry_classes.iter().any(|class| flag_classes.contains(class));
+            if self.flags.contains(attribute) && !applies {
+                return Err(EntryError::UnusedFlag { flag: name, half: key_pair_half(flag_classes) });
+            }
+        }
+        Ok(())
     }
 }
 
-/// Returns whether a certificate is for the entry's key. Without a key, that is one that has issued no other.
+/// Returns all private and public keys in an entry's files, and the certificates without duplicates.
+fn read_key_files(
+    declared: &Declaration,
+    read_file: &mut ReadFile<'_>,
+) -> Result<(Vec<KeyMaterial>, Vec<Certificate>), EntryError> {
+    let password = declared.password.as_deref().map(String::as_str);
+    let mut keys = Vec::new();
+    let mut certificates = Vec::new();
+
+    for path in &declared.files {
+        let file = KeyFile::parse(path, &read_entry_file(path, read_file)?)?.decrypt(password)?;
+        let content = file.content()?;
+
+        if let Some(der) = content.private_key {
+            keys.push(KeyMaterial::private(&der).map_err(|error| file.unusable(&error))?);
+        }
+        if let Some(der) = content.public_key {
+            keys.push(KeyMaterial::public(&der).map_err(|error| file.unusable(&error))?);
+        }
+
+        for certificate in content.certificates {
+            if !certificates.contains(&certificate) {
+                certificates.push(certificate);
+            }
+            check_limit(certificates.len(), "certificates", MAX_CERTIFICATES)?;
+        }
+    }
+    Ok((keys, certificates))
+}
+
+/// Checks that all `keys` belong to one key pair that matches `spec`. Returns the private key if there is
+/// one, and otherwise the public key.
+fn select_key(keys: Vec<KeyMaterial>, spec: Option<&KeySpec>) -> Result<Option<KeyMaterial>, EntryError> {
+    if keys.iter().any(|key| key.public_key_info() != keys[0].public_key_info()) {
+        return Err(EntryError::DifferentKeys);
+    }
+
+    let key = keys.into_iter().min_by_key(|key| key.class != ObjectClass::PrivateKey);
+    if let Some(spec) = spec
+        && !key.as_ref().is_some_and(|key| spec.matches(key.key_type, key.key.size(), &key.attributes))
+    {
+        return Err(EntryError::TypeMismatch);
+    }
+    Ok(key)
+}
+
+/// Returns the index of the leaf certificate. Fails unless exactly one certificate qualifies.
+fn find_leaf(certificates: &[Certificate], key: Option<&KeyMaterial>) -> Result<usize, EntryError> {
+    let public_key = key.and_then(KeyMaterial::public_key_info);
+    let leaves: Vec<usize> = (0..certificates.len())
+        .filter(|index| is_leaf(&certificates[*index], certificates, public_key.as_deref()))
+        .collect();
+
+    match leaves[..] {
+        [index] => Ok(index),
+        _ if key.is_none() => Err(EntryError::SeveralChains),
+        [] => Err(EntryError::NoCertificateForKey),
+        _ => Err(EntryError::SeveralCertificatesForKey),
+    }
+}
+
+/// Returns whether a certificate is for the entry's `public_key`. If the entry has no key, returns whether
+/// the certificate has issued none of the other certificates in `all`.
 fn is_leaf(certificate: &Certificate, all: &[Certificate], public_key: Option<&[u8]>) -> bool {
     match public_key {
-        Some(info) => certificate.public_key_info().is_ok_and(|found| found == info),
-        None => !all.iter().any(|other| other != certificate && other.names_as_issuer(certificate)),
+        Some(expected) => certificate.public_key_info().is_ok_and(|actual| actual == expected),
+        None => !all.iter().any(|subject| subject != certificate && subject.names_as_issuer(certificate)),
     }
 }
 
-fn read_secret(spec: &KeySpec, path: &Path, read_file: &mut ReadFile<'_>) -> Result<KeyMaterial, EntryError> {
-    let file = read(path, read_file)?;
-    KeyMaterial::secret(spec, &file).ok_or_else(|| EntryError::SecretLength {
+fn read_secret_key(
+    spec: &KeySpec,
+    files: &[PathBuf],
+    read_file: &mut ReadFile<'_>,
+) -> Result<KeyMaterial, EntryError> {
+    let [path] = files else { return Err(EntryError::SeveralSecretFiles) };
+
+    let content = read_entry_file(path, read_file)?;
+    KeyMaterial::secret(spec, &content).ok_or_else(|| EntryError::SecretLength {
         path: quoted_path(path),
-        found: file.len(),
-        len: spec.size as usize,
+        actual: content.len(),
+        expected: spec.size as usize,
     })
 }
 
-/// Reads a file. A key that was pasted in the place of its name must not reach the message about a missing
-/// file.
-fn read(path: &Path, read_file: &mut ReadFile<'_>) -> Result<Blob, EntryError> {
-    read_file(path).map_err(|error| {
-        let name = path.to_string_lossy();
-        let is_encoded = name.len() >= MIN_KEY_DIGITS
-            && name.trim().bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+=".contains(&byte));
-        if is_encoded || name.contains("-----") || name.ends_with('=') {
-            EntryError::ContentAsFileName
-        } else {
-            error
-        }
-    })
+/// Reads one of an entry's files.
+///
+/// The error for a missing file contains the path. If the user has pasted a key where the path belongs, that
+/// error would print the key, so it's replaced with an error without the path.
+fn read_entry_file(path: &Path, read_file: &mut ReadFile<'_>) -> Result<Blob, EntryError> {
+    match read_file(path) {
+        Err(_) if looks_like_key(&path.to_string_lossy()) => Err(EntryError::ContentAsFileName),
+        result => result,
+    }
 }
 
-fn check_limit(count: usize, what: &'static str, limit: usize) -> Result<(), EntryError> {
+/// Returns whether a string looks like a key in hexadecimal, Base64 or PEM.
+fn looks_like_key(text: &str) -> bool {
+    let is_encoded = text.len() >= MIN_ENCODED_KEY_LEN
+        && text.trim().bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+=".contains(&byte));
+    is_encoded || text.contains("-----") || text.ends_with('=')
+}
+
+fn check_limit(count: usize, items: &'static str, limit: usize) -> Result<(), EntryError> {
     if count > limit {
-        return Err(EntryError::Limit { what, limit });
+        return Err(EntryError::Limit { items, limit });
     }
     Ok(())
 }
 
+/// Parses a hexadecimal ID, which may start with `0x` and have colons between its bytes.
 fn parse_id(text: &str) -> Result<Blob, EntryError> {
     let digits = text.trim().trim_start_matches("0x").replace(':', "");
-    let id = parse_hex(&digits).ok_or(EntryError::Id)?;
+    let id = parse_hex(&digits).ok_or(EntryError::InvalidId)?;
 
-    check_limit(id.len(), "bytes in its ID", MAX_NAME)?;
+    check_limit(id.len(), "bytes in its ID", MAX_NAME_LEN)?;
     Ok(id.into())
 }
 
-/// Parses a subject. Unlike RFC 4514, it allows a space after each comma, as keytool does.
+/// Parses and normalizes a distinguished name. Unlike RFC 4514, this allows spaces after each comma, as
+/// `keytool` does.
 fn parse_subject(text: &str) -> Result<String, EntryError> {
     let mut subject = String::new();
     for part in text.trim().split_inclusive(',') {
-        subject.push_str(if subject.ends_with("\\,") { part } else { part.trim_start() });
+        let follows_escaped_comma = subject.ends_with("\\,");
+        subject.push_str(if follows_escaped_comma { part } else { part.trim_start() });
     }
 
-    normalized_name(&subject).filter(|name| !name.is_empty()).ok_or(EntryError::Subject)
+    normalized_name(&subject).filter(|name| !name.is_empty()).ok_or(EntryError::InvalidSubject)
 }

@@ -1,4 +1,4 @@
-//! The type and the material of an entry's key.
+//! The key of an entry: [`KeySpec`] describes a key to generate, and [`KeyMaterial`] holds an actual key.
 
 use std::str::FromStr;
 
@@ -10,24 +10,40 @@ use strongroom_model::{
 };
 use zeroize::Zeroizing;
 
-use crate::error::EntryError;
+use crate::key_file::binary_candidates;
 
-/// The largest RSA key, in bits.
-pub(crate) const MAX_RSA_BITS: u32 = 8192;
-/// The public exponent of generated RSA keys.
-const EXPONENT: [u8; 3] = [1, 0, 1];
+/// The maximum size of an RSA key, in bits.
+const MAX_RSA_BITS: u32 = 8192;
+/// The public exponent of generated RSA keys: 65537, in big-endian byte order.
+const RSA_PUBLIC_EXPONENT: [u8; 3] = [1, 0, 1];
 
-/// A type of key with its size or curve, from a text such as `rsa:2048`.
+/// A key type with its size or curve, parsed from a string such as `rsa:2048` or `ec:secp256r1`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeySpec {
     pub(crate) key_type: KeyType,
-    /// The size in bytes of a secret key, and in bits of any other.
+    /// The size of the key: in bytes for secret keys, and in bits for all other keys.
     pub(crate) size: u32,
-    /// The value of `CKA_EC_PARAMS`.
+    /// The value of `CKA_EC_PARAMS`, for a key on an elliptic curve.
     curve: Option<Vec<u8>>,
 }
 
-/// A private, public or secret key in the clear.
+/// An error from parsing a [`KeySpec`].
+#[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the message of each variant describes it")]
+pub enum KeySpecError {
+    #[error("the type must be rsa:BITS, ec:CURVE, aes:BYTES or generic:BYTES")]
+    UnknownType,
+    #[error("the type rsa needs {MIN_RSA_BITS} to {MAX_RSA_BITS} bits, as in rsa:2048")]
+    RsaSize,
+    #[error("the type ec needs a known curve, as in ec:secp256r1 or ec:ed25519")]
+    UnknownCurve,
+    #[error("the type aes needs a length in bytes: aes:16, aes:24 or aes:32")]
+    AesSize,
+    #[error("the type generic needs 1 to {MAX_SECRET} bytes, as in generic:32")]
+    GenericSize,
+}
+
+/// An unencrypted private, public or secret key, both parsed and as PKCS#11 attributes.
 pub struct KeyMaterial {
     pub(crate) class: ObjectClass,
     pub(crate) key_type: KeyType,
@@ -36,31 +52,33 @@ pub struct KeyMaterial {
 }
 
 impl FromStr for KeySpec {
-    type Err = EntryError;
+    type Err = KeySpecError;
 
-    fn from_str(text: &str) -> std::result::Result<Self, EntryError> {
-        let (family, detail) = text.split_once(':').unwrap_or((text, ""));
-        let size: u32 = detail.trim().parse().unwrap_or_default();
+    fn from_str(text: &str) -> std::result::Result<Self, KeySpecError> {
+        let (family, size_or_curve) = text.split_once(':').unwrap_or((text, ""));
+        let size_or_curve = size_or_curve.trim();
+        // A missing or malformed size becomes 0, which every key type rejects with its own message.
+        let size: u32 = size_or_curve.parse().unwrap_or_default();
 
         let key_type = match family.trim().to_ascii_lowercase().as_str() {
             "rsa" if (MIN_RSA_BITS..=MAX_RSA_BITS).contains(&size) && size.is_multiple_of(2) => KeyType::Rsa,
-            "rsa" => return Err(EntryError::RsaSize),
+            "rsa" => return Err(KeySpecError::RsaSize),
             "aes" if [16, 24, 32].contains(&size) => KeyType::Aes,
-            "aes" => return Err(EntryError::AesSize),
+            "aes" => return Err(KeySpecError::AesSize),
             "generic" if (1..=MAX_SECRET).contains(&(size as usize)) => KeyType::GenericSecret,
-            "generic" => return Err(EntryError::GenericSize),
+            "generic" => return Err(KeySpecError::GenericSize),
             "ec" => {
-                let (key_type, size, curve) = named_curve(detail.trim()).ok_or(EntryError::Curve)?;
+                let (key_type, size, curve) = named_curve(size_or_curve).ok_or(KeySpecError::UnknownCurve)?;
                 return Ok(Self { key_type, size, curve: Some(curve) });
             }
-            _ => return Err(EntryError::Type),
+            _ => return Err(KeySpecError::UnknownType),
         };
         Ok(Self { key_type, size, curve: None })
     }
 }
 
 impl KeySpec {
-    /// Returns the mechanism that generates such keys.
+    /// Returns the mechanism that generates a key of this type.
     pub fn mechanism(&self) -> Mechanism {
         Mechanism::plain(match self.key_type {
             KeyType::Rsa => MechanismType::RSA_PKCS_KEY_PAIR_GEN,
@@ -78,25 +96,28 @@ impl KeySpec {
         match &self.curve {
             Some(curve) => Attributes::new().with(A::EC_PARAMS, &curve[..]),
             None if self.key_type.is_secret() => Attributes::new().with(A::VALUE_LEN, size),
-            None => Attributes::new().with(A::MODULUS_BITS, size).with(A::PUBLIC_EXPONENT, &EXPONENT[..]),
+            None => Attributes::new()
+                .with(A::MODULUS_BITS, size)
+                .with(A::PUBLIC_EXPONENT, &RSA_PUBLIC_EXPONENT[..]),
         }
     }
 
-    /// Returns whether a key has this type, size and curve.
-    pub(crate) fn fits(&self, key_type: KeyType, size: u32, attributes: &Attributes) -> bool {
-        (key_type, size) == (self.key_type, self.size)
+    /// Returns whether a key has the specified type, size and curve.
+    pub(crate) fn matches(&self, key_type: KeyType, size: u32, attributes: &Attributes) -> bool {
+        key_type == self.key_type
+            && size == self.size
             && attributes.bytes(A::EC_PARAMS) == self.curve.as_deref()
     }
 }
 
 impl KeyMaterial {
-    /// Parses a SubjectPublicKeyInfo.
-    pub fn public(info: &[u8]) -> Result<Self> {
-        let (key_type, attributes) = from_public_key_info(info)?;
-        Self::new(ObjectClass::PublicKey, key_type, attributes)
+    /// Parses a public key from a DER-encoded SubjectPublicKeyInfo.
+    pub fn public(public_key_info: &[u8]) -> Result<Self> {
+        let (key_type, attributes) = from_public_key_info(public_key_info)?;
+        Self::from_attributes(ObjectClass::PublicKey, key_type, attributes)
     }
 
-    /// Generates a private key in this process.
+    /// Generates a private key in this process rather than on the token.
     pub fn generate(spec: &KeySpec) -> Result<Self> {
         let pair = generate_pair(&spec.mechanism(), &spec.parameters())?;
         Ok(Self {
@@ -107,33 +128,40 @@ impl KeyMaterial {
         })
     }
 
+    /// Parses a private key from unencrypted, DER-encoded PKCS#8.
     pub(crate) fn private(pkcs8: &[u8]) -> Result<Self> {
         let (key_type, attributes, key) = parse_pkcs8(pkcs8)?;
         Ok(Self { class: ObjectClass::PrivateKey, key_type, attributes, key })
     }
 
-    /// Reads the file of a secret key, which has its bytes or their hexadecimal digits. The length decides.
-    /// Returns `None` if no form has the length of `spec`.
-    pub(crate) fn secret(spec: &KeySpec, file: &[u8]) -> Option<Self> {
-        let text = strongroom_text::decode(file).unwrap_or_default();
+    /// Parses a secret key from a file that contains raw bytes, a line of text, or hexadecimal digits.
+    ///
+    /// The first interpretation that has the size in `spec` is used. Returns `None` if none has that size.
+    pub(crate) fn secret(spec: &KeySpec, content: &[u8]) -> Option<Self> {
+        let text = strongroom_text::decode(content).unwrap_or_default();
+        let line = text.trim_end_matches(['\r', '\n']).as_bytes();
         let digits = Zeroizing::new(text.split_whitespace().collect::<String>());
+        let from_hex = parse_hex(digits.strip_prefix("0x").unwrap_or(&digits)).map(Blob::from);
 
-        let raw =
-            [Some(file), file.strip_suffix(b"\n"), file.strip_suffix(b"\r\n")].map(|raw| raw.map(Blob::from));
-        let line = Blob::from(text.trim_end_matches(['\r', '\n']).as_bytes());
-        let decoded = parse_hex(digits.strip_prefix("0x").unwrap_or(&digits)).map(Blob::from);
-        let mut meanings = raw.into_iter().chain([Some(line), decoded]).flatten();
+        let mut candidates = binary_candidates(content).chain([line]).chain(from_hex.as_deref());
+        let value = candidates.find(|value| value.len() == spec.size as usize)?;
 
-        let value = meanings.find(|value| value.len() == spec.size as usize)?;
-        Self::new(ObjectClass::SecretKey, spec.key_type, Attributes::new().with(A::VALUE, value)).ok()
+        let attributes = Attributes::new().with(A::VALUE, Blob::from(value));
+        Self::from_attributes(ObjectClass::SecretKey, spec.key_type, attributes).ok()
     }
 
-    fn new(class: ObjectClass, key_type: KeyType, attributes: Attributes) -> Result<Self> {
-        Ok(Self { key: Key::from_attributes(class, key_type, &attributes)?, class, key_type, attributes })
+    fn from_attributes(class: ObjectClass, key_type: KeyType, attributes: Attributes) -> Result<Self> {
+        let key = Key::from_attributes(class, key_type, &attributes)?;
+        Ok(Self { class, key_type, attributes, key })
     }
 
-    /// Returns the SubjectPublicKeyInfo, unless this is a secret key.
+    /// Returns the key's SubjectPublicKeyInfo, or `None` for a secret key.
     pub fn public_key_info(&self) -> Option<Vec<u8>> {
         self.key.public_key_info().ok()
+    }
+
+    /// Returns the attributes that pass the key's type and value to `C_CreateObject`.
+    pub(crate) fn import_attributes(&self) -> Attributes {
+        self.attributes.clone().with(A::KEY_TYPE, self.key_type.to_ck())
     }
 }

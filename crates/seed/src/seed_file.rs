@@ -1,4 +1,4 @@
-//! Parses the TOML of a seed file.
+//! Parses the TOML of a seed file into tokens and their entries, and adds line numbers to errors.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -9,52 +9,53 @@ use zeroize::Zeroizing;
 
 use crate::entry::{Declaration, Entry, ReadFile};
 use crate::error::EntryError;
-use crate::templates::flag;
+use crate::flags::flag_attribute;
 
-/// The most tokens in a file.
+/// The maximum number of tokens in a seed file.
 const MAX_TOKENS: usize = 64;
-/// The most entries in a file.
+/// The maximum number of entries in a seed file, across all its tokens.
 const MAX_ENTRIES: usize = 5000;
-/// The longest name of an unknown field that a message repeats, in bytes.
-const MAX_FIELD: usize = 24;
+/// The maximum length of an unknown field's name that an error message includes, in bytes.
+const MAX_PRINTED_FIELD_LEN: usize = 24;
 
-/// A mistake in a seed file. The message repeats no password and no key.
+/// An error in a seed file. No message contains a password or a key.
 #[derive(Debug, thiserror::Error)]
 pub enum SeedError {
-    /// The file isn't text.
+    /// The file isn't text in a supported encoding.
     #[error("the file {0}")]
     NotText(#[from] NotText),
-    /// The file isn't TOML, or has the wrong structure.
+    /// The file isn't valid TOML, or has the wrong structure.
     #[error(transparent)]
     Syntax(#[from] ParseError),
-    /// The file has no token.
+    /// The file declares no token.
     #[error("the file has no token: begin it with the line [[token]]")]
     Empty,
-    /// The token in a line is one too many.
+    /// The file has too many tokens. The field is the line number of the first token over the limit.
     #[error("line {0}: the file has too many tokens: the limit is {MAX_TOKENS}")]
     TooManyTokens(usize),
-    /// The entry in a line is one too many.
+    /// The file has too many entries. The field is the line number of the first entry over the limit.
     #[error("line {0}: the file has too many entries: the limit is {MAX_ENTRIES}")]
     TooManyEntries(usize),
-    /// The entry in a line is wrong.
+    /// An entry is invalid. The first field is the line number of the error.
     #[error("line {0}: {1}")]
     Entry(usize, EntryError),
 }
 
-/// A token of a seed file.
+/// A token that a seed file declares.
 pub struct Token {
-    /// The line of its `[[token]]`.
+    /// The line number of the token's `[[token]]` header.
     pub line: usize,
-    /// Its label.
+    /// The token's label.
     pub label: Option<String>,
-    /// The password of its crypto user.
+    /// The password of the token's crypto user.
     pub pin: Option<Zeroizing<String>>,
-    /// The password of its officer.
+    /// The password of the token's officer.
     pub so_pin: Option<Zeroizing<String>>,
-    /// Its entries, each with its line.
+    /// The token's keys and certificates, each with the line number of its declaration.
     pub entries: Vec<(usize, Entry)>,
 }
 
+/// The top level of a seed file.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
@@ -62,6 +63,7 @@ struct File {
     token: Vec<Spanned<TokenTable>>,
 }
 
+/// A `[[token]]` table, before its entries are validated.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a table below [[token]]")]
 struct TokenTable {
@@ -72,8 +74,10 @@ struct TokenTable {
     keys: Vec<Spanned<EntryTable>>,
 }
 
+/// The fields of one entry in a token's `keys`, by name.
 type EntryTable = BTreeMap<String, Spanned<Field>>;
 
+/// The value of an entry's field. Every string is treated as a secret, because it may be a password.
 #[derive(Deserialize)]
 #[serde(untagged, expecting = "expected a string in quotes, a list of such strings, true or false")]
 enum Field {
@@ -82,32 +86,36 @@ enum Field {
     List(Vec<PathBuf>),
 }
 
+/// A string that is wiped when it's dropped.
 #[derive(Deserialize)]
 #[serde(from = "String")]
 struct Secret(Zeroizing<String>);
 
-/// The offsets at which the lines of a text end.
-struct Lines(Vec<usize>);
+/// Converts positions in a file to line numbers.
+struct LineIndex {
+    /// The byte offset of each newline, in ascending order.
+    newline_offsets: Vec<usize>,
+}
 
-/// Parses a seed file, and reads the files that it names.
-pub fn parse(file: &[u8], read_file: &mut ReadFile<'_>) -> Result<Vec<Token>, SeedError> {
-    let text = decode(file)?;
+/// Parses and validates a seed file. Calls `read_file` for each key or certificate file that an entry names.
+pub fn parse(content: &[u8], read_file: &mut ReadFile<'_>) -> Result<Vec<Token>, SeedError> {
+    let text = decode(content)?;
     let File { token: tables } = from_toml(&text)?;
-    let lines = Lines(text.match_indices('\n').map(|(offset, _)| offset).collect());
+    let lines = LineIndex::new(&text);
 
     if tables.is_empty() {
         return Err(SeedError::Empty);
     }
     if let Some(surplus) = tables.get(MAX_TOKENS) {
-        return Err(SeedError::TooManyTokens(lines.of(surplus)));
+        return Err(SeedError::TooManyTokens(lines.line_of(surplus)));
     }
     if let Some(surplus) = tables.iter().flat_map(|table| &table.get_ref().keys).nth(MAX_ENTRIES) {
-        return Err(SeedError::TooManyEntries(lines.of(surplus)));
+        return Err(SeedError::TooManyEntries(lines.line_of(surplus)));
     }
 
     let mut tokens = Vec::new();
     for table in tables {
-        let line = lines.of(&table);
+        let line = lines.line_of(&table);
         let TokenTable { label, pin, so_pin, keys } = table.into_inner();
         let entries = read_entries(&keys, &lines, read_file)?;
         tokens.push(Token {
@@ -121,22 +129,25 @@ pub fn parse(file: &[u8], read_file: &mut ReadFile<'_>) -> Result<Vec<Token>, Se
     Ok(tokens)
 }
 
+/// Validates the entries of one token, and returns each entry with its line number.
 fn read_entries(
     tables: &[Spanned<EntryTable>],
-    lines: &Lines,
+    lines: &LineIndex,
     read_file: &mut ReadFile<'_>,
 ) -> Result<Vec<(usize, Entry)>, SeedError> {
     let mut entries = Vec::new();
-    let mut labels = HashMap::new();
-    for table in tables {
-        let declared = declaration(table, lines)?;
-        let line = lines.of(table);
+    let mut lines_by_label = HashMap::new();
 
-        // Files are named after the labels, and Windows and macOS ignore their case.
+    for table in tables {
+        let declared = parse_declaration(table, lines)?;
+        let line = lines.line_of(table);
+
+        // Public keys and certificates are written to files that are named after the labels. File names are
+        // case-insensitive on Windows and macOS, so labels must differ by more than case there.
         let label =
             if strongroom_os::IS_LINUX { declared.label.clone() } else { declared.label.to_lowercase() };
-        if let Some(other) = labels.insert(label, line) {
-            return Err(SeedError::Entry(line, EntryError::RepeatedLabel(other)));
+        if let Some(previous_line) = lines_by_label.insert(label, line) {
+            return Err(SeedError::Entry(line, EntryError::DuplicateLabel(previous_line)));
         }
 
         let entry = Entry::read(&declared, read_file).map_err(|error| SeedError::Entry(line, error))?;
@@ -145,42 +156,40 @@ fn read_entries(
     Ok(entries)
 }
 
-fn declaration(table: &Spanned<EntryTable>, lines: &Lines) -> Result<Declaration, SeedError> {
+fn parse_declaration(table: &Spanned<EntryTable>, lines: &LineIndex) -> Result<Declaration, SeedError> {
     let mut declared = Declaration::default();
     for (name, field) in table.get_ref() {
         set_field(&mut declared, name, field.get_ref())
-            .map_err(|error| SeedError::Entry(lines.of(field), error))?;
+            .map_err(|error| SeedError::Entry(lines.line_of(field), error))?;
     }
 
     if !table.get_ref().contains_key("label") {
-        return Err(SeedError::Entry(lines.of(table), EntryError::NoLabel));
+        return Err(SeedError::Entry(lines.line_of(table), EntryError::NoLabel));
     }
     Ok(declared)
 }
 
 fn set_field(declared: &mut Declaration, name: &str, field: &Field) -> Result<(), EntryError> {
-    match (name, field) {
-        ("label", _) => declared.label = field.text(name)?,
-        ("id", _) => declared.id = Some(field.text(name)?),
-        // A template with an unset variable must not give a random key.
-        ("file", Field::List(files)) if files.is_empty() => return Err(EntryError::NoFiles),
-        ("file", Field::List(files)) => declared.files.clone_from(files),
-        ("file", _) => declared.files = vec![field.text(name)?.into()],
-        ("password", _) => declared.password = Some(field.text(name)?.into()),
-        ("type", _) => declared.key_type = Some(field.text(name)?),
-        ("self_signed", _) => declared.self_signed = Some(field.text(name)?),
-        ("public_key", _) => declared.omits_public_key = !field.boolean(name)?,
+    match name {
+        "label" => declared.label = field.text(name)?,
+        "id" => declared.id = Some(field.text(name)?),
+        "file" => declared.files = field.paths(name)?,
+        "password" => declared.password = Some(field.text(name)?.into()),
+        "type" => declared.key_type = Some(field.text(name)?),
+        "self_signed" => declared.self_signed = Some(field.text(name)?),
+        "public_key" => declared.omits_public_key = !field.boolean(name)?,
         _ => {
-            let attribute = flag(name).ok_or_else(|| unknown_field(name))?;
+            let attribute = flag_attribute(name).ok_or_else(|| unknown_field_error(name))?;
             declared.flags.set(attribute, field.boolean(name)?);
         }
     }
     Ok(())
 }
 
-/// Returns the error for a field. It has the field's name only if that can't be a key.
-fn unknown_field(name: &str) -> EntryError {
-    let is_word = name.len() <= MAX_FIELD
+/// Returns the error for an unknown field. The error includes the field's name only if the name is a short
+/// word, because anything else might be a key that the user has pasted into the file.
+fn unknown_field_error(name: &str) -> EntryError {
+    let is_word = name.len() <= MAX_PRINTED_FIELD_LEN
         && name.bytes().all(|byte| byte.is_ascii_alphabetic() || b"_-".contains(&byte));
     EntryError::UnknownField(if is_word { format!(" `{name}`") } else { String::new() })
 }
@@ -190,6 +199,17 @@ impl Field {
         match self {
             Self::Text(Secret(text)) => Ok(text.to_string()),
             _ => Err(EntryError::FieldType { field: name.to_owned(), expected: "a string in quotes" }),
+        }
+    }
+
+    /// Returns the paths in a field that has either one path or a non-empty list of paths.
+    fn paths(&self, name: &str) -> Result<Vec<PathBuf>, EntryError> {
+        match self {
+            // An entry without files generates its key. An empty list can come from an unset variable in a
+            // templated seed file, and must not silently turn an import into a random key.
+            Self::List(paths) if paths.is_empty() => Err(EntryError::NoFiles),
+            Self::List(paths) => Ok(paths.clone()),
+            _ => Ok(vec![self.text(name)?.into()]),
         }
     }
 
@@ -210,8 +230,13 @@ impl From<String> for Secret {
     }
 }
 
-impl Lines {
-    fn of<T>(&self, value: &Spanned<T>) -> usize {
-        self.0.partition_point(|end| *end < value.span().start) + 1
+impl LineIndex {
+    fn new(text: &str) -> Self {
+        Self { newline_offsets: text.match_indices('\n').map(|(offset, _)| offset).collect() }
+    }
+
+    /// Returns the number of the line on which a value starts. The first line has the number 1.
+    fn line_of<T>(&self, value: &Spanned<T>) -> usize {
+        self.newline_offsets.partition_point(|offset| *offset < value.span().start) + 1
     }
 }

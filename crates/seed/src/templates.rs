@@ -1,45 +1,18 @@
-//! The templates of an entry's objects.
+//! Builds the PKCS#11 templates from which an entry's objects are created.
 
-use strongroom_crypto::x509::{CertificateOrder, Issuer, Usage};
+use strongroom_crypto::x509::{Certificate, CertificateOrder, Issuer, Usage};
 use strongroom_model::ObjectClass::{self, PrivateKey, PublicKey, SecretKey};
 use strongroom_model::{AttributeType as A, Attributes, KeyType, Profile, Result};
 
 use crate::entry::Entry;
-use crate::error::EntryError;
+use crate::flags::FLAGS;
 use crate::key::KeyMaterial;
 
-const DAY: u64 = 24 * 3600;
-/// The validity of a self-signed certificate, in seconds.
-const VALIDITY: u64 = 3653 * DAY;
+const SECONDS_PER_DAY: u64 = 24 * 3600;
+/// How long a self-signed certificate is valid, in seconds: ten years, including leap days.
+const CERTIFICATE_VALIDITY: u64 = 3653 * SECONDS_PER_DAY;
 
-const ALL: &[ObjectClass] = &[PrivateKey, PublicKey, SecretKey, ObjectClass::Certificate];
-const PUBLIC: &[ObjectClass] = &[PublicKey, SecretKey];
-const PRIVATE: &[ObjectClass] = &[PrivateKey, SecretKey];
-
-/// The boolean attributes that an entry can have, and the classes of the objects that get each.
-pub const FLAGS: [(&str, A, &[ObjectClass]); 13] = [
-    ("sign", A::SIGN, PRIVATE),
-    ("verify", A::VERIFY, PUBLIC),
-    ("encrypt", A::ENCRYPT, PUBLIC),
-    ("decrypt", A::DECRYPT, PRIVATE),
-    ("wrap", A::WRAP, PUBLIC),
-    ("unwrap", A::UNWRAP, PRIVATE),
-    ("derive", A::DERIVE, PRIVATE),
-    ("extractable", A::EXTRACTABLE, PRIVATE),
-    ("sensitive", A::SENSITIVE, PRIVATE),
-    ("wrap-with-trusted", A::WRAP_WITH_TRUSTED, PRIVATE),
-    ("private", A::PRIVATE, ALL),
-    ("modifiable", A::MODIFIABLE, ALL),
-    ("destroyable", A::DESTROYABLE, ALL),
-];
-
-/// Returns the attribute of a name in [`FLAGS`], which can also have underscores.
-pub fn flag(name: &str) -> Option<A> {
-    let name = name.replace('_', "-");
-    FLAGS.iter().find(|(known, ..)| *known == name).map(|(_, attribute, _)| *attribute)
-}
-
-/// Returns the usages that applications expect of a key.
+/// Returns the usage attributes, such as `CKA_SIGN`, that applications expect to be true for a key.
 pub fn default_usages(class: ObjectClass, key_type: KeyType) -> &'static [A] {
     use KeyType::{Aes, Dh, Ec, EcMontgomery, MlKem, Rsa, X942Dh};
     match (class, key_type) {
@@ -59,9 +32,9 @@ pub fn default_usages(class: ObjectClass, key_type: KeyType) -> &'static [A] {
 }
 
 impl Entry {
-    /// Returns the template of one of the entry's token objects, without its key or certificate.
+    /// Returns the template for the entry's token object of a class, without the object's [`Self::content`].
     pub fn template(&self, class: ObjectClass, id: &[u8], profile: Profile) -> Attributes {
-        let mut template = self.flags_of(class, profile);
+        let mut template = self.flag_attributes(class, profile);
         template.set(A::CLASS, class.to_ck());
         template.set(A::TOKEN, true);
         template.set(A::LABEL, self.label.as_bytes());
@@ -69,59 +42,58 @@ impl Entry {
         template
     }
 
-    /// Returns the attributes with the key or the certificate of the entry's object of a class. `key` is the
-    /// entry's key, or its public half for a public key. `now` is in seconds since 1970.
+    /// Returns the attributes that hold the key or the certificate for the entry's object of a class.
+    ///
+    /// `key` is the entry's key; its public half is enough if `class` is the public key. `now` is the current
+    /// Unix time in seconds, which determines the validity of a self-signed certificate.
     ///
     /// # Panics
     ///
-    /// If the entry has no object of that class, or if `key` is missing.
+    /// Panics if the entry has no object of that class, or if `key` is needed and is `None`.
     pub fn content(&self, class: ObjectClass, key: Option<&KeyMaterial>, now: u64) -> Result<Attributes> {
-        if let (ObjectClass::Certificate, Some(certificate)) = (class, &self.certificate) {
+        if class == ObjectClass::Certificate
+            && let Some(certificate) = &self.certificate
+        {
             return Ok(certificate.attributes());
         }
 
         let material = key.expect("an entry without a certificate has a key");
         if class == material.class {
-            return Ok(material.attributes());
+            return Ok(material.import_attributes());
         }
+
         let public_key_info = material.key.public_key_info()?;
         if class == PublicKey {
-            return Ok(KeyMaterial::public(&public_key_info)?.attributes());
+            return Ok(KeyMaterial::public(&public_key_info)?.import_attributes());
         }
 
-        let order = CertificateOrder {
-            subject: self
-                .self_signed
-                .as_deref()
-                .expect("an entry's other object is its self-signed certificate"),
-            public_key_info: &public_key_info,
-            usage: Usage::Any,
-            // The clock of a container or of another machine can be behind.
-            not_before: now.saturating_sub(DAY),
-            not_after: now + VALIDITY,
-        };
-        Ok(Issuer { key: &material.key, certificate: None }.issue(&order)?.attributes())
+        let subject =
+            self.self_signed.as_deref().expect("an entry's other object is its self-signed certificate");
+        Ok(issue_self_signed(subject, material, &public_key_info, now)?.attributes())
     }
 
-    /// Returns the usages and the flags of the entry's object of a class.
-    pub(crate) fn flags_of(&self, class: ObjectClass, profile: Profile) -> Attributes {
+    /// Returns the boolean attributes for the entry's object of a class: the key's default usages, overridden
+    /// by the flags that the entry sets.
+    pub(crate) fn flag_attributes(&self, class: ObjectClass, profile: Profile) -> Attributes {
         let mut flags = Attributes::new();
 
-        // Under `strict`, a key for wrapping can have no other usage.
-        let is_for_wrapping =
+        // With the `strict` profile, a wrapping key may have no other usage, so it gets no default usages.
+        let is_wrapping_key =
             [A::WRAP, A::UNWRAP].into_iter().any(|usage| self.flags.bool(usage) == Some(true));
         if let Some(key_type) = self.key_type()
-            && !(is_for_wrapping && profile == Profile::Strict)
+            && !(is_wrapping_key && profile == Profile::Strict)
         {
             for usage in default_usages(class, key_type) {
                 flags.set(*usage, true);
             }
         }
 
-        // Clients read the certificate of a key before they log in, so `private` must not hide it.
+        // A key's flags don't apply to its certificate. Clients read the certificate before they log in, so
+        // the flag `private` must not hide it.
         if class == ObjectClass::Certificate && self.key.is_some() {
             return flags;
         }
+
         for (_, attribute, classes) in FLAGS {
             if let Some(value) = self.flags.bool(attribute)
                 && classes.contains(&class)
@@ -131,23 +103,21 @@ impl Entry {
         }
         flags
     }
-
-    /// Refuses a flag that none of the entry's objects can have.
-    pub(crate) fn check_flags(&self) -> std::result::Result<(), EntryError> {
-        let own = self.classes();
-        for (name, attribute, classes) in FLAGS {
-            if self.flags.contains(attribute) && !own.iter().any(|class| classes.contains(class)) {
-                let half = if classes == PUBLIC { "public" } else { "private" };
-                return Err(EntryError::UnusedFlag { flag: name, half });
-            }
-        }
-        Ok(())
-    }
 }
 
-impl KeyMaterial {
-    /// Returns the attributes that `C_CreateObject` needs for the key.
-    fn attributes(&self) -> Attributes {
-        self.attributes.clone().with(A::KEY_TYPE, self.key_type.to_ck())
-    }
+fn issue_self_signed(
+    subject: &str,
+    private_key: &KeyMaterial,
+    public_key_info: &[u8],
+    now: u64,
+) -> Result<Certificate> {
+    let order = CertificateOrder {
+        subject,
+        public_key_info,
+        usage: Usage::Any,
+        // Backdate the certificate by a day, because a container's or another machine's clock can be behind.
+        not_before: now.saturating_sub(SECONDS_PER_DAY),
+        not_after: now + CERTIFICATE_VALIDITY,
+    };
+    Issuer { key: &private_key.key, certificate: None }.issue(&order)
 }

@@ -1,7 +1,9 @@
-//! Files with keys and certificates, in PEM or DER.
+//! Parses files that contain keys and certificates, in PEM, DER or PKCS#12.
+
+mod error;
+mod hints;
 
 use std::ffi::CStr;
-use std::fmt;
 use std::path::Path;
 
 use strongroom_crypto::x509::Certificate;
@@ -11,110 +13,98 @@ use strongroom_os::terminal::quoted_path;
 use strongroom_reference_pem::Layout;
 use strongroom_text::{Block, Encoding, blocks, decode_pem, is_der, visible};
 
-/// The bytes that all forms of a reference PEM have in common: a filler word, the handle, and two more words.
-const REFERENCE_LEN: usize = 20;
-/// The start of a PKCS#12 file in BER with an indefinite length, as NSS and Bouncy Castle write it.
-const PKCS12_IN_BER: [u8; 5] = [0x30, 0x80, 2, 1, 3];
-/// The object identifier of a secret key in a PKCS#12 file (RFC 7292 section 4.2.5). AWS-LC skips such keys.
-const SECRET_BAG: [u8; 13] = [6, 11, 42, 134, 72, 134, 247, 13, 1, 12, 10, 1, 5];
+pub use self::error::{KeyFileError, ObjectKind};
 
-/// The reason why a file can't be used. The message names the file, and repeats no key.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct KeyFileError(String);
+/// The length of the byte pattern that identifies every form of reference PEM: a 4-byte padding word, the
+/// key's 8-byte handle, and two more padding words.
+const REFERENCE_PATTERN_LEN: usize = 20;
+/// The first bytes of a PKCS#12 file in BER with an indefinite length, as NSS and Bouncy Castle write it.
+const BER_PKCS12_PREFIX: [u8; 5] = [0x30, 0x80, 2, 1, 3];
+/// The DER-encoded OID that marks a secret key in a PKCS#12 file (`secretBag`, RFC 7292 section 4.2.5).
+const SECRET_BAG_OID: [u8; 13] = [6, 11, 42, 134, 72, 134, 247, 13, 1, 12, 10, 1, 5];
 
-/// A file with keys and certificates. Its functions return the only object of a kind, and accept others beside it.
+/// A parsed file that contains keys, certificates, or both.
+///
+/// A method that returns a single object fails if the file has several different objects of that kind, and
+/// ignores objects of other kinds.
 pub struct KeyFile {
-    /// The path, as a shell needs it.
+    /// The file's path, quoted for a shell.
     path: String,
     encoding: FileEncoding,
     parts: Vec<Part>,
 }
 
-/// The objects in a file. The keys are in PKCS#8 and as SubjectPublicKeyInfo.
+/// All usable objects in a file.
 #[derive(Default, PartialEq)]
 pub(crate) struct Content {
+    /// The private key, as PKCS#8.
     pub(crate) private_key: Option<Blob>,
+    /// The public key, as SubjectPublicKeyInfo.
     pub(crate) public_key: Option<Blob>,
     pub(crate) certificates: Vec<Certificate>,
 }
 
-/// The encoding of a file. Commands for OpenSSL depend on it.
+/// The encoding of a file, which determines the `openssl` commands that error messages suggest.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum FileEncoding {
     Pem,
-    PemInUtf16,
+    Utf16Pem,
     Der,
 }
 
-/// What a command needs from the file.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Wanted {
-    PrivateKey,
-    PublicKey,
-    Certificate,
-}
-
-impl fmt::Display for Wanted {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::PrivateKey => "private key",
-            Self::PublicKey => "public key",
-            Self::Certificate => "certificate",
-        })
-    }
-}
-
-/// One object in the file.
+/// An object in a file: a PEM block, the whole content of a DER file, or an item decrypted from PKCS#12.
 enum Part {
+    /// An object's type, and its DER encoding.
     Encoded(Encoded, Blob),
-    /// A certificate request, whose encoding looks like a certificate.
-    Request,
+    /// A certificate request. Only the PEM label identifies it, because its DER looks like a certificate.
+    CertificateRequest,
     /// A private key in OpenSSH's own format.
-    OpenSsh,
-    /// A PEM block that can't be decoded, and the reason.
-    Damaged(String),
+    OpenSshKey,
+    /// A PEM block that can't be decoded. The reason continues a sentence that starts with the file's path.
+    Corrupt(String),
 }
 
 impl KeyFile {
-    /// Parses the content of a file.
+    /// Splits the content of a file into its objects. `path` is used only in error messages.
     pub fn parse(path: &Path, content: &[u8]) -> Result<Self, KeyFileError> {
         let path = quoted_path(path);
-        let forms = [Some(content), content.strip_suffix(b"\n"), content.strip_suffix(b"\r\n")];
-        if let Some(der) = forms.into_iter().flatten().find(|form| is_der(form)) {
-            return Ok(Self { path, encoding: FileEncoding::Der, parts: vec![Part::of_der(der.into())] });
+
+        if let Some(der) = binary_candidates(content).find(|candidate| is_der(candidate)) {
+            return Ok(Self { path, encoding: FileEncoding::Der, parts: vec![Part::from_der(der.into())] });
         }
-        if content.starts_with(&PKCS12_IN_BER) {
+        if content.starts_with(&BER_PKCS12_PREFIX) {
             let parts = vec![Part::Encoded(Encoded::Pkcs12, content.into())];
             return Ok(Self { path, encoding: FileEncoding::Der, parts });
         }
 
         let encoding = match Encoding::of(content) {
             (Encoding::Utf8, _) => FileEncoding::Pem,
-            _ => FileEncoding::PemInUtf16,
+            _ => FileEncoding::Utf16Pem,
         };
         let parts = match decode_pem(content) {
-            Ok(text) => blocks(&text).iter().map(Part::of_block).collect(),
-            Err(why) if contains(content, b"B\0E\0G\0I\0N") => {
-                return Err(KeyFileError(format!("{path} {why}")));
+            Ok(text) => blocks(&text).iter().map(Part::from_pem_block).collect(),
+            // The decoding error advises saving the file as UTF-8, which would corrupt a raw secret key. So
+            // the error is reported only for a file that looks like PEM in UTF-16.
+            Err(error) if contains(content, b"B\0E\0G\0I\0N") => {
+                return Err(KeyFileError::InvalidText { path, error });
             }
-            // The advice to save the file as UTF-8 would ruin the bytes of a secret key.
             Err(_) => Vec::new(),
         };
         Ok(Self { path, encoding, parts })
     }
 
-    /// Replaces a PKCS#12 file and encrypted keys in PKCS#8 with their content. Without a password, it tries
-    /// the empty one.
+    /// Replaces PKCS#12 containers and encrypted PKCS#8 keys with their decrypted objects. If `password` is
+    /// `None`, the empty password is tried.
     pub(crate) fn decrypt(mut self, password: Option<&str>) -> Result<Self, KeyFileError> {
-        let terminated = Blob::from([password.unwrap_or_default().as_bytes(), b"\0"].concat());
-        let Ok(c_password) = CStr::from_bytes_with_nul(&terminated) else {
-            return Err(KeyFileError("the password has a NUL character: remove it".to_owned()));
-        };
+        let nul_terminated = Blob::from([password.unwrap_or_default().as_bytes(), b"\0"].concat());
+        let c_password =
+            CStr::from_bytes_with_nul(&nul_terminated).map_err(|_| KeyFileError::NulInPassword)?;
 
         for part in std::mem::take(&mut self.parts) {
             let decrypted = match &part {
-                Part::Encoded(Encoded::Pkcs12, file) if contains(file, &SECRET_BAG) => {
+                // Only private keys and certificates are extracted from PKCS#12, so a secret key would be
+                // dropped unnoticed.
+                Part::Encoded(Encoded::Pkcs12, file) if contains(file, &SECRET_BAG_OID) => {
                     Err(DecryptError::SeveralKeys)
                 }
                 Part::Encoded(Encoded::Pkcs12, file) => decrypt_pkcs12(file, c_password),
@@ -127,282 +117,214 @@ impl KeyFile {
                 }
             };
 
-            let objects = decrypted.map_err(|error| self.undecrypted(&part, error, password.is_some()))?;
-            self.parts.extend(objects.into_iter().map(Part::of_der));
+            let objects =
+                decrypted.map_err(|error| self.decryption_error(&part, error, password.is_some()))?;
+            self.parts.extend(objects.into_iter().map(Part::from_der));
         }
         Ok(self)
     }
 
-    fn undecrypted(&self, part: &Part, error: DecryptError, has_password: bool) -> KeyFileError {
-        let path = &self.path;
-        KeyFileError(match error {
-            DecryptError::SeveralKeys => format!(
-                "{path} has several keys or a secret key, and only one private key can be read: save that with \
-                 `keytool -importkeystore -srckeystore {path} -srcalias ALIAS -destkeystore new.p12`"
-            ),
-            _ if !has_password => format!("{path} is encrypted: give its password"),
-            DecryptError::WrongPassword => format!("the password of {path} is wrong"),
-            DecryptError::Unreadable => {
-                let command = match part {
-                    Part::Encoded(Encoded::Pkcs12, _) => {
-                        format!("openssl pkcs12 -in {path} -nodes -out new.pem")
-                    }
-                    _ => self.openssl("pkcs8", "-out new.pem"),
-                };
-                format!(
-                    "{path} can't be decrypted: the password is wrong, the file is damaged, or its algorithm \
-                     isn't supported. `{command}` converts other algorithms"
-                )
-            }
-        })
-    }
-
-    /// Returns the keys and certificates. Fails if the file has none, or has another that can't be read.
+    /// Returns all keys and certificates. Fails if the file has none, or if any of them can't be read.
     pub(crate) fn content(&self) -> Result<Content, KeyFileError> {
-        let unreadable = self.parts.iter().find_map(|part| match part {
-            Part::Encoded(Encoded::Pkcs7, _) => self.instead(part, Wanted::Certificate),
-            _ => self.instead(part, Wanted::PrivateKey),
-        });
-        if let Some(why) = unreadable {
-            return Err(KeyFileError(format!("{} {why}", self.path)));
-        }
+        self.check_all_readable()?;
 
         let mut content = Content::default();
-        if self.has(|encoded| matches!(encoded, Encoded::PrivateKey(_))) {
+        if self.has_object(|encoded| matches!(encoded, Encoded::PrivateKey(_))) {
             content.private_key = Some(self.private_key()?);
         }
-        if self.has(|encoded| matches!(encoded, Encoded::PublicKey(_))) {
+        if self.has_object(|encoded| matches!(encoded, Encoded::PublicKey(_))) {
             content.public_key = Some(self.public_key()?);
         }
-        if self.has(|encoded| *encoded == Encoded::Signed) {
+        if self.has_object(|encoded| *encoded == Encoded::Signed) {
             content.certificates = self.chain()?;
         }
 
         if content == Content::default() {
-            let why = self.parts.iter().find_map(|part| self.instead(part, Wanted::Certificate));
-            let why = why.unwrap_or_else(|| {
-                "has no key or certificate in PEM, DER or PKCS#12. For a secret key, give its type, such as aes:32"
-                    .to_owned()
+            let path = self.path.clone();
+            return Err(match self.first_hint(ObjectKind::Certificate) {
+                Some(hint) => KeyFileError::UnsuitableObject { path, hint },
+                None => KeyFileError::NoContent { path },
             });
-            return Err(KeyFileError(format!("{} {why}", self.path)));
         }
         Ok(content)
     }
 
-    /// Returns whether the file is binary instead of PEM.
+    /// Returns whether the file is binary rather than PEM.
     pub fn is_der(&self) -> bool {
         self.encoding == FileEncoding::Der
     }
 
-    /// Returns the path for messages.
+    /// Returns the file's path, quoted for use in messages.
     pub fn path(&self) -> &str {
         &self.path
     }
 
-    /// Returns the error for a key of this file that is malformed or of an unsupported kind.
+    /// Returns the error for a key in this file that is malformed or of an unsupported type.
     pub fn unusable(&self, error: &Error) -> KeyFileError {
-        KeyFileError(format!("the key in {} can't be used: {}", self.path, error.message))
+        KeyFileError::UnusableKey { path: self.path.clone(), reason: error.message.to_string() }
     }
 
-    /// Returns whether the file has a public key, a certificate or a request, and nothing that can be a
-    /// private key.
+    /// Returns whether the file contains public keys, certificates or certificate requests, and nothing that
+    /// could be a private key.
     pub fn is_public(&self) -> bool {
-        let is_public = |part: &Part| {
-            matches!(
-                part,
-                Part::Request | Part::Encoded(Encoded::PublicKey(_) | Encoded::Signed | Encoded::Pkcs7, _)
-            )
-        };
-        !self.parts.is_empty() && self.parts.iter().all(is_public)
+        !self.parts.is_empty() && self.parts.iter().all(Part::is_public)
     }
 
-    /// Returns the private key as PKCS#8.
+    /// Returns the file's only private key, as PKCS#8. Rejects a reference PEM, which contains no real key.
     pub fn private_key(&self) -> Result<Blob, KeyFileError> {
-        let keys = self.all(|part| match part {
-            Part::Encoded(Encoded::PrivateKey(info), _) => Some(info),
-            _ => None,
-        });
-        let key = self.one(Wanted::PrivateKey, &keys, &self.openssl("pkey", "-out first.pem"))?;
-        if key.windows(REFERENCE_LEN).any(|bytes| Layout::EC.handle(bytes).is_some()) {
-            return Err(KeyFileError(format!(
-                "{} only refers to a key in a cluster: give a file with the real private key",
-                self.path
-            )));
+        let keys = self.distinct(Part::private_key);
+        let key = self.exactly_one(ObjectKind::PrivateKey, &keys)?;
+
+        if key.windows(REFERENCE_PATTERN_LEN).any(|bytes| Layout::EC.handle(bytes).is_some()) {
+            return Err(KeyFileError::ReferencePem { path: self.path.clone() });
         }
         Ok(key)
     }
 
-    /// Returns the SubjectPublicKeyInfo of the public key. If the file has none, that's the key of the first certificate, because
-    /// those of its authorities follow it.
+    /// Returns the file's only public key, as SubjectPublicKeyInfo.
+    ///
+    /// If the file has no separate public key, returns the key of the first certificate, because a chain
+    /// starts with its leaf.
     pub fn public_key(&self) -> Result<Blob, KeyFileError> {
-        let keys = self.all(|part| match part {
-            Part::Encoded(Encoded::PublicKey(info), _) => Some(info),
-            _ => None,
-        });
-        match self.certificates().first().filter(|_| keys.is_empty()) {
-            Some(der) => {
-                Ok(self.parsed(der)?.public_key_info().map_err(|error| self.unusable(&error))?.into())
-            }
-            None => {
-                self.one(Wanted::PublicKey, &keys, &self.openssl("pkey -pubin", "-pubout -out first.pem"))
-            }
+        let keys = self.distinct(Part::public_key);
+
+        if keys.is_empty()
+            && let Some(der) = self.parts.iter().find_map(Part::certificate)
+        {
+            let certificate = self.parse_certificate(der)?;
+            return certificate.public_key_info().map(Blob::from).map_err(|error| self.unusable(&error));
         }
+        self.exactly_one(ObjectKind::PublicKey, &keys)
     }
 
-    /// Returns the certificate.
+    /// Returns the file's only certificate.
     pub fn certificate(&self) -> Result<Certificate, KeyFileError> {
-        let found = self.certificates();
-        self.parsed(&self.one(Wanted::Certificate, &found, &self.openssl("x509", "-out first.pem"))?)
+        let certificates = self.distinct(Part::certificate);
+        self.parse_certificate(&self.exactly_one(ObjectKind::Certificate, &certificates)?)
     }
 
-    /// Returns all certificates, which are at least one.
+    /// Returns the file's certificates in order, without duplicates. Fails if the file has no certificate.
     pub fn chain(&self) -> Result<Vec<Certificate>, KeyFileError> {
-        match &self.certificates()[..] {
-            [] => self.certificate().map(|only| vec![only]),
-            all => all.iter().map(|der| self.parsed(der)).collect(),
+        let certificates = self.distinct(Part::certificate);
+        if certificates.is_empty() {
+            return Err(self.missing_object_error(ObjectKind::Certificate));
         }
+        certificates.iter().map(|der| self.parse_certificate(der)).collect()
     }
 
-    fn has(&self, is_wanted: fn(&Encoded) -> bool) -> bool {
-        self.parts.iter().any(|part| matches!(part, Part::Encoded(encoded, _) if is_wanted(encoded)))
+    /// Fails if the file has a corrupt block, or a private key or certificates in an unsupported format.
+    fn check_all_readable(&self) -> Result<(), KeyFileError> {
+        for part in &self.parts {
+            let kind = match part {
+                Part::Encoded(Encoded::Pkcs7, _) => ObjectKind::Certificate,
+                _ => ObjectKind::PrivateKey,
+            };
+            if let Some(hint) = self.hint(part, kind) {
+                return Err(KeyFileError::UnsuitableObject { path: self.path.clone(), hint });
+            }
+        }
+        Ok(())
     }
 
-    fn certificates(&self) -> Vec<&Blob> {
-        self.all(|part| match part {
-            Part::Encoded(Encoded::Signed, der) => Some(der),
-            _ => None,
+    fn has_object(&self, predicate: fn(&Encoded) -> bool) -> bool {
+        self.parts.iter().any(|part| matches!(part, Part::Encoded(encoded, _) if predicate(encoded)))
+    }
+
+    fn parse_certificate(&self, der: &[u8]) -> Result<Certificate, KeyFileError> {
+        Certificate::from_der(der).map_err(|error| KeyFileError::InvalidCertificate {
+            path: self.path.clone(),
+            reason: error.message.to_string(),
         })
     }
 
-    fn parsed(&self, certificate: &[u8]) -> Result<Certificate, KeyFileError> {
-        Certificate::from_der(certificate)
-            .map_err(|error| KeyFileError(format!("{} {}", self.path, error.message)))
-    }
-
-    /// Returns the different objects of a kind.
-    fn all<'a>(&'a self, of: impl Fn(&'a Part) -> Option<&'a Blob>) -> Vec<&'a Blob> {
-        let mut all = Vec::new();
-        for found in self.parts.iter().filter_map(of) {
-            if !all.contains(&found) {
-                all.push(found);
+    /// Returns the objects that `select` extracts from the file's parts, without duplicates.
+    fn distinct(&self, select: fn(&Part) -> Option<&Blob>) -> Vec<&Blob> {
+        let mut objects = Vec::new();
+        for object in self.parts.iter().filter_map(select) {
+            if !objects.contains(&object) {
+                objects.push(object);
             }
         }
-        all
+        objects
     }
 
-    /// Returns the only object. `first` is a command that saves the first of several.
-    fn one(&self, wanted: Wanted, found: &[&Blob], first: &str) -> Result<Blob, KeyFileError> {
-        match found {
-            [one] => Ok(Blob::clone(one)),
-            [] => Err(KeyFileError(format!("{} {}", self.path, self.why_no(wanted)))),
-            _ => Err(KeyFileError(format!(
-                "{} has {} different {wanted}s, and one is needed: give a file with that one. `{first}` saves the first",
-                self.path,
-                found.len()
-            ))),
-        }
-    }
-
-    /// Returns why the file has no object of a kind, and a command that makes one from it if that's possible.
-    fn why_no(&self, wanted: Wanted) -> String {
-        if self.parts.is_empty() {
-            return format!(
-                "has no {wanted}: it's neither DER nor PEM, which has a line -----BEGIN ...-----"
-            );
-        }
-        let found = self.parts.iter().find_map(|part| self.instead(part, wanted));
-        found.unwrap_or_else(|| format!("has no {wanted} in it: give another file"))
-    }
-
-    /// Returns what to do with a part to get an object of a kind from it.
-    fn instead(&self, part: &Part, wanted: Wanted) -> Option<String> {
-        let path = &self.path;
-        Some(match (part, wanted) {
-            (Part::Damaged(why), _) => why.clone(),
-            (Part::Encoded(Encoded::Pkcs12, _), _) => {
-                let kind = if wanted == Wanted::PrivateKey { "-nocerts -nodes" } else { "-clcerts -nokeys" };
-                format!(
-                    "is a PKCS#12 file: save its {wanted} as PEM with `openssl pkcs12 -in {path} {kind} -out new.pem`"
-                )
-            }
-            (Part::Encoded(Encoded::Pkcs7, _), Wanted::PublicKey | Wanted::Certificate) => {
-                let command = self.openssl("pkcs7 -print_certs", "-out new.pem");
-                format!("is a PKCS#7 file: save its certificates as PEM with `{command}`")
-            }
-            (Part::Encoded(Encoded::PrivateKey(_) | Encoded::EncryptedPrivateKey, _), Wanted::PublicKey) => {
-                let command = self.openssl("pkey", "-pubout -out public.pem");
-                format!(
-                    "has a private key, which must stay secret, but a public key is needed: save that with `{command}`"
-                )
-            }
-            (Part::Encoded(Encoded::EncryptedPrivateKey, _), Wanted::PrivateKey) => {
-                // Older versions of OpenSSL read an encrypted key in DER only by this command.
-                let command = if self.encoding == FileEncoding::Der { "pkcs8" } else { "pkey" };
-                let command = self.openssl(command, "-out new.pem");
-                format!("has a private key with a passphrase: save it without one with `{command}`")
-            }
-            (Part::OpenSsh, Wanted::PrivateKey) => format!(
-                "has a private key in OpenSSH's format: convert a copy with `cp {path} new.pem && ssh-keygen -p -m PKCS8 -N '' -f \
-                 new.pem`"
-            ),
-            (Part::OpenSsh, Wanted::PublicKey) => format!(
-                "has a private key, which must stay secret, but a public key is needed: save that with `ssh-keygen -e -m PKCS8 -f \
-                 {path} > public.pem`"
-            ),
-            (Part::Request, Wanted::PublicKey) => {
-                let command = self.openssl("req -noout -pubkey", "-out public.pem");
-                format!("has a certificate request: save its public key with `{command}`")
-            }
-            (Part::Request, Wanted::Certificate) => {
-                "has a certificate request: give the certificate that a CA made from it".to_owned()
-            }
-            _ => return None,
-        })
-    }
-
-    /// Returns a command of OpenSSL that reads this file.
-    fn openssl(&self, command: &str, output: &str) -> String {
-        let path = &self.path;
-        match self.encoding {
-            FileEncoding::Pem => format!("openssl {command} -in {path} {output}"),
-            FileEncoding::PemInUtf16 => {
-                format!("iconv -f UTF-16 -t UTF-8 {path} | openssl {command} {output}")
-            }
-            FileEncoding::Der => format!("openssl {command} -inform DER -in {path} {output}"),
+    fn exactly_one(&self, kind: ObjectKind, objects: &[&Blob]) -> Result<Blob, KeyFileError> {
+        match objects {
+            [object] => Ok(Blob::clone(object)),
+            [] => Err(self.missing_object_error(kind)),
+            _ => Err(self.several_objects_error(kind, objects.len())),
         }
     }
 }
 
 impl Part {
-    fn of_der(der: Blob) -> Self {
+    fn from_der(der: Blob) -> Self {
         Self::Encoded(Encoded::of(&der), der)
     }
 
-    fn of_block(block: &Block<'_>) -> Self {
+    fn from_pem_block(block: &Block<'_>) -> Self {
         let label = block.label();
         if label == "OPENSSH PRIVATE KEY" {
-            return Self::OpenSsh;
+            return Self::OpenSshKey;
         }
         if label.ends_with("CERTIFICATE REQUEST") {
-            return Self::Request;
+            return Self::CertificateRequest;
         }
-        // OpenSSL's older formats have their cipher in headers, which aren't read.
+
+        // OpenSSL's traditional formats name their cipher in PEM headers, which aren't parsed. Such a key
+        // gets empty content, so that `KeyFile::decrypt` skips it.
         if block.is_encrypted() && label != "ENCRYPTED PRIVATE KEY" {
             return Self::Encoded(Encoded::EncryptedPrivateKey, Blob::new());
         }
 
-        match block.der().map(Self::of_der) {
-            Ok(Self::Encoded(Encoded::Other, _)) if !label.ends_with("PARAMETERS") => Self::Damaged(format!(
+        match block.der().map(Self::from_der) {
+            // A block such as `EC PARAMETERS` may accompany a key, so only other unknown blocks are errors.
+            Ok(Self::Encoded(Encoded::Other, _)) if !label.ends_with("PARAMETERS") => Self::Corrupt(format!(
                 "has a block {} that is damaged or of an unsupported format: convert a key with `openssl pkey`, \
                  and a certificate with `openssl x509`",
                 visible(label)
             )),
             Ok(part) => part,
-            Err(why) => Self::Damaged(why),
+            Err(error) => Self::Corrupt(error.to_string()),
         }
+    }
+
+    fn private_key(&self) -> Option<&Blob> {
+        match self {
+            Self::Encoded(Encoded::PrivateKey(pkcs8), _) => Some(pkcs8),
+            _ => None,
+        }
+    }
+
+    fn public_key(&self) -> Option<&Blob> {
+        match self {
+            Self::Encoded(Encoded::PublicKey(public_key_info), _) => Some(public_key_info),
+            _ => None,
+        }
+    }
+
+    fn certificate(&self) -> Option<&Blob> {
+        match self {
+            Self::Encoded(Encoded::Signed, der) => Some(der),
+            _ => None,
+        }
+    }
+
+    fn is_public(&self) -> bool {
+        matches!(
+            self,
+            Self::CertificateRequest
+                | Self::Encoded(Encoded::PublicKey(_) | Encoded::Signed | Encoded::Pkcs7, _)
+        )
     }
 }
 
-fn contains(bytes: &[u8], wanted: &[u8]) -> bool {
-    bytes.windows(wanted.len()).any(|window| window == wanted)
+/// Returns the possible values of a binary file to which a tool may have appended a line ending: first the
+/// whole content, then the content without a final LF or CRLF.
+pub(crate) fn binary_candidates(content: &[u8]) -> impl Iterator<Item = &[u8]> {
+    [Some(content), content.strip_suffix(b"\n"), content.strip_suffix(b"\r\n")].into_iter().flatten()
+}
+
+fn contains(haystack: &[u8], needle: &[u8]) -> bool {
+    haystack.windows(needle.len()).any(|window| window == needle)
 }
